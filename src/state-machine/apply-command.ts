@@ -1,4 +1,7 @@
-/** Checks the right of a command's actor and the budgets of its topics, and hands the command to the function that applies it. */
+/**
+ * Checks a command against its client's permissions and its topics' retention budgets, and then dispatches it
+ * to the feature that applies it.
+ */
 
 import type { Login } from "../base/access/model.js";
 import { LOGIN_ENDED } from "../base/errors.js";
@@ -9,7 +12,7 @@ import { needsOf, PUBLISH, rulesOf } from "./features.js";
 import type { State } from "./state.js";
 import { refusalOfBudgets } from "./topics/rules/room.js";
 
-/** A refused command gives a `failed` result and does not throw. */
+/** Applies one command to the state. A rejected command returns a `failed` result and does not throw. */
 export function applyCommand(
   state: State,
   command: Command,
@@ -19,7 +22,8 @@ export function applyCommand(
   const refusal =
     command.actor === undefined ? null : refusalOfActor(state, command, command.actor, envelope);
   if (refusal !== null) return refusal;
-  // A publish looks at its budget itself, so that no command which publishes can get around one.
+  // Skip the budget check for a publish. The publish code checks the budget itself, so that other commands
+  // that publish cannot bypass it.
   if (command.kind === "publish") return PUBLISH.apply(state, command, effects, envelope);
   const needs = state.retention.mayRefuse ? needsOf(state, command) : null;
   return (
@@ -29,9 +33,8 @@ export function applyCommand(
 }
 
 /**
- * The second check of a client's right, where its command is applied: the node that took the command may have missed a revocation.
- *
- * `null` when the command may take effect.
+ * Checks a client's permission again when its command is applied, because the node that accepted the command
+ * may have missed a revocation. Returns the failure, or `null` if the command is allowed.
  */
 function refusalOfActor(
   state: State,
@@ -46,7 +49,8 @@ function refusalOfActor(
     return mayAct(state, command, actor.login, "") ? null : refusalOfRequest(state, actor.login);
   }
   const session = state.sessions.byNumber(command.publisher);
-  // The login of a connection that has ended is not known any more. Its client has had no acknowledgement.
+  // Reject the publish if its connection has closed, because the client's identity is no longer known. This
+  // is safe, since the client has not received an acknowledgement.
   if (session?.owner?.node !== origin || session.owner.incarnation !== incarnation) return DISPLACED;
   return mayAct(state, command, actor.login ?? session.login, session.clientId)
     ? null

@@ -1,30 +1,38 @@
 /**
- * The behaviour is the version of the machine's rules. A rule changes only with the next behaviour, which the group adopts when
- * every member knows it (replica/behaviour-keeper.ts). Until then nodes of two releases give the same results.
+ * The cluster version identifies the rules by which the state machine decides. A rule changes only with a new
+ * version, which the cluster adopts once every member supports it (replica/behaviour-keeper.ts). Until then,
+ * nodes of different releases produce the same results.
  *
- *     1   the first release
- *     2   topics that a publish made end when nothing of them is left; retained messages have more room, and so have sessions for subscriptions and
- *         for messages of QoS 2 that are not released
- *     3   kept sessions have an in-flight table, so that a delivery can have any packet identifier
- *     4   users, grants, limits and issuers; sessions have a login
- *     5   snapshots may have message files with very sparse groups, and ranges of dropped segments
- *     6   a command does nothing after the revocation of its right; logouts; delayed publishes; consumers; presence; edges; a user can take the client id that is its name; a bridge's state
- *         is a topic; a share gives a member only as many messages as its node reports room for, and takes back those that were not sent
- *     7   a command does nothing after its deadline or its connection; the leader dates the entries; the user who takes most loses first;
- *         retention rules; transactions; replies to requests; delays that repeat;
- *         a subscription of a kept session can begin in the past; a login service closes the cluster, and its logins have grants of their own;
- *         the hashes of ended topics outlast their names;
- *         jobs that must wait are set aside, a message is blamed only for its own failures, and time without a leader ends no lease
- *     8   a correction of the clocks changes dates and no duration; what becomes due waits for room; late occurrences keep their order;
- *         every held job gets its probe; the dead letters of a deleted topic are erased; a user's pins are a topic; alarms;
- *         one group of an issuer can be administrators; the records of idempotency keys are grouped by user
- *     9   no duration is stretched for a lag; missed downtime shortens older durations; a schedule remembers its last occurrence;
- *         system topics count separately; a full disk quota restarts silences; only a user's latest pins are stored;
- *         a deletion erases the dead letters of ended topics
+ * What each version added:
+ *
+ * 1. The first release.
+ * 2. Auto-created topics are removed once they are empty. The limits are higher for retained messages, and
+ *    for a session's subscriptions and unreleased QoS 2 messages.
+ * 3. Persistent sessions have an in-flight table, so that a delivery can use any packet identifier.
+ * 4. Users, grants, limits and token issuers. Sessions store their client's identity.
+ * 5. Snapshots may contain message files with very sparse groups, and ranges of dropped segments.
+ * 6. Logouts, delayed publishes, consumers, presence and edges. A command is rejected once its permission is
+ *    revoked. A user can take over the client id that equals its name. A bridge's state is published to a
+ *    topic. A shared subscription assigns a member only as many messages as the member's node reports
+ *    capacity for, and takes back unsent ones.
+ * 7. Retention rules, transactions, request-reply and schedules. A command has no effect after its deadline
+ *    or the end of its connection. The leader timestamps log entries. Limits affect the largest user first. A
+ *    persistent session's subscription can replay history. A login service turns access control on, and its
+ *    identities carry their own grants. Hashes of removed empty topics are kept after their names are
+ *    dropped. Jobs that must wait are set aside, a message uses up attempts only for its own failures, and
+ *    time without a leader expires no lease.
+ * 8. Alarms. A clock correction changes dates but not durations. Due messages wait for free disk space. Late
+ *    occurrences of schedules keep their order. Every held job is eventually retried as a probe. The dead
+ *    letters of a deleted topic are erased. A user's pins are stored in a topic. One group of a token issuer
+ *    can be administrators. Idempotency key records are grouped by user.
+ * 9. Durations are no longer extended while log time lags. Downtime that is detected late shortens older
+ *    durations. A schedule stores its last occurrence. System topics are counted separately. A full disk
+ *    quota restarts silence timers. Only a user's latest pins are stored. A deletion also erases the dead
+ *    letters of removed empty topics.
  */
 import { FatalError } from "../base/errors.js";
 
-/** A new group starts here, because its members may run any release. */
+/** The cluster version at which a new cluster starts, because its members may run any release. */
 export const FIRST_BEHAVIOUR = 1;
 export const NEWEST_BEHAVIOUR = 9;
 export const ENDING_TOPICS_SINCE = 2;

@@ -1,7 +1,8 @@
 /**
- * The replicated commands: the only things that change state. Small frozen values, one discriminating field. They travel in
- * an envelope that names their origin, so that a retry is applied once. Each feature of the state machine defines its own, and the
- * rest of the node imports them from here.
+ * Defines the replicated commands, which are the only way to change the state. Commands are small immutable
+ * values, discriminated by `kind`. They are batched in an `Envelope` that identifies their origin, so that a
+ * retry is applied only once. Each feature defines its own commands, and the rest of the node imports them
+ * from here.
  */
 import type { AccessCommand, Actor } from "./access/commands.js";
 import type { AlarmCommand } from "./alarms/commands.js";
@@ -41,34 +42,52 @@ export type Command = { readonly actor?: Actor } & (
   | AlarmCommand
 );
 
-/** The fraction by which a leader of release 1.0.0 speeds up the log's time while that has a lag. */
+/**
+ * The fraction by which a leader of release 1.0.0 speeds up log time while log time lags behind the wall
+ * clock.
+ */
 export const SLEW = 0.05;
 
-/** The commands of a late envelope are refused, because their senders may have given up and gone on elsewhere. */
+/**
+ * The deadline for a batch of commands. Commands that miss it are rejected, because their clients may have
+ * given up and continued on another node.
+ */
 export interface Deadline {
-  /** By the log's time. */
+  /** The deadline, in log time. */
   readonly atMs: number;
-  /** Callers still waited for the envelope before. If that one is late, so is this, or their later commands would come first. */
+  /**
+   * Whether callers were still waiting for the previous batch when this one was created. If so and that batch
+   * misses its deadline, this one is rejected too, so that later commands cannot overtake earlier ones.
+   */
   readonly follows: boolean;
-  /** It was made before its node found the present leader. */
+  /** Whether the batch was created before its node learned of the current leader. */
   readonly hasOutlivedLeader?: true;
 }
 
 /**
- * One proposal. `origin`, `incarnation` and `sequence` make it exactly-once: a node's incarnation grows at each start, its
- * sequences are 1, 2, 3, ... within one; the machine applies a sequence only right after its predecessor.
+ * A batch of commands that is proposed as one Raft log entry. `origin`, `incarnation` and `sequence` ensure
+ * that it is applied exactly once. A node's incarnation increases at each startup, and sequences count from 1
+ * within an incarnation. The state machine applies a batch only directly after its predecessor.
  */
 export interface Envelope {
   readonly origin: string;
   readonly incarnation: number;
   readonly sequence: number;
-  /** The log's time when the leader appended it; the machine never lets time move backwards. */
+  /**
+   * The log time at which the leader appended the entry. The state machine never lets time move backwards.
+   */
   readonly timeMs: number;
-  /** How much downtime may be missing from the date (commands/log-clock.ts). Comes with a deadline. */
+  /**
+   * How far the cluster's date may be behind because of uncounted downtime (see commands/log-clock.ts). It is
+   * present only together with `deadline`.
+   */
   readonly lagMs?: number;
-  /** Since behaviour 7. */
+  /** The deadline after which the commands are rejected. Added in cluster version 7. */
   readonly deadline?: Deadline;
-  /** The leader had no room on the disks for messages that are due, so they wait for a later entry. Since behaviour 8. */
+  /**
+   * Set by the leader if the disks had no space for messages that are due, which then wait for a later entry.
+   * Added in cluster version 8.
+   */
   readonly lacksRoom?: true;
   readonly commands: readonly Command[];
 }

@@ -2,12 +2,15 @@
 import type { Command } from "./command.js";
 import { rulesOf } from "./features.js";
 
-/** Whether a command adds stored data. Deleting, ending and acknowledging stay allowed, or a full disk would stay full. */
+/**
+ * Returns whether a command adds stored data. Commands that delete, close or acknowledge stay allowed on a
+ * full disk, which could otherwise never be emptied.
+ */
 export function needsRoom(command: Command): boolean {
   return rulesOf(command).growth.disk(command) === "takes";
 }
 
-/** Whether a command is worth the last bytes of a disk. */
+/** Returns whether a command frees disk space, and may therefore use the last free bytes of a full disk. */
 export function freesRoom(command: Command): boolean {
   return rulesOf(command).growth.disk(command) === "frees";
 }

@@ -5,7 +5,7 @@
 
 export interface Due {
   readonly number: number;
-  /** 0 for never. */
+  /** The log time at which the item is due, or 0 for never. */
   readonly dueMs: number;
 }
 
@@ -14,28 +14,28 @@ interface Entry<Item extends Due> {
   readonly item: Item;
 }
 
-/** Stale entries that are tolerated in a heap of any size. */
+/** The number of stale entries that a heap of any size may hold without being rebuilt. */
 const SLACK = 1024;
 
 export class DueTimes<Item extends Due> {
   readonly #entries: Entry<Item>[] = [];
 
-  /** Includes stale entries. */
+  /** The number of heap entries, including stale ones. */
   get entries(): number {
     return this.#entries.length;
   }
 
-  /** To be called after the item's `dueMs` changed. */
+  /** Adds a heap entry for the item's current due time. Call it whenever `dueMs` changes. */
   changed(item: Item): void {
     if (item.dueMs !== 0) this.#push({ atMs: item.dueMs, item });
   }
 
-  /** The next time that is due; 0 for none. */
+  /** Returns the earliest due time, or 0 if there is none. */
   nextMs(): number {
     return this.#first()?.atMs ?? 0;
   }
 
-  /** Takes out the first item that is due at `nowMs`. */
+  /** Removes and returns the earliest item that is due at `nowMs`. */
   take(nowMs: number): Item | undefined {
     const first = this.#first();
     if (first === undefined || first.atMs > nowMs) return undefined;
@@ -50,7 +50,7 @@ export class DueTimes<Item extends Due> {
     for (const item of items) this.changed(item);
   }
 
-  /** The earliest entry that is not stale. */
+  /** Returns the earliest valid entry, and discards any stale entries before it. */
   #first(): Entry<Item> | undefined {
     for (;;) {
       const first = this.#entries[0];

@@ -2,7 +2,7 @@
 import type { ErrorCode } from "../base/errors.js";
 import { hashText } from "./hash.js";
 
-/** `id` is never reused after the topic is deleted. */
+/** Identifies a topic. `id` is never reused, even after the topic is deleted. */
 export interface TopicRef {
   readonly id: number;
   readonly name: string;
@@ -10,9 +10,9 @@ export interface TopicRef {
 
 /** A committed message. The same object goes to the store and to every live subscriber. */
 export interface StoredMessage {
-  /** Place in the whole stream: 1, 2, 3, ... one order for all topics. */
+  /** The message's sequence number in the stream of all topics, starting at 1. */
   readonly position: number;
-  /** Place in its topic: 0, 1, 2, ... contiguous. */
+  /** The message's sequence number within its topic, starting at 0 and without gaps. */
   readonly offset: number;
   readonly topic: TopicRef;
   readonly timestampMs: number;
@@ -20,29 +20,35 @@ export interface StoredMessage {
   readonly contentType: string;
   readonly qos: 0 | 1 | 2;
   readonly retain: boolean;
-  /** 0 for never. */
+  /** The log time at which the message expires, or 0 if it never does. */
   readonly expiresAtMs: number;
-  /** As in `OutgoingMessage`. */
+  /** The message's MQTT 5 properties in wire format, as in `OutgoingMessage`. */
   readonly properties: Uint8Array;
   /**
-   * For No Local: the number of the publishing session, 0 for none. A retained message may outlive the session, so it has the
-   * client's number instead (`clientNumberOf`).
+   * The number of the publishing session, or 0 if there is none. MQTT's No Local option uses it. A retained
+   * message may outlive the session, so it holds a hash of the client id instead (`clientNumberOf`).
    */
   readonly publisher: number;
 }
 
-/** The answer to a request, as its caller gets it. */
+/** The reply to a request, as the requester receives it. */
 export type Reply = Pick<StoredMessage, "payload" | "contentType" | "properties">;
 
-/** Sessions have lower numbers. */
+/** The lowest result of `clientNumberOf`. All session numbers are below it. */
 const CLIENT_NUMBER_MIN = 2 ** 48;
 
-/** Stands for a client id, whichever session it has (MQTT-3.8.3-3): never 0, never the number of a session, below 2^49. */
+/**
+ * Returns a number that represents a client id across sessions, for No Local (MQTT-3.8.3-3). It is never 0 or
+ * a session number, and is below 2^49.
+ */
 export function clientNumberOf(clientId: string): number {
   return CLIENT_NUMBER_MIN + hashText(clientId);
 }
 
-/** A message's size for memory limits. Properties count, because they may be larger than the payload. */
+/**
+ * Returns a message's size for memory limits. Properties are included, because they may be larger than the
+ * payload.
+ */
 export function bodyBytes({ payload, properties }: Pick<StoredMessage, "payload" | "properties">): number {
   return payload.length + properties.length;
 }
@@ -57,9 +63,12 @@ export interface Published {
   readonly firstOffset: number;
   readonly lastOffset: number;
   readonly timestampMs: number;
-  /** An Idempotency-Key was seen before: these are the first answer's places, and nothing was appended. */
+  /**
+   * Whether the idempotency key was used before. If so, nothing was appended, and the positions and offsets
+   * are those of the original publish.
+   */
   readonly replayed: boolean;
-  /** For each write of a transaction, its first offset or its due time. */
+  /** The result of each write in a transaction: its first offset, or its due time if it is delayed. */
   readonly places?: readonly number[] | undefined;
 }
 
@@ -84,15 +93,20 @@ export type CommandResult =
   | Delayed
   | { readonly kind: "done" }
   | Opened
-  /** For each subscription: whether the session already had its filter, and the reason for a refusal. */
+  /**
+   * The result of a subscribe. For each subscription, it says whether the session already had the filter, and
+   * gives the error code if it was rejected.
+   */
   | {
       readonly kind: "subscribed";
       readonly subscriptions: readonly { readonly existed: boolean; readonly refused: ErrorCode | null }[];
     }
-  /** For each filter: whether the session had such a subscription. */
+  /** The result of an unsubscribe. For each filter, it says whether the session had that subscription. */
   | { readonly kind: "unsubscribed"; readonly existed: readonly boolean[] }
   | { readonly kind: "leased"; readonly leases: readonly Lease[] }
-  /** The places of the acknowledgements that had no effect. */
+  /**
+   * The result of acknowledging jobs. `stale` lists the indexes of the acknowledgements that had no effect.
+   */
   | { readonly kind: "acked"; readonly stale: readonly number[] }
   | Failed;
 
@@ -100,7 +114,10 @@ export interface Failed {
   readonly kind: "failed";
   readonly code: ErrorCode;
   readonly detail?: string;
-  /** A transaction's first unmet condition, counted on through its `done`, and the position of that topic's retained message or 0. */
+  /**
+   * The first condition of a transaction that failed. `index` counts the conditions and then the `done`
+   * entries. `position` is that of the topic's retained message, or 0 if it has none.
+   */
   readonly unmet?: { readonly index: number; readonly position: number };
 }
 
@@ -108,7 +125,7 @@ export const DONE: CommandResult = Object.freeze({ kind: "done" });
 export const DISPLACED: CommandResult = Object.freeze({ kind: "failed", code: "session_displaced" });
 export const UPGRADE_PENDING: CommandResult = Object.freeze({ kind: "failed", code: "upgrade_pending" });
 
-/** The result of a command in a late envelope (`Deadline`). */
+/** The result of a command whose batch missed its `Deadline`. */
 export const LATE: CommandResult = Object.freeze({
   kind: "failed",
   code: "no_leader",
@@ -120,9 +137,15 @@ export type Effect =
   | { readonly kind: "append"; readonly messages: readonly StoredMessage[] }
   | { readonly kind: "topic-created"; readonly topic: TopicRef }
   | { readonly kind: "topic-deleted"; readonly topic: TopicRef }
-  /** A deletion named no existing topic. Dead letters from an ended topic of that name must still be erased. */
+  /**
+   * A delete command named a topic that does not exist. An earlier topic of that name may have been removed
+   * when it was empty, and its dead letters must still be erased.
+   */
   | { readonly kind: "name-deleted"; readonly name: string }
-  /** An empty topic ended. Its name may return, so its subscribers stay. */
+  /**
+   * An empty topic was removed automatically. A later publish may create it again, so its subscribers stay
+   * subscribed.
+   */
   | { readonly kind: "topic-ended"; readonly topic: TopicRef }
   /** The owning node must close the connection that has this `epoch`. */
   | {
@@ -133,7 +156,9 @@ export type Effect =
       readonly owner: SessionOwner;
       readonly reason: DisplacedReason;
     }
-  /** Messages of shares for a connected member, in the order in which they are to be sent. */
+  /**
+   * Messages of shared subscriptions were assigned to a connected session. They must be sent in this order.
+   */
   | {
       readonly kind: "shared-assigned";
       readonly session: number;
@@ -141,7 +166,7 @@ export type Effect =
       readonly owner: SessionOwner;
       readonly items: readonly SharedItem[];
     }
-  /** Jobs for a pull that has waited at this process. */
+  /** Jobs were leased to a pull request that is waiting at the process `to`. */
   | {
       readonly kind: "leased";
       readonly consumer: number;
@@ -149,16 +174,21 @@ export type Effect =
       readonly pull: number;
       readonly leases: readonly Lease[];
     }
-  /** The group has taken this process for dead, and has released its holds on presences or passes over its pulls. */
+  /**
+   * The cluster has declared the process `of` dead. Its presence holds were released, and its waiting pull
+   * requests are skipped.
+   */
   | { readonly kind: "holds-released"; readonly of: SessionOwner }
-  /** For the requests that wait on this topic, at any process. `user` is the responder. */
+  /**
+   * A reply was sent to the requests that are waiting on this topic, in any process. `user` is the responder.
+   */
   | { readonly kind: "replied"; readonly topic: string; readonly reply: Reply; readonly user: string }
-  /** The consumer of this number was made, changed in any way, or deleted. */
+  /** The consumer with this number was created, changed in any way, or deleted. */
   | { readonly kind: "consumer-changed"; readonly consumer: number };
 
-/** A consumer's job as it was when it was leased. */
+/** A snapshot of a consumer's job at the time it was leased. */
 export interface Lease {
-  /** Of the job. */
+  /** The number that identifies the leased job. */
   readonly number: number;
   readonly lease: number;
   readonly attempt: number;
@@ -167,7 +197,7 @@ export interface Lease {
   readonly isRedriven: boolean;
 }
 
-/** A copy that later changes of the job leave alone. */
+/** Returns a copy of a job's lease fields, which later changes to the job do not affect. */
 export function leaseOf({ number, lease, attempt, topicId, position, isRedriven }: Lease): Lease {
   return { number, lease, attempt, topicId, position, isRedriven };
 }
@@ -178,7 +208,7 @@ export interface SessionOwner {
   readonly incarnation: number;
 }
 
-/** The process that submitted an envelope. */
+/** Returns the process that submitted a batch of commands. */
 export function ownerOf({ origin, incarnation }: Pick<Applied, "origin" | "incarnation">): SessionOwner {
   return { node: origin, incarnation };
 }
@@ -189,46 +219,65 @@ export function isSameOwner(one: SessionOwner | null, other: SessionOwner): bool
 
 const EDGE_NAME = /^(?:edge|worker)-[\w.-]{1,100}$/;
 
-/** Whether a node is an edge or a worker. The ids of members are numbers. */
+/**
+ * Returns whether a node name belongs to an edge or a worker process. Raft members have numeric ids instead.
+ */
 export function isEdge(node: string): boolean {
   return EDGE_NAME.test(node);
 }
 
 const WORKER_NAME = /^worker-(\d+)-\d+-\w+$/;
 
-/** The id of a worker's node, from the name `worker-NODE-NUMBER-TAG`; `null` for a member or an edge. */
+/**
+ * Returns the id of a worker process's parent node, parsed from the name `worker-NODE-NUMBER-TAG`. Returns
+ * `null` for a member or an edge.
+ */
 export function nodeOfWorker(name: string): string | null {
   return WORKER_NAME.exec(name)?.[1] ?? null;
 }
 
-/** The node that users see a process as: a worker is part of its node, and an edge stands for itself. */
+/**
+ * Returns the node name that users see for a process: the parent node for a worker process, and otherwise the
+ * process's own name.
+ */
 export function nodeOf(process: string): string {
   return nodeOfWorker(process) ?? process;
 }
 
-/** Taken over by another connection of its client id; ended by an operator; its node was thought dead; it lost its login or a right in use. */
+/**
+ * Why the cluster closes a client's connection: another connection took over the client id, an operator
+ * closed it, its node was declared dead, or its credentials or a permission in use were revoked.
+ */
 export type DisplacedReason = "taken_over" | "administrative" | "node_down" | "revoked";
 
-/** One message of a share, given to one member. */
+/** A message of a shared subscription that is assigned to one subscriber. */
 export interface SharedItem {
-  /** Number of the share: the `source` of the subscription and of its progress. */
+  /**
+   * The id of the shared subscription. Subscriptions and progress reports use the same id as their `source`.
+   */
   readonly source: number;
   readonly topicId: number;
   readonly position: number;
   /**
-   * Head of the stream when this session was given it. Before behaviour 3 this is its place among the session's other deliveries, so that every node
-   * gives out the same packet identifiers.
+   * The newest stream position at the time the message was assigned. Before cluster version 3, it orders the
+   * message among the session's other deliveries, so that every node derives the same packet identifiers.
    */
   readonly asOf: number;
-  /** Fixed at assignment, even if the subscription changes. QoS 0 items appear only in the effect, not in the state. */
+  /**
+   * The delivery QoS, which is fixed at assignment even if the subscription changes. QoS 0 items appear only
+   * in effects and are not kept in the state.
+   */
   readonly qos: 0 | 1 | 2;
-  /** PUBREC came and PUBCOMP did not: only PUBREL is sent. */
+  /** Whether the client has sent PUBREC but not yet PUBCOMP, so that only PUBREL must be sent. */
   readonly received: boolean;
-  /** An earlier connection of this session got the message, so it is sent with DUP. */
+  /**
+   * Whether an earlier connection of this session was given the message, so that it must be sent with the DUP
+   * flag.
+   */
   readonly again: boolean;
 }
 
-/** The `items` that are not in `known`. */
+/** Returns the `items` that are not in `known`. */
 export function itemsBeyond(
   items: readonly SharedItem[],
   known: readonly SharedItem[],
@@ -238,46 +287,55 @@ export function itemsBeyond(
   return items.filter((item) => !isKnown.has(keyOf(item)));
 }
 
-/** Orders the items of several shares by assignment. The sort is stable, so each share keeps its own order. */
+/**
+ * Sorts the messages of several shared subscriptions by when they were assigned. The sort is stable, so each
+ * subscription keeps its own order.
+ */
 export function asGiven(items: readonly SharedItem[]): readonly SharedItem[] {
   return [...items].sort((a, b) => a.asOf - b.asOf);
 }
 
-/** The outcome of one envelope. */
+/** The outcome of applying one batch of commands (an `Envelope`). */
 export interface Applied {
   readonly origin: string;
   readonly incarnation: number;
   readonly sequence: number;
-  /** "duplicate": applied before, "out-of-order": its predecessor is missing. Nothing was done in either case. */
+  /**
+   * Whether the batch was applied. It is skipped if it was applied before ("duplicate") or if its predecessor
+   * is missing ("out-of-order").
+   */
   readonly outcome: "applied" | "duplicate" | "out-of-order";
-  /** It was applied after its deadline. */
+  /** Whether the batch was applied after its deadline. */
   readonly isLate?: boolean;
-  /** One per command, in order; empty unless applied. */
+  /** The result of each command, in order. The list is empty if the batch was not applied. */
   readonly results: readonly CommandResult[];
   readonly effects: readonly Effect[];
 }
 
 type Displaced = Omit<Extract<Effect, { kind: "session-displaced" }>, "kind">;
 
-/** The live session to which a share assigns a message. */
+/** The connected session to which a shared subscription assigns a message. */
 interface Assignee {
   readonly number: number;
   readonly epoch: number;
   readonly owner: SessionOwner | null;
 }
 
-/** Collects the effects of one envelope in order. Messages join one append, until the deletion or end of a topic begins another. */
+/**
+ * Collects the effects of one batch of commands, in order. Messages are merged into one "append" effect until
+ * the removal of a topic, or a call of `atEnd`, starts another.
+ */
 export class EffectList {
-  /** Of the retained messages that merge patches have read. */
+  /** The total size of the retained messages that JSON merge patches have read in this batch. */
   patchedBytes = 0;
   patchedBytesByUser: Map<string, number> | null = null;
-  /** Of the wills that were published. */
+  /** The total size of the will messages published in this batch. */
   willBytes = 0;
-  /** See `Envelope.lacksRoom`. */
+  /** Whether the leader reported that the disks have no space for due messages. See `Envelope.lacksRoom`. */
   lacksRoom = false;
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];
-  /** The messages of shares assigned to each connection. */
+  /** The messages of shared subscriptions that this batch assigned to each connection. */
   #assigned: Map<Assignee, { readonly epoch: number; readonly items: SharedItem[] }> | null = null;
 
   append(message: StoredMessage): void {
@@ -306,13 +364,16 @@ export class EffectList {
     this.#effects.push({ kind: "replied", topic, reply, user });
   }
 
-  /** The effect follows all messages so far, so that its listener finds them stored. */
+  /**
+   * Adds an effect after all messages appended so far, so that they are already stored when the effect is
+   * handled.
+   */
   atEnd(effect: Effect): void {
     this.#endAppend();
     this.#effects.push(effect);
   }
 
-  /** The session must be connected. */
+  /** Records that a message of a shared subscription was assigned to a session, which must be connected. */
   assigned(session: Assignee, item: SharedItem): void {
     this.#assigned ??= new Map();
     const present = this.#assigned.get(session);
@@ -324,7 +385,7 @@ export class EffectList {
     this.#endAppend();
     for (const [session, { epoch, items }] of this.#assigned ?? []) {
       const { number, owner } = session;
-      // The connection may have ended since, in the same envelope.
+      // Skip the assignment if the connection closed later in the same batch.
       if (owner === null || session.epoch !== epoch) continue;
       this.#effects.push({ kind: "shared-assigned", session: number, epoch, owner, items });
     }

@@ -1,6 +1,7 @@
 /**
- * The declaration of a replicated feature, which features.ts gathers. A field that every command has to decide has no default, so that a
- * forgotten one does not compile. docs/adding-a-command.md has an example.
+ * Defines the interface that each feature of the state machine implements; features.ts lists them all. Fields
+ * that every command must specify have no default, so that forgetting one is a compile error. See
+ * docs/adding-a-command.md for an example.
  */
 
 import type { Login } from "../base/access/model.js";
@@ -16,31 +17,42 @@ import type { State } from "./state.js";
 
 export interface Feature<Commands extends { readonly kind: string }, Queries = object> {
   readonly commands: { readonly [Kind in Commands as Kind["kind"]]: CommandRules<Kind> };
-  /** The fields of `State` that write its records, in that order. */
+  /** The fields of `State` that write this feature's records, in the order in which they are written. */
   readonly stored: readonly StoredName[];
-  /** Reads those records back. */
+  /** Creates the loader that reads the feature's stored records, or `null` if the feature stores none. */
   readonly loader: ((state: State, loading: Loading) => Loader) | null;
-  /** See footprint.ts. */
+  /** Returns the feature's estimated memory use, in bytes. See footprint.ts. */
   readonly memoryBytes: (state: State) => number;
-  /** The part of `memoryBytes` that lies outside the heap. */
+  /** Returns the part of `memoryBytes` that is allocated outside the V8 heap. */
   readonly outsideBytes?: (state: State) => number;
-  /** The time at which the leader has to propose a tick, if no other envelope comes; 0 for none. */
+  /**
+   * Returns the log time of the feature's next timer, or 0 if it has none. The leader proposes a tick at that
+   * time unless another entry arrives.
+   */
   readonly nextDueMs?: (state: State) => number;
-  /** Its `runDue` stores messages, and is left out while the disks have no room for them. */
+  /** Whether the feature's timers store messages. If so, `runDue` is skipped while the disks are full. */
   readonly dueNeedsRoom?: true;
-  /** Begins each envelope, before any feature's `runDue` can see what has expired. */
+  /**
+   * Expires state at the start of each batch of commands, so that no feature's `runDue` sees expired state.
+   */
   readonly expire?: (state: State) => void;
-  /** Carries out what is due, before the commands of an envelope. */
+  /** Runs the feature's due timers, before the commands of each batch are applied. */
   readonly runDue?: (state: State, effects: EffectList) => void;
-  /** Ends each envelope. */
+  /** Finishes the feature's work after the commands of each batch are applied. */
   readonly settle?: (state: State, effects: EffectList) => void;
-  /** Runs for an entry without an envelope: a new leader's first one, or a change of membership. */
+  /** Runs for a log entry without commands: a new leader's first entry, or a membership change. */
   readonly leaderChanged?: (state: State) => void;
   /** The views through which the rest of the node reads the feature. Each becomes a field of `Machine` and of `Broker.state`. */
   queries?(state: State): Queries;
-  /** Registers what every process reports of the feature. `view` is a getter because a snapshot replaces the state. */
+  /**
+   * Registers the feature's metrics, which every process reports. `view` is a function because installing a
+   * snapshot replaces the state.
+   */
   metrics?(metrics: Pick<Metrics, "gauge" | "gauges" | "totals">, view: () => Queries): void;
-  /** The overview shows a problem for each of these that is nearly reached. */
+  /**
+   * Returns the feature's limits and their current usage. The cluster overview reports a problem for each
+   * limit that is nearly reached.
+   */
   ceilings?(view: Queries, settings: { readonly topicsMax: number }): readonly Ceiling[];
 }
 
@@ -48,21 +60,37 @@ export type Ceiling = readonly [subject: string, used: number, max: number, reme
 
 export interface CommandRules<Kind> {
   /**
-   * The oldest behaviour that has the command with these fields. It gives the version of the envelope, and until the group has adopted
-   * it a node refuses the command, which an older member could not read.
+   * Returns the lowest cluster version that supports the command with these fields. It determines the format
+   * version of the batch. Nodes reject the command until the cluster has adopted that version, because an
+   * older member could not decode it.
    */
   readonly since: (command: Kind) => number;
   readonly codec: CommandCodec<Kind>;
-  /** Whether the login may still do this, after a change of the access rules. `clientId` is that of a publishing session, or "". */
+  /**
+   * Returns whether the client is still authorized for the command after the access rules have changed.
+   * `clientId` is that of the publishing MQTT session, or "".
+   */
   readonly right: (state: State, login: Login, command: Kind, clientId: string) => boolean;
   readonly growth: GrowthRules<Kind>;
-  /** True for a record that something has ended or was done, which stays true and undoes nothing newer. Some are not submitted again. */
+  /**
+   * Returns whether the command is applied even after its deadline. This is for commands that only record
+   * that something has ended or completed: that stays true and undoes nothing newer, and some of them are
+   * never resubmitted.
+   */
   readonly outlivesDeadline: (command: Kind) => boolean;
-  /** True if a node that has stood still may submit it all the same. Any other command of a client is refused then, as perhaps out of date. */
+  /**
+   * Returns whether a node may still submit the command after the process has stalled. Other client commands
+   * are then rejected, because they may be out of date.
+   */
   readonly outlivesStall?: (command: Kind) => boolean;
-  /** For a command that is or holds delayed publishes: the same with each of them changed, since the node corrects their times. */
+  /**
+   * Returns a copy of the command with `changed` applied to each delayed publish in it, so that the node can
+   * correct their due times. Only commands that are or contain delayed publishes define it.
+   */
   readonly withDelays?: (command: Kind, changed: (delay: DelayCommand) => DelayCommand) => Kind;
-  /** A refused command gives a `failed` result and does not throw. */
+  /**
+   * Applies the command to the state. A rejected command must return a `failed` result instead of throwing.
+   */
   readonly apply: (
     state: State,
     command: Kind & { readonly actor?: Actor },
@@ -72,11 +100,14 @@ export interface CommandRules<Kind> {
 }
 
 export interface GrowthRules<Kind> {
-  /** A full disk refuses a command that "takes" room, and gives its last bytes to one that "frees" some. */
+  /**
+   * Returns the command's effect on disk space. When the disk is full, a command that "takes" space is
+   * rejected, and one that "frees" space may use the last free bytes.
+   */
   readonly disk: (command: Kind) => "takes" | "none" | "frees";
   /**
-   * Adds what the command would store, in the state as it is now, and changes nothing. test/unit/state-machine/admission.test.ts
-   * compares that with what it really stores.
+   * Adds to `needs` what the command would store given the current state, without changing the state.
+   * test/unit/state-machine/admission.test.ts compares this estimate with what the command really stores.
    */
   readonly check: (state: State, command: Kind & { readonly actor?: Actor }, needs: Needs) => void;
 }
@@ -85,15 +116,24 @@ export const NO_GROWTH: GrowthRules<unknown> = { disk: () => "none", check: () =
 
 export const FREES_DISK: GrowthRules<unknown> = { ...NO_GROWTH, disk: () => "frees" };
 
-/** The `right` of management, and of commands that no client submits. */
+/**
+ * Returns whether a client is an administrator. It is the permission check for management commands, and for
+ * commands that no client submits.
+ */
 export function isAdmin({ access }: State, login: Login): boolean {
   return access.rightsOf(login, "").isAdmin;
 }
 
 export interface StoredPart {
-  /** About how many records `writeChanges` has to write, if they can be many. */
+  /**
+   * The approximate number of records that `writeChanges` has to write. It may be omitted if there are never
+   * many.
+   */
   readonly changedCount?: number;
-  /** Writes the records that have changed since the last call. It may stop when `out` is full, and go on at the next call. */
+  /**
+   * Writes the records that have changed since the last call. It may stop when `out` is full, and resume at
+   * the next call.
+   */
   writeChanges(out: RecordBatch): void;
   writeAll(out: RecordBatch): void;
 }
@@ -102,18 +142,29 @@ export type StoredName = {
   [Name in keyof State]: State[Name] extends StoredPart ? Name : never;
 }[keyof State];
 
-/** Both methods throw `FatalError` `store_corrupt` or `store_version`. */
+/**
+ * Rebuilds one feature's state from stored records. Both methods may throw `FatalError` `store_corrupt` or
+ * `store_version`.
+ */
 export interface Loader {
-  /** Records come in any order. Returns false for one of another feature. It keeps no view, because the store may use the bytes again. */
+  /**
+   * Loads one record, or returns false if it belongs to another feature. Records arrive in any order. The
+   * loader must copy any bytes that it keeps, because the store may reuse the buffer.
+   */
   take(record: StateRecord): boolean;
-  /** After the last record, and after the features that come earlier in the table. */
+  /**
+   * Completes the loading. It is called after the last record, for each feature in the order of features.ts.
+   */
   finish(meta: Meta): void;
 }
 
-/** Stops a load before it has filled the memory. */
+/** Tracks memory use while the state is loaded, so that loading fails before the memory is exhausted. */
 export interface Loading {
-  /** Counts a record that `take` keeps for `finish`. */
+  /** Counts the memory of a record that `Loader.take` buffers until `Loader.finish`. */
   waits(memoryBytes: number, outsideBytes?: number): void;
-  /** For a `finish` that takes more memory than its records did. Throws `FatalError` `memory_too_small`. */
+  /**
+   * Throws `FatalError` `memory_too_small` if the state no longer fits in memory. Call it from a
+   * `Loader.finish` that uses more memory than its records did.
+   */
   checkMemory(): void;
 }

@@ -1,4 +1,4 @@
-/** The table of all replicated features, and the look-ups that follow from it. */
+/** Lists all features of the state machine, and derives lookup tables from that list. */
 
 import type { StateSize } from "../base/limits/limits.js";
 import { ACCESS } from "./access/rules/feature.js";
@@ -19,11 +19,15 @@ import type { PublishCommand } from "./topics/commands.js";
 import { TOPICS } from "./topics/rules/feature.js";
 import { TRANSACTIONS } from "./transactions/rules/feature.js";
 
-/** Features are written, loaded and run in this order, which decides results. A new one goes last. */
+/**
+ * All features, in the order in which they are written, loaded and run. The order affects replicated results,
+ * so add a new feature at the end.
+ */
 const TABLE = [
   STREAM,
   TOPICS,
-  // It publishes when it settles, so it comes before shares and consumers, which hand messages out when they do.
+  // Alarms publish messages in their `settle` step, so they must precede shared subscriptions and consumers,
+  // which assign messages in theirs.
   ALARMS,
   SESSIONS,
   SHARES,
@@ -40,7 +44,10 @@ type Listed = (typeof TABLE)[number];
 type KindsOf<One> = One extends { readonly commands: infer Commands } ? keyof Commands : never;
 type None<Missing extends never> = Missing;
 
-/** The compiler names any command, and any stored field of `State`, that no feature in the table declares. @public */
+/**
+ * A compile-time check that fails for any command, or stored field of `State`, that no feature in `TABLE`
+ * declares. @public
+ */
 export type Undeclared = None<
   Exclude<Command["kind"], KindsOf<Listed>> | Exclude<StoredName, Listed["stored"][number]>
 >;
@@ -49,12 +56,12 @@ type QueriesOf<Table> = Table extends readonly [infer First, ...infer Rest]
   ? (First extends { queries(state: State): infer Own } ? Own : unknown) & QueriesOf<Rest>
   : unknown;
 
-/** The views of all features. */
+/** The combined read-only views of all features. */
 export type Queries = QueriesOf<typeof TABLE>;
 
 export const FEATURES: readonly Omit<Feature<never>, "commands">[] = TABLE;
 
-/** The steps of every envelope, without the features that have none. */
+/** The feature hooks that run for every batch of commands, grouped by step. */
 export const STEPS = {
   expire: FEATURES.flatMap(({ expire }) => expire ?? []),
   runDue: FEATURES.flatMap(({ runDue }) => runDue ?? []),
@@ -69,12 +76,18 @@ const BY_KIND: Readonly<Record<Command["kind"], CommandRules<Command>>> = Object
 
 export const COMMAND_RULES: readonly CommandRules<Command>[] = Object.values(BY_KIND);
 
-/** The caller must give the rules no command of another kind. */
+/**
+ * Returns the definition for a command's kind. The caller must pass only commands of that kind to the
+ * definition's functions.
+ */
 export function rulesOf({ kind }: Command): CommandRules<Command> {
   return BY_KIND[kind];
 }
 
-/** The path of every publish calls these rules by name, so that it needs no look-up and V8 can inline them. */
+/**
+ * The definition of the publish command. The hot path uses it directly, which avoids a lookup and lets V8
+ * inline the calls.
+ */
 export const PUBLISH: CommandRules<PublishCommand> = TOPICS.commands.publish;
 
 export function needsOf(state: State, command: Command): Needs {
@@ -84,7 +97,7 @@ export function needsOf(state: State, command: Command): Needs {
   return needs;
 }
 
-/** See footprint.ts. */
+/** Returns the estimated memory use of the whole state. See footprint.ts. */
 export function sizeOf(state: State): StateSize {
   let memoryBytes = state.holdings.memoryBytes;
   let outsideBytes = 0;

@@ -1,53 +1,70 @@
 /**
- * The memory that the parts of the state take on a node, in bytes. It is counted instead of read from the heap, so garbage plays no part,
- * a deletion counts at once, and the cost of a command is known before it is committed. It decides no result of a command.
+ * Estimates the memory that each part of the state uses on a node, in bytes. Memory is calculated instead of
+ * measured, so garbage is not included, a deletion counts immediately, and a command's cost is known before
+ * it is committed. The estimates never affect the result of applying a command.
  *
- * The figures are those of V8 on 64 bits, with hash tables a third empty. test/unit/state-machine/footprint.memory.test.ts compares them with the heap.
+ * The numbers are for 64-bit V8, with hash tables one third empty.
+ * test/unit/state-machine/footprint.memory.test.ts compares them with the real heap.
  */
 import { FatalError } from "../base/errors.js";
 import { type GivenMemory, memoryFor, type StateSize, TOPIC_AT_WORK_BYTES } from "../base/limits/limits.js";
 
 export const COSTS = Object.freeze({
-  /** 290 in the machine, the rest in the message store's tables. */
+  /** Bytes per topic: 290 in the state machine, and the rest in the message store's tables. */
   topic: 500,
   retained: 170,
-  /** The entry among the deadlines. */
+  /** Bytes per expiring item, for its entry in the heap of due times. */
   expiry: 150,
-  /** A body above `INLINE_BYTES_MAX`, or a will's. */
+  /**
+   * Bytes of overhead per buffer. A will message, or a body larger than `INLINE_BYTES_MAX`, needs its own
+   * buffer.
+   */
   buffer: 200,
-  /** Of a `TopicTree`: a name, and a level at which names part. */
+  /** Bytes per topic name in a `TopicTree`. `branch` is the cost of each level at which names diverge. */
   leaf: 70,
   branch: 290,
   pastTopic: 220,
   key: 230,
-  /** The list of a topic's idempotency keys. */
+  /** Bytes per topic that has idempotency keys, for the list of those keys. */
   keysOfTopic: 100,
-  /** The queue of a user's idempotency keys, and the sums of what a user holds. */
+  /** Bytes per user for the queue of idempotency keys. `holding` is the cost of a user's usage counters. */
   keysOfUser: 400,
   holding: 200,
   session: 480,
   endedConnection: 350,
   subscription: 70,
-  /** An unfinished pass over retained messages, and each of its filters. */
+  /**
+   * Bytes per unfinished delivery of retained messages to a new subscription. Each of its filters adds
+   * `passFilter`.
+   */
   pass: 400,
   passFilter: 100,
   share: 2_500,
   member: 700,
-  /** A message that a member holds, and one that waits. */
+  /**
+   * Bytes per message that a shared subscription has assigned to a subscriber. An unassigned message costs
+   * `sharedWaiting`.
+   */
   sharedHeld: 100,
   sharedWaiting: 70,
   accessRule: 300,
-  /** With its place in the trie, and its figures. */
+  /** Bytes per retention rule, including its trie entry and its statistics. */
   retentionRule: 900,
-  /** A delayed publish with its entry among the deadlines, and the table of a topic's delayed publishes. */
+  /**
+   * Bytes per delayed publish, including its entry in the heap of due times. Each topic with delayed
+   * publishes adds `delaysOfTopic`.
+   */
   delay: 270,
   delaysOfTopic: 230,
-  /** With its empty table, and each of its filters. */
+  /** Bytes per consumer with an empty job table. Each of its filters adds `consumerFilter`. */
   consumer: 2_600,
   consumerFilter: 250,
-  /** A message in a consumer's table, and a pull that waits. */
+  /** Bytes per job in a consumer's table, and per waiting pull request. */
   job: 220,
-  /** With topic order: a topic that has jobs, and again if it has a bookmark. Also a range of dead letters. */
+  /**
+   * Bytes per topic queue of an ordered consumer. The same cost applies to each bookmark and each range of
+   * dead letters.
+   */
   lane: 100,
   presence: 380,
   holder: 180,
@@ -66,12 +83,15 @@ export function topicCost(name: string): number {
   return COSTS.topic + textCost(name);
 }
 
-/** As it counts against the limit. */
+/**
+ * Returns the bytes that a new topic counts against the memory limit, including the working memory of an
+ * active topic.
+ */
 export function newTopicCost(name: string): number {
   return topicCost(name) + TOPIC_AT_WORK_BYTES;
 }
 
-/** The parts of a message that decide its cost. */
+/** The fields of a message that determine its memory cost. */
 export interface Sized {
   readonly payload: { readonly byteLength: number };
   readonly properties: Uint8Array;
@@ -81,19 +101,19 @@ export interface Sized {
 
 type Body = Omit<Sized, "expiresAtMs">;
 
-/** Without its place in the tree of names. */
+/** Returns the estimated memory of a retained message in bytes, excluding its entry in the topic tree. */
 export function retainedCost(message: Sized): number {
   return (
     COSTS.retained + bodyCost(message, INLINE_BYTES_MAX) + (message.expiresAtMs === 0 ? 0 : COSTS.expiry)
   );
 }
 
-/** The part of `retainedCost` that lies outside the heap. */
+/** Returns the part of `retainedCost` that is allocated outside the V8 heap. */
 export function retainedOutside({ payload, properties }: Body): number {
   return (payload.byteLength > INLINE_BYTES_MAX ? payload.byteLength : 0) + properties.byteLength;
 }
 
-/** The most that a name adds to a `TopicTree`. */
+/** Returns the most memory that a topic name can add to a `TopicTree`, in bytes. */
 export function treeCostMax(name: string): number {
   return COSTS.leaf + COSTS.branch * name.split("/").length;
 }

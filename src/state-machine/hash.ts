@@ -1,9 +1,12 @@
 /**
- * Hashes that detect accidents, not forgery: one over a set of records in any order, to compare the states of two nodes, and one
- * that shortens a text.
+ * Non-cryptographic hashes: an order-independent hash of a set of records, used to compare the states of two
+ * nodes, and a hash of a string.
  */
 
-/** Two lanes of murmur3 with different seeds, summed over the records. */
+/**
+ * An order-independent hash of a set of records. It sums two MurmurHash3 values with different seeds over all
+ * records.
+ */
 export class RecordSetHash {
   #low = 0;
   #high = 0;
@@ -15,13 +18,16 @@ export class RecordSetHash {
     this.#high = (this.#high + hashBytes(value, seed ^ 0x9747b28c)) >>> 0;
   }
 
-  /** Sixteen hexadecimal digits. */
+  /** Returns the hash as 16 hexadecimal digits. */
   digest(): string {
     return hex(this.#high) + hex(this.#low);
   }
 }
 
-/** 48 bits. The result is stored in the replicated state, so this function must never change. */
+/**
+ * Returns a 48-bit hash of a string. The result is stored in the replicated state, so this function must
+ * never change.
+ */
 export function hashText(text: string): number {
   return (hashUnits(text, 0x9747b28c) & 0xffff) * 2 ** 32 + hashUnits(text, 0);
 }
@@ -30,7 +36,7 @@ function hex(value: number): string {
   return value.toString(16).padStart(8, "0");
 }
 
-/** MurmurHash3, x86, 32 bits. */
+/** Computes the 32-bit x86 variant of MurmurHash3. */
 function hashBytes(bytes: Uint8Array, seed: number): number {
   const { length } = bytes;
   const whole = length & ~3;
@@ -49,7 +55,7 @@ function hashBytes(bytes: Uint8Array, seed: number): number {
   return finished(hash, length);
 }
 
-/** MurmurHash3 with one word for each UTF-16 unit, which saves encoding the text. */
+/** Computes MurmurHash3 with each UTF-16 code unit as one word, which avoids encoding the string. */
 function hashUnits(text: string, seed: number): number {
   let hash = seed;
   for (let i = 0; i < text.length; i += 1) hash = mixed(hash, text.charCodeAt(i));

@@ -1,18 +1,25 @@
 /**
- * How much of the state each user holds, so that a node can refuse the largest user first (limits/fair-share.ts). The sums are
- * derived from the other parts of the state, and decide no result of a command.
+ * Tracks each user's resource usage, so that a node near a limit can reject the largest user first
+ * (limits/fair-share.ts). The totals are derived from the rest of the state, and never affect the result of
+ * applying a command.
  */
 import { COSTS } from "./footprint.js";
 import { WrittenBytes } from "./written-bytes.js";
 
-/** The user "" stands for the clients without a login, and for what was stored without a user before behaviour 7. */
+/**
+ * The resource usage of one user. The user "" represents anonymous clients, and data that was stored without
+ * a user before cluster version 7.
+ */
 export class Holding {
   readonly user: string;
-  /** The things that are counted here. The holding ends with the last. */
+  /** The number of items charged to the user. This object is removed when the count reaches 0. */
   items = 0;
-  /** Includes the missing topics that the user's wills and delayed messages will make. */
+  /**
+   * The number of the user's topics, including those that its will messages and delayed messages have yet to
+   * create.
+   */
   topics = 0;
-  /** See `TopicPool`. */
+  /** The number of system topics charged to the user, which have a separate limit. See `TopicPool`. */
   systemTopics = 0;
   retained = 0;
   retainedBytes = 0;
@@ -21,13 +28,15 @@ export class Holding {
   sessions = 0;
   subscriptions = 0;
   willBytes = 0;
-  /** Bytes of memory; see footprint.ts. */
+  /**
+   * The estimated memory of the user's topics. This and the following fields are in bytes; see footprint.ts.
+   */
   topicMemory = 0;
   retainedMemory = 0;
   delayMemory = 0;
   sessionMemory = 0;
   keyMemory = 0;
-  /** The part of `memoryBytes` that lies outside the heap. */
+  /** The part of `memoryBytes` that is allocated outside the V8 heap. */
   outsideBytes = 0;
 
   constructor(user: string) {
@@ -39,7 +48,10 @@ export class Holding {
   }
 }
 
-/** The bytes of memory by kind, of one user or of all. Consumers and rules are made by administrators, and count to no user. */
+/**
+ * Memory use in bytes by category, for one user or for all users. Consumers and rules are created by
+ * administrators, and are not charged to any user.
+ */
 export interface MemoryParts
   extends Readonly<
     Pick<Holding, "topicMemory" | "retainedMemory" | "delayMemory" | "sessionMemory" | "keyMemory">
@@ -54,7 +66,7 @@ export class Holdings {
   readonly written = new WrittenBytes();
   readonly #byUser = new Map<string, Holding>();
 
-  /** See footprint.ts. */
+  /** The estimated memory use of the per-user counters themselves, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return COSTS.holding * this.#byUser.size;
   }
@@ -67,12 +79,18 @@ export class Holdings {
     return this.#byUser.values();
   }
 
-  /** One string for all of a user's items, in place of a copy from each command. */
+  /**
+   * Returns the interned user name, so that all of a user's items share one string instead of keeping a copy
+   * from each command.
+   */
   nameOf(user: string): string {
     return this.#byUser.get(user)?.user ?? user;
   }
 
-  /** Counts an item in or out, and returns the holding whose sums the caller has to adjust. */
+  /**
+   * Adds (`sign` is 1) or removes (`sign` is -1) one item of a user. Returns the user's counters, which the
+   * caller must then adjust.
+   */
   count(user: string, sign: 1 | -1): Holding {
     let holding = this.#byUser.get(user);
     if (holding === undefined) {
@@ -85,11 +103,14 @@ export class Holdings {
   }
 }
 
-/** The messages that retention must keep for a share or a consumer: all that match the filter, from the position on. */
+/**
+ * The messages that retention must keep for a shared subscription or a consumer: all that match `filter`,
+ * from `position` on.
+ */
 export interface BacklogCursor {
   readonly filter: string;
   readonly position: number;
-  /** The number of the share or the consumer; no two of them have the same. */
+  /** The id of the shared subscription or consumer, which is unique across both kinds. */
   readonly reader: number;
   readonly user: string;
 }

@@ -1,7 +1,8 @@
 /**
- * Prepares a state to found a new cluster, after a restore or a recovery. The old cluster may have gone on beyond this state,
- * so none of its later numbers may be mistaken for a new one. Connections stay: they end as after a crash of all nodes, so
- * that wills and expiry count from the new start.
+ * Prepares a state for starting a new cluster after a restore or a recovery. The old cluster may have
+ * continued beyond this state, so ids that it issued later must not be mistaken for new ones. Connections
+ * stay in the state and are closed as after a crash of all nodes, so that will delays and session expiry
+ * count from the new startup.
  */
 
 import { DEADLINES_SINCE } from "./behaviour.js";
@@ -10,28 +11,39 @@ import { CHANGED_PROGRESS } from "./sessions/session-state.js";
 import type { State } from "./state.js";
 import { retireTag } from "./stream/rules/stream-commands.js";
 
-/** More changes of access than the old cluster can have made since. */
+/**
+ * How far the revision of the access rules is advanced after a restore. It exceeds the number of changes that
+ * the old cluster can have made since.
+ */
 const REVISIONS_SKIPPED = 2 ** 32;
 
-/** Deterministic, so that all founders get the same state. May be repeated. */
+/**
+ * Detaches a state from the cluster that produced it. It is deterministic, so that all founding members get
+ * the same state, and it is safe to call again.
+ */
 export function leaveCluster(state: State): void {
-  // The first leader draws the next tag, as in any new cluster.
+  // Retire the stream tag that is part of event ids. The first leader generates a new tag, as in any new
+  // cluster.
   retireTag(state);
-  // A new node may have an old id and a lower incarnation.
+  // Reset the deduplication of proposals, because a new node may have an old node's id and a lower
+  // incarnation.
   state.origins.reset();
   for (const session of state.sessions.page(0, state.sessions.size)) {
-    // The client may have released these since. Its next message with such an identifier would pass for a repeat and be lost.
+    // Forget the packet identifiers of incoming QoS 2 messages, which the client may have released since. A
+    // new message that reuses one would otherwise be dropped as a duplicate.
     for (const packetId of [...session.incoming]) {
       session.releaseIncoming(packetId);
       state.sessions.touch(session, CHANGED_PROGRESS);
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
-  // A new node may have the id and the incarnation of an old one. From behaviour 7 the genesis releases them.
+  // Release all presences, because a new node may have the same id and incarnation as an old one. From
+  // cluster version 7, the `genesis` command does this.
   if (state.behaviour < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;
-  // A new password ends only the cookies of lower revisions.
+  // Skip past the old cluster's revisions, because a password change invalidates only cookies with a lower
+  // revision.
   access.revision += REVISIONS_SKIPPED;
   state.accessRecords.touch({ op: "set-key", key: access.key });
 }

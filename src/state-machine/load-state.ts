@@ -7,12 +7,13 @@ import { tooLittleMemory } from "./footprint.js";
 import { corrupt, decodeMeta, META_KEY, type Meta, type StateRecord } from "./records/records.js";
 import { State } from "./state.js";
 
-/** Records that are counted together once the state is known to be too large. */
+/** The number of records loaded at a time to measure the size of a state that is too large for memory. */
 const COUNTED_AT_ONCE = 1_000;
 
 /**
- * Fills an empty state from records in any order; keys that are not the machine's are passed over. Returns the applied index. Throws
- * `FatalError` `store_corrupt`, `store_version` when a newer release wrote them, or `memory_too_small` before they have filled the `memory`.
+ * Loads records, in any order, into an empty state, and returns the applied log index. Keys that do not
+ * belong to the state machine are skipped. Throws `FatalError` `store_corrupt`, `store_version` if a newer
+ * release wrote the records, or `memory_too_small` before they exhaust `memory`.
  */
 export function loadState(state: State, records: Iterable<StateRecord>, memory?: GivenMemory): number {
   const loader = new StateLoader(state, memory);
@@ -25,9 +26,9 @@ export function loadState(state: State, records: Iterable<StateRecord>, memory?:
   return loader.count === 0 ? 0 : loader.finish();
 }
 
-/** Offers each record to the loaders of the features. */
+/** Loads the state by passing each record to the features' loaders until one accepts it. */
 class StateLoader implements Loading {
-  /** The records that were the machine's. */
+  /** The number of records so far that belonged to the state machine. */
   count = 0;
   readonly #state: State;
   readonly #memory: GivenMemory | undefined;
@@ -42,7 +43,10 @@ class StateLoader implements Loading {
     this.#loaders = FEATURES.flatMap(({ loader }) => loader?.(state, this) ?? []);
   }
 
-  /** Until `finish`. No more than the finished state will count. */
+  /**
+   * The memory use of the records loaded so far, which never exceeds that of the finished state. It is valid
+   * only before `finish`.
+   */
   get size(): StateSize {
     const { memoryBytes, outsideBytes, topicCount } = sizeOf(this.#state);
     return {
@@ -69,7 +73,7 @@ class StateLoader implements Loading {
     this.count += 1;
   }
 
-  /** Returns the applied index. */
+  /** Completes the loading of all features, and returns the applied log index. */
   finish(): number {
     const state = this.#state;
     const meta = this.#meta;
@@ -88,7 +92,7 @@ class StateLoader implements Loading {
   }
 }
 
-/** Adds the size of the remaining records, without keeping them. */
+/** Returns `soFar` plus the memory that the remaining records would use, without keeping them in memory. */
 function sizeWith(soFar: StateSize, rest: Iterator<StateRecord>): StateSize {
   const size = { ...soFar };
   for (let next = rest.next(); next.done !== true; ) {

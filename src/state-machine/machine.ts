@@ -1,6 +1,7 @@
 /**
- * The replicated state machine: envelopes go in, in log order, and results and effects come out, the same on every node. It uses no
- * clock, randomness or I/O. The replica stores the records from `takeChanges`.
+ * The replicated state machine. It applies batches of commands in log order, and produces the same results
+ * and effects on every node. It uses no clock, randomness or I/O. The replica persists the records that
+ * `takeChanges` returns.
  */
 
 import type { Login } from "../base/access/model.js";
@@ -33,7 +34,7 @@ export type { Topic } from "./topics/topics.js";
 const HASH_CHUNK_BYTES = 1024 * 1024;
 const NOTHING: readonly never[] = Object.freeze([]);
 
-/** The earlier of two due times, of which 0 means never. */
+/** Returns the earlier of two due times, where 0 means never. */
 function earlier(oneMs: number, otherMs: number): number {
   return oneMs === 0 || (otherMs !== 0 && otherMs < oneMs) ? otherMs : oneMs;
 }
@@ -45,9 +46,12 @@ export class Machine {
   readonly #state: State;
   readonly #storedParts: readonly StoredPart[];
   #appliedIndex = 0;
-  /** The applied index of the last `takeChanges`. */
+  /** The applied log index at the time of the last `takeChanges` call. */
   #takenIndex = 0;
-  /** Kept until the state changes, because every publish that books memory asks for it. */
+  /**
+   * The state's memory use, cached until the state changes, because every publish that reserves memory reads
+   * it.
+   */
   #size: StateSize | null = null;
 
   constructor(options: MachineOptions = {}) {
@@ -57,8 +61,9 @@ export class Machine {
   }
 
   /**
-   * Builds a machine from its records; no records give an empty one. Foreign keys are skipped and values are copied. Throws
-   * `FatalError` `store_corrupt`, `store_version` for records of a newer release, or `memory_too_small`.
+   * Builds a state machine from its stored records, or an empty one if there are none. Unrelated keys are
+   * skipped, and values are copied. Throws `FatalError` `store_corrupt`, `store_version` for records of a
+   * newer release, or `memory_too_small`.
    */
   static load(records: Iterable<StateRecord>, options: MachineOptions = {}, memory?: GivenMemory): Machine {
     const machine = new Machine(options);
@@ -72,27 +77,29 @@ export class Machine {
     return this.#appliedIndex;
   }
 
-  /** The log's time, milliseconds since 1970: the latest that any applied envelope brought. */
+  /** The current log time in milliseconds since 1970, which is the latest timestamp of any applied entry. */
   get timeMs(): number {
     return this.#state.timeMs;
   }
 
-  /** See `Envelope.lagMs`. */
+  /** How far the cluster's date may be behind because of uncounted downtime. See `Envelope.lagMs`. */
   get lagMs(): number {
     return this.#state.lagMs;
   }
 
-  /** See `LogTime`. */
+  /** The offset to add to log time to get the wall-clock date. See `LogTime`. */
   get offsetMs(): number {
     return this.#state.calendar.offsetMs;
   }
 
-  /** The stream's identity; "" before genesis. */
+  /**
+   * The tag that identifies this message stream in event ids, or "" until the `genesis` command is applied.
+   */
   get streamTag(): string {
     return this.#state.streamTag;
   }
 
-  /** The stream's earlier tags, oldest first. */
+  /** The tags that identified the message stream before restores, oldest first. */
   get formerTags(): readonly FormerTag[] {
     return this.#state.formerTags;
   }
@@ -102,18 +109,21 @@ export class Machine {
     return this.#state.nextPosition - 1;
   }
 
-  /** The version of the rules in force (behaviour.ts). */
+  /** The cluster version currently in effect. See behaviour.ts. */
   get behaviour(): number {
     return this.#state.behaviour;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of the state. See footprint.ts. */
   get size(): StateSize {
     this.#size ??= sizeOf(this.#state);
     return this.#size;
   }
 
-  /** Whether the group has adopted the behaviour that the command needs, and the login that becomes its actor. */
+  /**
+   * Returns whether the current cluster version supports both the command and the kind of client identity
+   * that will be attached to it.
+   */
   supports(command: Command, login: Login | null | undefined = command.actor?.login): boolean {
     if (login?.by === "service" && this.#state.behaviour < LOGIN_SERVICES_SINCE) return false;
     const since = command.kind === "publish" ? PUBLISH.since(command) : rulesOf(command).since(command);
@@ -124,7 +134,11 @@ export class Machine {
     return needsOf(this.#state, command);
   }
 
-  /** The refusal that the machine would give, as far as it is known before. A possible repeat is left to the log. */
+  /**
+   * Predicts whether applying a command with these needs would fail, and returns the failure or `null`.
+   * Retention budgets are not checked for a possible retry, because only applying it shows whether it is a
+   * duplicate.
+   */
   refusalOf(needs: Needs): Failed | null {
     return needs.contradiction ?? (needs.mayBeRepeat ? null : refusalOfBudgets(this.#state, needs));
   }
@@ -138,8 +152,8 @@ export class Machine {
   }
 
   /**
-   * Applies one committed envelope. A proposal that was applied before, or whose predecessor was not, changes nothing but the
-   * applied index. Messages in the effects hold views of the envelope's payloads.
+   * Applies one committed batch of commands. A batch that is a duplicate, or whose predecessor is missing,
+   * changes only the applied index. Messages in the returned effects are views into the batch's payloads.
    */
   apply(envelope: Envelope, index: number): Applied {
     this.#advance(index);
@@ -174,7 +188,7 @@ export class Machine {
     return { origin, incarnation, sequence, outcome, isLate, results, effects: effects.finish() };
   }
 
-  /** Takes note of a log entry without an envelope (a new leader's, a change of membership). */
+  /** Advances past a log entry without commands: a new leader's first entry, or a membership change. */
   skip(index: number): void {
     this.#advance(index);
     for (const { leaderChanged } of FEATURES) leaderChanged?.(this.#state);
@@ -186,13 +200,19 @@ export class Machine {
     this.#size = null;
   }
 
-  /** Only while no node runs on this state; see leave-cluster.ts. The change is stored with the next entry. */
+  /**
+   * Prepares the state for starting a new cluster (see leave-cluster.ts). Call it only while the node is
+   * offline. The change is persisted with the next log entry.
+   */
   leaveCluster(): void {
     leaveCluster(this.#state);
     this.#size = null;
   }
 
-  /** The earliest time at which a feature has something due; 0 for none. It takes effect with the first envelope from then on. */
+  /**
+   * Returns the log time of the earliest timer of any feature, or 0 if there is none. The timer fires with
+   * the first batch of commands at or after that time.
+   */
   nextDueMs(hasRoom = true): number {
     let dueMs = 0;
     for (const { nextDueMs, dueNeedsRoom } of FEATURES)
@@ -200,20 +220,21 @@ export class Machine {
     return dueMs;
   }
 
-  /** About how many records `takeChanges` would give. */
+  /** The approximate number of records that `takeChanges` would return. */
   get changedCount(): number {
     return this.#storedParts.reduce((count, { changedCount = 0 }) => count + changedCount, 0);
   }
 
   /**
-   * The records changed since the last call, one for each key, to be stored in one transaction. Each change is returned only once,
-   * so a caller that fails to store it must stop or add it to the next transaction.
+   * Returns the records changed since the last call, one per key, to be stored in one transaction. Each
+   * change is returned only once, so a caller that fails to store it must stop or add it to the next
+   * transaction.
    */
   takeChanges(): readonly StateChange[] {
     return this.takeSomeChanges(Number.POSITIVE_INFINITY).changes;
   }
 
-  /** Forgets the changes, for a copy of the state that is not stored. */
+  /** Discards the pending record changes. It is used for a copy of the state that is never persisted. */
   dropChanges(): void {
     const out = new RecordBatch(HASH_CHUNK_BYTES);
     out.isDropped = true;
@@ -221,8 +242,9 @@ export class Machine {
   }
 
   /**
-   * `takeChanges` in parts of about `recordsMax` records, between which entries may be applied: a record that changes again comes
-   * again. All parts up to one that `isLast` make one transaction, in their order, with the state as of that last call.
+   * Works like `takeChanges`, but returns about `recordsMax` records per call. Entries may be applied between
+   * calls, and a record that changes again is returned again. Store all parts up to the one with `isLast` in
+   * one transaction, in order; the result is the state as of that last call.
    */
   takeSomeChanges(recordsMax: number): {
     readonly changes: readonly StateChange[];
@@ -241,8 +263,9 @@ export class Machine {
   }
 
   /**
-   * Sixteen hexadecimal digits that are the same for the same state, however it came about. The applied index is not part of
-   * it: entries that change nothing do not change the hash. Walks the whole state.
+   * Returns a hash of the state as 16 hexadecimal digits. Equal states have equal hashes, however they were
+   * reached. The applied index is excluded, so entries that change nothing do not change the hash. It
+   * traverses the whole state.
    */
   stateHash(): string {
     const hash = new RecordSetHash();

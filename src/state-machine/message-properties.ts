@@ -10,11 +10,14 @@ import { NO_PROPERTIES } from "./command.js";
 export interface MessageProperties {
   /** Payload Format Indicator (MQTT 5.0, 3.3.2.3.2): 1 says that the payload is UTF-8. */
   readonly payloadFormat: 0 | 1;
-  /** "" for none. */
+  /** The MQTT Response Topic, or "" if there is none. */
   readonly responseTopic: string;
-  /** `null` for none; it may be empty. */
+  /** The MQTT Correlation Data, which may be empty, or `null` if it is absent. */
   readonly correlationData: Uint8Array | null;
-  /** In their order; a name may come several times (MQTT-3.3.2-17, 3.3.2-18). */
+  /**
+   * The MQTT User Properties, in their original order. A name may appear more than once (MQTT-3.3.2-17,
+   * 3.3.2-18).
+   */
   readonly userProperties: readonly (readonly [name: string, value: string])[];
 }
 
@@ -25,11 +28,14 @@ export const EMPTY_PROPERTIES: MessageProperties = {
   userProperties: [],
 };
 
-/** The user property with the time that a series gives a message in place of that of its storage. */
+/**
+ * The user property with a timestamp that time series queries use instead of the time at which the message
+ * was stored.
+ */
 export const TIME_PROPERTY = "jangada-time";
-/** The user property with the time at which a late delayed message was due. */
+/** The user property that holds the original due time of a delayed message that was published late. */
 export const DUE_PROPERTY = "jangada-due";
-/** The user property of a message that waited at another broker until a bridge connected. */
+/** The user property that marks a message that was queued at a remote broker until a bridge connected. */
 export const BACKLOG_PROPERTY = "jangada-backlog";
 
 const PAYLOAD_FORMAT_INDICATOR = 0x01;
@@ -37,7 +43,7 @@ const RESPONSE_TOPIC = 0x08;
 const CORRELATION_DATA = 0x09;
 const USER_PROPERTY = 0x26;
 
-/** Length prefixes are 16 bits (1.5.4). */
+/** The maximum size of a property value, because length prefixes have 16 bits (MQTT 5.0, 1.5.4). */
 const FIELD_BYTES_MAX = 0xffff;
 
 const encoder = new TextEncoder();
@@ -100,7 +106,10 @@ export function buildMessageProperties(properties: MessageProperties): Uint8Arra
   return joined(parts);
 }
 
-/** Replaces any user property of that name. Properties that leave no room for it, or cannot be read, stay as they are. */
+/**
+ * Returns the encoded properties with a user property added, replacing any of the same name. Returns them
+ * unchanged if they cannot be parsed or the result would exceed the limits.
+ */
 export function withUserProperty(properties: Uint8Array, name: string, value: string): Uint8Array {
   try {
     const own = readMessageProperties(properties);
@@ -113,7 +122,8 @@ export function withUserProperty(properties: Uint8Array, name: string, value: st
       userProperties.length <= limits.userPropertiesMax && built.length <= limits.messagePropertiesBytesMax;
     return fits ? built : properties;
   } catch {
-    // The state machine calls this, where one such message would stop every node at every start.
+    // Never throw. The state machine calls this function, so one malformed message would crash every node at
+    // every startup.
     return properties;
   }
 }

@@ -1,31 +1,39 @@
 /**
- * What a command will store, as its check finds it in the state. The node that submits the command refuses it by this for a lack of
- * memory, disk or fair share, and the machine by this for the ceilings and budgets that all nodes share (topics/rules/room.ts).
+ * Describes the resources that a command needs, given the current state. The submitting node uses this to
+ * reject the command for lack of memory, disk space or user quota. The state machine uses it to enforce
+ * cluster-wide limits and retention budgets (topics/rules/room.ts).
  */
 import type { Failed } from "./effects.js";
 import type { PublishCommand } from "./topics/commands.js";
 
-/** Messages for one topic, which is made if it is missing and `autoCreate` allows that. */
+/** The messages that a command writes to one topic. A missing topic is created if `autoCreate` is set. */
 export interface TopicWrite extends Pick<PublishCommand, "topic" | "autoCreate" | "messages"> {
-  /** They wait under this key, in a body of this length. */
+  /**
+   * Set if the write is delayed: the key of the delayed publish, the size of its encoded body, and the error
+   * if its due time is invalid.
+   */
   readonly delay?: { readonly key: string; readonly bodyBytes: number; readonly refusal: Failed | null };
-  /** No client waits for an answer, as with a will. It counts against a budget, but passes a full one. */
+  /**
+   * Whether the broker publishes the messages itself, with no client waiting for a response, as for a will
+   * message. The write counts against a retention budget, but is accepted even if the budget is full.
+   */
   readonly isOwed?: boolean;
 }
 
-/** Memory, as footprint.ts counts it. */
+/** The memory that a command adds to the state, as estimated by footprint.ts. */
 export interface Growth {
   /**
-   * "lasting" stays until it is deleted. "passing" comes and goes with ordinary work: idempotency keys, the messages of shares. "session" comes with a
-   * connection: a session that is not kept, or a will.
+   * How long the memory stays in use. "lasting" memory stays until its data is deleted. "passing" memory is
+   * freed during normal operation, as with idempotency keys and the messages of shared subscriptions.
+   * "session" memory belongs to a connection, as with a non-persistent session or a will message.
    */
   readonly kind: "lasting" | "passing" | "session";
   readonly bytes: number;
-  /** It is small, and goes when the connection ends. */
+  /** Whether the memory is small and is freed entirely when the connection closes. */
   readonly leavesNothing?: boolean;
 }
 
-/** The counted limits that all users share. Each is also a sum of a `Holding`. */
+/** The limited resources that all users share. Each is also the name of a per-user counter in `Holding`. */
 export type Pool =
   | "topics"
   | "systemTopics"
@@ -39,40 +47,69 @@ export type Pool =
 
 export interface Demand {
   readonly pool: Pool;
-  /** 0 or less for a replacement that is no larger. */
+  /**
+   * The additional amount that the command needs. It is 0 or negative for a replacement that is no larger.
+   */
   readonly more: number;
-  /** By all users. */
+  /** The amount that all users together currently use. */
   readonly used: number;
   readonly max: number;
-  /** See `WORK_SHARE`. */
+  /**
+   * Whether the demand is routine work, such as replacing a value with one of similar size, which gets a
+   * higher quota. See `WORK_SHARE`.
+   */
   readonly isWork?: boolean;
-  /** The new topic, which several writes and several commands in flight make only once. */
+  /**
+   * The name of the topic to create, so that several writes or in-flight commands count the same topic only
+   * once.
+   */
   readonly topic?: string;
 }
 
-/** A device's state varies in length, so a replacement may be this much longer and still pass. A first retained message costs more. */
+/**
+ * How many bytes a replacement message may add and still be accepted on a full node, because a device's state
+ * varies in length. A new retained message always costs more than this.
+ */
 export const JITTER_BYTES = 128;
 
-/** What one envelope publishes of the delays that are due, and again of wills. The message or batch that passes it is the last. */
+/**
+ * The maximum bytes of due delayed messages published per log entry. The same limit applies separately to
+ * will messages. Publishing stops after the message or batch that exceeds it.
+ */
 export const DUE_BYTES_PER_ENVELOPE_MAX = 4 * 1024 * 1024;
 
-/** A check adds to it, so that a command which is made of others needs the sum of their checks. A repeat adds nothing. */
+/**
+ * Accumulates the resources that a command needs. Each check adds to it, so a composite command needs the sum
+ * of its parts. A duplicate command adds nothing.
+ */
 export class Needs {
   readonly writes: TopicWrite[] = [];
   readonly demands: Demand[] = [];
   memory: Growth | null = null;
-  /** What it has written to the disk beyond its own bytes: the result of a patch, the login in each delay. */
+  /**
+   * The bytes that the command writes to disk beyond its own size, such as the result of a patch or the
+   * identity stored with each delayed publish.
+   */
   causedBytes = 0;
-  /** The user to whom all this counts if the command is submitted without a login. */
+  /** The user to charge if the command is submitted without a client identity. */
   user = "";
-  /** It has a receipt or an idempotency key. A node that lags may not have seen the first try. */
+  /**
+   * Whether the command may be a retry, because it has a QoS 2 packet identifier or an idempotency key. A
+   * lagging node may not have seen the first attempt.
+   */
   mayBeRepeat = false;
-  /** It is made of others. It asks for room itself, after its own conditions, and a refusal names the write. */
+  /**
+   * Whether the command is composed of other commands. Such a command checks the limits itself, after its own
+   * conditions, and its error identifies the write that failed.
+   */
   hasParts = false;
-  /** Its parts contradict each other, so no room would help. */
+  /**
+   * The error to return if the command's parts conflict with each other, so that it fails regardless of
+   * capacity.
+   */
   contradiction: Failed | null = null;
 
-  /** The whole lasts if any part does. */
+  /** Adds to the memory that the command needs. The total is of kind "lasting" if any part is. */
   grow(kind: Growth["kind"], bytes: number): void {
     if (bytes <= 0) return;
     const { memory } = this;

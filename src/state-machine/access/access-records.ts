@@ -1,10 +1,14 @@
 /**
- * The access rules as records, since behaviour 4. Each holds the changes that make its part again (codec.ts).
+ * Stores the access rules as state records. Added in cluster version 4. The record of a user, group or issuer
+ * holds the changes that recreate it (see codec.ts).
  *
- *     a            revision closure key   the closure is 0 when open, 1 when closed, and 2 with a login service (since behaviour 7)
- *     a/s/<name>   revision changes   of a user or a group: its record, limits and grants
- *     a/i/<name>   revision changes   of an issuer
- *     a/o/<name>   endsBefore untilMs count (cookie revision)...   a user's logouts, since behaviour 6
+ *     a            revision closure key
+ *     a/s/<name>   revision changes   (a user or group, with its limits and grants)
+ *     a/i/<name>   revision changes   (a token issuer)
+ *     a/o/<name>   endsBefore untilMs count (cookie revision)...   (logouts, since cluster version 6)
+ *
+ * `closure` is 0 if access control is off, 1 if it is on, and 2 if a login service is in use (since cluster
+ * version 7).
  */
 
 import type { UserLogouts } from "../../base/access/logouts.js";
@@ -23,7 +27,7 @@ const CLOSURES = ["open", "closed", "service"] as const;
 
 export class AccessRecords {
   readonly #rules: AccessRules;
-  /** Keys that the next checkpoint writes. */
+  /** The keys of the changed records, which the next checkpoint must write. */
   readonly #changed = new Set<string>();
 
   constructor(rules: AccessRules) {

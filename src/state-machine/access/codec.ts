@@ -1,5 +1,6 @@
 /**
- * The bytes of access changes and logins, in commands (since version 5) and in the state's records. A change is led by its place in `OPS`.
+ * The binary encoding of access changes and client identities, used in commands (since version 5) and in
+ * state records. Each change starts with the index of its operation in `OPS`.
  *
  *     change-access        count change...
  *     log-out              user cookie expiresAtMs
@@ -12,7 +13,7 @@
  *     login                proof user issuer revision count group... [count read... count write...]
  *     actor                revision kind [login [cookie]]
  *
- * Only the login of a login service has filters to read and write, since version 7.
+ * The read and write filters are present only if a login service issued the identity (since version 7).
  */
 import {
   type AccessChange,
@@ -181,7 +182,7 @@ export function readLogin(reader: ByteReader): Login {
     : login;
 }
 
-/** The oldest behaviour that can read the actor. */
+/** Returns the lowest cluster version at which all nodes can decode this actor. */
 export function sinceOfActor({ login }: Actor): number {
   return login?.by === "service" ? LOGIN_SERVICES_SINCE : REVOCATIONS_SINCE;
 }

@@ -1,13 +1,13 @@
-/** The commands about access, and the actor that any command may name. */
+/** Defines the access control commands, and the actor: the client on whose behalf a command is submitted. */
 import type { AccessChange, Login } from "../../base/access/model.js";
 
-/** Changes users, grants, limits and issuers: all of the changes or none. Since behaviour 4. */
+/** Atomically changes users, grants, limits and token issuers. Added in cluster version 4. */
 export interface ChangeAccessCommand {
   readonly kind: "change-access";
   readonly changes: readonly AccessChange[];
 }
 
-/** Ends the login of one cookie, and so of its copies. Since behaviour 6. */
+/** Invalidates one login cookie, including any copies of it. Added in cluster version 6. */
 export interface LogOutCommand {
   readonly kind: "log-out";
   readonly user: string;
@@ -17,10 +17,15 @@ export interface LogOutCommand {
 
 export type AccessCommand = ChangeAccessCommand | LogOutCommand;
 
-/** The client for which a node submits a publish or an act of management. Since behaviour 6. */
+/**
+ * The client on whose behalf a node submits a publish or a management command. Added in cluster version 6.
+ */
 export interface Actor {
-  /** The revision of the rules by which the node allowed the command. The machine checks again if they have changed since. */
+  /**
+   * The revision of the access rules under which the node authorized the command. The state machine
+   * authorizes the command again if the rules have changed since.
+   */
   readonly revision: number;
-  /** `null` for the login of the session that publishes. */
+  /** The client's identity, or `null` to use the identity of the publishing MQTT session. */
   readonly login: Login | null;
 }

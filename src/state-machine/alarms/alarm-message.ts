@@ -1,19 +1,28 @@
-/** The messages under `$alarms/`. Their bytes are replicated results, so nothing here may depend on a locale or a version of Unicode. */
+/**
+ * Builds the alarm messages that are published under `$alarms/`. Every node must produce identical bytes, so
+ * nothing here may depend on the locale or the Unicode version.
+ */
 import type { Condition } from "../../base/fields/syntax.js";
 import { ALARMS_PREFIX, isAlarmTopic } from "../../base/topic-names/topic-name.js";
 import { hashText } from "../hash.js";
 import type { Watch } from "./alarm-rule.js";
 
-/** "raised", or why the alarm is cleared. */
+/** A change in an alarm's state: "raised", or the reason why the alarm was cleared. */
 export type Change = "raised" | "ended" | "forgotten" | "removed";
 
-/** A topic near the limits of a name leaves no room for the prefix. Its alarm has it in the payload. */
+/**
+ * Returns the topic on which a rule publishes alarms for a watched topic. If the prefix would make the name
+ * exceed the limits on topic names, a hash replaces the watched topic. The payload always has the full name.
+ */
 export function alarmTopicOf(rule: string, topic: string): string {
   const name = `${ALARMS_PREFIX}${rule}/${topic}`;
   return isAlarmTopic(name) ? name : `${ALARMS_PREFIX}${rule}/~${hashText(topic).toString(36)}`;
 }
 
-/** A number if the text is one that JSON keeps exactly. */
+/**
+ * Converts a field's text to a JSON value: `null` if it is empty, a number if JSON can represent it exactly,
+ * and otherwise a string.
+ */
 export function jsonValueOf(value: string): number | string | null {
   return value === "" ? null : /^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?$/.test(value) ? Number(value) : value;
 }
@@ -82,10 +91,14 @@ function spelled(ms: number): string {
   return `${ms / size} ${unit}${ms === size ? "" : "s"}`;
 }
 
-/** From an ASCII sign to its twin of full width. */
+/** The code point offset from an ASCII character to its Unicode fullwidth form. */
 const WIDENING = 0xfee0;
 
-/** Chats make mentions, links and pictures of these signs, and templates make code of them. A device chooses its topic and its value. */
+/**
+ * Sanitizes untrusted text, such as a topic or value that a device chose. Control characters become spaces.
+ * Characters that chat apps turn into mentions, links or images, or that templates run as code, become their
+ * fullwidth forms.
+ */
 function inert(text: string): string {
   return text
     .replace(/[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu, " ")

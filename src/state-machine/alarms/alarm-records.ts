@@ -1,5 +1,6 @@
 /**
- * The records of alarms. All take their numbers from one counter, and a byte after the version tells their kind.
+ * Encodes and decodes the state records of alarms. All record numbers come from one counter, and the byte
+ * after the format version identifies the kind of record.
  *
  *     w/0        0 turn uptime                  while there is a rule
  *     w/NUMBER   1 name settings revision isComplete setMs mutedUntilMs
@@ -14,7 +15,10 @@ import { readSettings, writeSettings } from "./codec.js";
 export const ALARM_RECORD_VERSION = 8;
 export const RECORD_KINDS = ["uptime", "rule", "watch", "unsent"] as const;
 
-/** The messages for one topic under `$alarms/` that wait for their turn or for room, oldest first. */
+/**
+ * The queued messages for one topic under `$alarms/`, oldest first. Messages stay queued while the disk is
+ * full or the limit on alarms per log entry is reached.
+ */
 export interface Unsent {
   readonly number: number;
   readonly topic: string;

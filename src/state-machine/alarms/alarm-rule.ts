@@ -1,26 +1,38 @@
-/** One alarm rule, with the topics that it watches. */
+/** Holds the state of one alarm rule and of each topic that it watches. */
 import type { AlarmSettings } from "./commands.js";
 import { Criteria } from "./criteria.js";
 
-/** "waiting": a silence or a condition has begun, and has not lasted long enough. So every topic of a rule about silence waits or is raised. */
+/**
+ * The states of a watched topic. "waiting" means that a silence or condition has begun but has not lasted
+ * long enough to raise the alarm. Under a silence rule, a topic is therefore always "waiting" or "raised".
+ */
 export const PHASES = ["normal", "waiting", "raised"] as const;
 type Phase = (typeof PHASES)[number];
 
-/** One topic under one rule. It goes by the name, since it outlasts a topic that retention has emptied. */
+/**
+ * The state of one topic under one alarm rule. It refers to the topic by name, because it outlives a topic
+ * that is removed after retention has emptied it.
+ */
 export class Watch {
   readonly number: number;
   readonly rule: AlarmRule;
   readonly topic: string;
-  /** The one that made the topic; see holdings.ts. */
+  /** The user who created the topic, and who is charged for this watch's memory. See holdings.ts. */
   readonly user: string;
-  /** Changed by `AlarmRule.move`. */
+  /** The alarm state of the topic. Change it only through `AlarmRule.move`. */
   phase: Phase = "normal";
-  /** When the silence or the condition began, by the log's time and by `Uptime`. */
+  /**
+   * When the silence or condition began. `sinceMs` is in log time, and `heardMs` is the same moment on the
+   * `Uptime` clock.
+   */
   sinceMs = 0;
   heardMs = 0;
-  /** Orders those that began at the same time; 0 if it began before its rule. */
+  /**
+   * A sequence number that orders watches whose waits began at the same time. It is 0 if the wait began
+   * before the rule was set.
+   */
   turn = 0;
-  /** The last value that met the condition or could not be read, or the one that ended the alarm. */
+  /** The most recent field value that met the condition, was unreadable, or cleared the alarm. */
   value = "";
   isUnreadable = false;
   previous: Watch | null = null;
@@ -34,7 +46,10 @@ export class Watch {
   }
 }
 
-/** The order of the queue, which a load must find again. */
+/**
+ * Sorts waiting watches by the start of their wait. It uses only stored fields, so that loading the state
+ * restores the same queue order.
+ */
 export function inQueue(one: Watch, other: Watch): number {
   return one.heardMs - other.heardMs || one.turn - other.turn || other.number - one.number;
 }
@@ -44,19 +59,22 @@ export class AlarmRule {
   readonly name: string;
   settings: AlarmSettings;
   criteria: Criteria;
-  /** Another number after each change of the settings. */
+  /** A number that changes whenever the rule's settings change. */
   revision: number;
-  /** All topics that were there when it was set are watched. */
+  /** Whether the rule already watches all matching topics that existed when it was set. */
   isComplete = false;
-  /** Both by the log's time. */
+  /** When the rule was last set. This and `mutedUntilMs` are in log time. */
   setMs = 0;
   mutedUntilMs = 0;
   readonly watches = new Map<string, Watch>();
   readonly counts = { normal: 0, waiting: 0, raised: 0, unreadable: 0 };
-  /** All wait equally long, so a queue orders them by their due times, and a reading allocates nothing. */
+  /**
+   * The head of the linked list of waiting watches. All watches of a rule wait equally long, so a plain queue
+   * keeps them sorted by due time without allocating for each message.
+   */
   #first: Watch | null = null;
   #last: Watch | null = null;
-  /** A watch in the queue at which the search for the next place begins. */
+  /** The queued watch at which `#successorOf` starts its next search for an insertion point. */
   #searchFrom: Watch | null = null;
 
   constructor(number: number, name: string, settings: AlarmSettings) {
@@ -67,7 +85,7 @@ export class AlarmRule {
     this.criteria = new Criteria(settings);
   }
 
-  /** The one that has waited longest. */
+  /** The watch that has been waiting longest, or `null` if none is waiting. */
   get first(): Watch | null {
     return this.#first;
   }
@@ -106,8 +124,9 @@ export class AlarmRule {
   }
 
   /**
-   * Finds the watch before which this one belongs; `null` for the end, where live readings go. Past readings
-   * arrive sorted, so each search continues from the last one, and all together pass the queue once.
+   * Returns the queued watch before which `watch` must be inserted, or `null` to append it, as for any live
+   * message. Historical readings arrive sorted, so each search resumes where the last one stopped, and
+   * together they traverse the queue only once.
    */
   #successorOf(watch: Watch): Watch | null {
     if (this.#last === null || inQueue(this.#last, watch) < 0) return null;

@@ -1,6 +1,6 @@
 /**
- * The alarm rules, and the state of each topic under each. They see every message as it is applied, so all nodes raise and clear the
- * same alarms at the same entry. Since behaviour 8.
+ * Holds the alarm rules and the state of each watched topic. Rules are evaluated as each message is applied,
+ * so all nodes raise and clear the same alarms at the same log entry. Added in cluster version 8.
  */
 
 import { filterMatches } from "../../base/topic-names/topic-name.js";
@@ -19,7 +19,7 @@ import { Criteria, isSameKind, keptValue, NO_READING } from "./criteria.js";
 import { RuleSelector } from "./rule-selector.js";
 import { GRACE_MS, Uptime } from "./uptime.js";
 
-/** A topic remembers its rules. Topics with the same rules share one of these. */
+/** The cached list of alarm rules that match a topic. Topics that match the same rules share one instance. */
 export interface AlarmMatch {
   readonly rules: readonly AlarmRule[];
   isStale: boolean;
@@ -44,32 +44,53 @@ interface Host {
 }
 
 const HEARING_KEY = recordKey("w", 0);
-/** Beyond these, the changes of an alarm that flaps within one entry cancel each other. Its last state is always sent. */
+/**
+ * The maximum number of queued messages for one alarm. If an alarm flaps more often within one log entry,
+ * further changes cancel out in pairs. The final state is always published.
+ */
 const UNSENT_PER_TOPIC_MAX = 8;
-/** A stop of the cluster that falls between two entries goes unnoticed. So they follow within a tenth of the shortest wait. */
+/**
+ * How often the leader must write a log entry while an alarm is waiting: 10 times per wait of the shortest
+ * rule, within these bounds on the interval. An outage that falls between two entries cannot be detected.
+ */
 const BEATS = { perWait: 10, msMin: 1_000, msMax: 60_000 } as const;
 
 export class Alarms {
-  /** See footprint.ts. */
+  /** The estimated memory use of all alarm state, in bytes. See footprint.ts. */
   memoryBytes = 0;
-  /** As of the last envelope; 0 for never. */
+  /**
+   * The log time by which alarms need the next log entry, or 0 if they need none. It is updated after each
+   * batch of commands.
+   */
   nextDueMs = 0;
-  /** The last start, change of leader, lost node or long gap that this process knows of. No part of the state, which has it only for present rules. */
+  /**
+   * The log time of the last disruption that this process saw: a startup, a leader change, a lost node or a
+   * long gap between entries. It is not replicated, because the replicated state tracks disruptions only
+   * while rules exist.
+   */
   troubleMs = 0;
   #seenMs = 0;
   readonly #host: Host;
-  /** By name, oldest first. */
+  /** The alarm rules by name, oldest first. */
   readonly #rules = new Map<string, AlarmRule>();
   readonly #trie = new TopicTrie<AlarmRule>();
-  /** By the numbers of their rules. */
+  /** The cached lists of matching rules that topics share, keyed by the comma-separated rule numbers. */
   readonly #matches = new Map<string, AlarmMatch>();
-  /** By topic, oldest first. */
+  /** The alarm messages that are not published yet, keyed by alarm topic, oldest first. */
   readonly #unsent = new Map<string, records.Unsent>();
-  /** The last deciding reading of each watch that has flapped in this envelope. Its further changes would cost time, and cancel out. */
+  /**
+   * The watches whose alarm has flapped in the current batch of commands, each with its latest reading that
+   * would raise or clear the alarm. Readings in between are skipped, because they would cost time and cancel
+   * out.
+   */
   readonly #flapping = new Map<Watch, Reading>();
-  /** The first message after a change of the rules builds it. */
+  /**
+   * Selects the rules to evaluate for a message. It is rebuilt for the first message after the rules change.
+   */
   #selector: RuleSelector | null = null;
-  /** The last result of `keptValue`, so that the rules that keep the same value share one copy. */
+  /**
+   * The last result of `keptValue`, cached so that rules that store the same field value share one string.
+   */
   #keptValue = "";
   #uptime = new Uptime();
   #turn = 0;
@@ -90,7 +111,10 @@ export class Alarms {
     return this.#rules.size;
   }
 
-  /** Until the last rule has gone, and its last message. */
+  /**
+   * Whether alarms need any processing. It stays true until the last rule is removed and the last alarm
+   * message is published.
+   */
   get isInUse(): boolean {
     return this.size > 0 || this.#unsent.size > 0 || this.nextDueMs !== 0;
   }
@@ -107,22 +131,31 @@ export class Alarms {
     return this.#rules.values();
   }
 
-  /** What a name that is not known yet adds. */
+  /** Returns the bytes of memory that alarm rules would reserve for a new topic with this name. */
   costOfName(name: string): number {
     return this.#notWatching(name).reduce((bytes, rule) => bytes + watchCost(rule.name, name), 0);
   }
 
-  /** What the known names without a watch add to a rule. */
+  /**
+   * Returns the bytes of memory that a rule reserves for the known topics that match `filter` but that it
+   * does not watch yet.
+   */
   costOfRule(name: string, filter: string): number {
     return this.#unwatched(name, filter).reduce((bytes, topic) => bytes + watchCost(name, topic), 0);
   }
 
-  /** A topic has come or gone, or is expected. */
+  /**
+   * Reserves memory for watching a topic that was created or is expected (`sign` is 1), or releases that
+   * memory when the topic is gone (`sign` is -1).
+   */
   named(name: string, user: string, sign: 1 | -1): void {
     for (const rule of this.#notWatching(name)) this.#charge(user, watchCost(rule.name, name), sign);
   }
 
-  /** A rule that is replaced keeps the alarms which it could have raised itself, so that a new threshold does not repeat them. */
+  /**
+   * Adds or replaces an alarm rule. A replacement keeps the raised alarms that it could have raised itself,
+   * so that changing a threshold does not publish them again.
+   */
   set(name: string, settings: AlarmSettings): void {
     if (this.size === 0) this.#uptime.lastMs = this.#host.timeMs;
     const rule = this.get(name) ?? new AlarmRule(this.#host.takeSource(), name, settings);
@@ -159,7 +192,10 @@ export class Alarms {
     this.#changed.add(item);
   }
 
-  /** A will is no sign of life. */
+  /**
+   * Evaluates a new message against its topic's alarm rules. Silence rules ignore will messages, because
+   * those do not show that the device is alive.
+   */
   offer(topic: AlarmedTopic, message: StoredMessage, isWill: boolean): void {
     const rules = this.#rulesOf(topic);
     if (rules.length === 0) return;
@@ -174,7 +210,10 @@ export class Alarms {
     }
   }
 
-  /** Before the messages are sent, and before a rule or a watch is changed by hand. */
+  /**
+   * Applies the deferred readings of flapping alarms. Call it before publishing alarm messages, and before a
+   * command changes a rule or a watch.
+   */
   endFlapping(): void {
     if (this.#flapping.size === 0) return;
     for (const [watch, reading] of [...this.#flapping])
@@ -182,7 +221,10 @@ export class Alarms {
     this.#flapping.clear();
   }
 
-  /** `isCurrent` is false if the topic has had another message since. */
+  /**
+   * Applies a topic's last stored message to a rule that was just set. `isCurrent` is false if the topic has
+   * received a newer message since that one was read.
+   */
   takeLast(rule: AlarmRule, reading: LastReading, isCurrent: boolean): void {
     const isKnown = rule.watches.has(reading.topic);
     if (isKnown && (!isCurrent || rule.criteria.when === null)) return;
@@ -201,7 +243,10 @@ export class Alarms {
     this.#drop(watch);
   }
 
-  /** After retention has ended a topic, only a watch with nothing to tell goes with it. */
+  /**
+   * Stops watching a topic that was deleted. If the topic was only removed because retention emptied it,
+   * watches that are waiting or raised stay.
+   */
   topicGone(topic: AlarmedTopic, isDeleted: boolean): void {
     this.endFlapping();
     for (const rule of this.size === 0 ? [] : this.#rulesOf(topic)) {
@@ -210,7 +255,9 @@ export class Alarms {
     }
   }
 
-  /** Begins an envelope. */
+  /**
+   * Advances the alarm clock to the current log time. It is called at the start of each batch of commands.
+   */
   advance(): void {
     const { timeMs, slew } = this.#host;
     if (timeMs - this.#seenMs > 2 * BEATS.msMax) this.troubleMs = timeMs;
@@ -218,31 +265,40 @@ export class Alarms {
     if (this.size > 0) this.#touchUptime().advance(timeMs, this.nextDueMs, slew);
   }
 
-  /** The cluster takes no messages from now until the next envelope. */
+  /**
+   * Records that the cluster accepts no messages from now until the next batch of commands, so that this time
+   * does not count towards an alarm.
+   */
   noteOutage(): void {
     this.#seenMs = 0;
     if (this.size > 0) this.#touchUptime().isOutage = true;
   }
 
-  /** Some clients have had to come back since then. */
+  /**
+   * Starts a grace period that postpones alarms, because some clients were disconnected at `atMs` and need
+   * time to reconnect.
+   */
   beginGrace(atMs = this.#host.timeMs): void {
     this.troubleMs = Math.max(this.troubleMs, atMs);
     if (this.size > 0) this.#touchUptime().beginGrace(GRACE_MS, atMs);
   }
 
-  /** How long a waiting watch has waited, without the time in which the cluster took no messages. */
+  /** Returns how long a watch has been waiting, excluding time in which the cluster accepted no messages. */
   waitedMs(watch: Watch): number {
     return this.#uptime.nowMs - watch.heardMs;
   }
 
-  /** Restarts the wait of a waiting watch. An alarm that follows still reports when the silence began. */
+  /**
+   * Restarts the timer of a waiting watch. If the alarm is raised later, it still reports when the silence
+   * originally began.
+   */
   restartWait(watch: Watch): void {
     const { sinceMs } = watch;
     this.#begin(watch);
     watch.sinceMs = sinceMs;
   }
 
-  /** Raises the alarms that are due, until so many topics have unsent messages. */
+  /** Raises the alarms that are due, and stops once `unsentMax` alarm topics have unpublished messages. */
   raiseDue(unsentMax: number): void {
     for (const rule of this.#rules.values()) {
       while (rule.first !== null && this.#dueMsOf(rule.first) <= this.#host.timeMs) {
@@ -255,7 +311,7 @@ export class Alarms {
   /** Removes and yields the oldest unsent messages, until their number has reached `messagesMax`. */
   *takeUnsent(messagesMax: number): Iterable<records.Unsent> {
     let messages = 0;
-    // One iterator serves all, because each new one would step over the deleted entries again.
+    // Use a single iterator, because each new `Map` iterator would have to skip the deleted entries again.
     for (const unsent of this.#unsent.values()) {
       if (messages >= messagesMax) return;
       messages += unsent.payloads.length;
@@ -266,7 +322,7 @@ export class Alarms {
     }
   }
 
-  /** Ends an envelope. */
+  /** Recomputes `nextDueMs`. It is called at the end of each batch of commands. */
   schedule(): void {
     this.#flapping.clear();
     let dueMs = this.#unsent.size > 0 ? 1 : Number.POSITIVE_INFINITY;
@@ -296,7 +352,7 @@ export class Alarms {
     for (const unsent of this.#unsent.values()) write(out, unsent);
   }
 
-  /** See `Loader.take`. */
+  /** Loads an alarm record, or returns false for any other record. See `Loader.take`. */
   take({ key, value }: StateRecord, waits: (bytes: number) => void): boolean {
     if (!key.startsWith("w/")) return false;
     const number = numberOf("w", key);
@@ -314,7 +370,10 @@ export class Alarms {
     return true;
   }
 
-  /** After the last record. Throws `FatalError` `store_corrupt`. */
+  /**
+   * Rebuilds the rules and watches after the last record is loaded. Throws `FatalError` `store_corrupt` if
+   * the records are inconsistent.
+   */
   loaded(): void {
     const { rules, watches, unsent } = this.#loading;
     this.#loading = { rules: [], watches: [], unsent: [] };
@@ -453,19 +512,28 @@ export class Alarms {
     return names;
   }
 
-  /** To the user of the watched topic, who could otherwise take the memory of all through an administrator's rule. */
+  /**
+   * Charges or refunds alarm memory to the user who created the watched topic. Without the charge, that user
+   * could exhaust everyone's memory through an administrator's rule.
+   */
   #charge(user: string, bytes: number, sign: 1 | -1): void {
     this.memoryBytes += sign * bytes;
     this.#host.holdings.count(user, sign).topicMemory += sign * bytes;
   }
 
-  /** For a name without a watch, if it is known. */
+  /**
+   * Charges or refunds the memory reserved for a topic that the rule does not watch yet. Does nothing for an
+   * unknown topic.
+   */
   #chargeName(rule: AlarmRule, name: string, sign: 1 | -1): void {
     const user = this.#host.topics.userOf(name);
     if (user !== undefined) this.#charge(user, watchCost(rule.name, name), sign);
   }
 
-  /** A raised alarm counts among the topics and the retained messages. */
+  /**
+   * Charges or refunds the memory of a watch. A raised alarm's topic and retained message are excluded,
+   * because they are already counted with all other topics and retained messages.
+   */
   #chargeWatch({ rule, topic, user, phase }: Watch, sign: 1 | -1): void {
     this.#charge(
       user,

@@ -1,5 +1,5 @@
 /**
- * The bytes of the commands about alarms, after their code.
+ * The binary encoding of the alarm commands. These fields follow the command code:
  *
  *     set      name filter count [where]... when until forMs
  *     watch    name revision troubleMs count [topic position sinceMs countedFromMs verdict value]... isLast

@@ -1,19 +1,25 @@
-/** The commands about alarms, since behaviour 8. */
+/** Defines the commands that manage alarm rules. Added in cluster version 8. */
 
-/** Conditions are kept as they were written; src/base/fields/syntax.ts reads them. */
+/**
+ * The settings of an alarm rule. Conditions are stored as source text, which src/base/fields/syntax.ts
+ * parses.
+ */
 export interface AlarmSettings {
   readonly filter: string;
-  /** Only the messages that meet all of these count. */
+  /** Conditions that select messages. The rule ignores a message unless it meets all of them. */
   readonly where: readonly string[];
-  /** "" in a rule about silence. */
+  /** The condition that raises the alarm, or "" for a rule that detects silent topics. */
   readonly when: string;
-  /** "" if an alarm ends as soon as `when` does not hold. */
+  /** The condition that clears the alarm, or "" to clear it as soon as `when` is false. */
   readonly until: string;
-  /** How long the silence or the condition has to last. */
+  /** How long the silence or condition must last before the alarm is raised. */
   readonly forMs: number;
 }
 
-/** Adds a rule or replaces it. The topics that exist already follow in `watch-topics`. */
+/**
+ * Adds or replaces an alarm rule. Existing topics are added to the rule afterwards, by `watch-topics`
+ * commands.
+ */
 export interface SetAlarmCommand {
   readonly kind: "set-alarm";
   readonly name: string;
@@ -21,36 +27,46 @@ export interface SetAlarmCommand {
 }
 
 /**
- * What a message means to a rule. "between": neither `when` nor `until` holds. "none": it decides nothing, which is all that a rule
- * about silence needs to know.
+ * The results of evaluating a message against an alarm rule. "between" means that neither `when` nor `until`
+ * is true. "none" means that the message decides nothing; silence rules always get this result, because only
+ * the message's arrival matters to them.
  */
 export const VERDICTS = ["none", "holds", "between", "ends", "unreadable"] as const;
 
 export interface Reading {
   readonly verdict: (typeof VERDICTS)[number];
-  /** The text of the field; "" for none. */
+  /** The text of the evaluated payload field, or "" if there is none. */
   readonly value: string;
 }
 
-/** The last message of a topic, which the machine does not keep. */
+/**
+ * The result of evaluating a topic's last stored message against a new alarm rule. A command carries it,
+ * because the state machine does not keep messages.
+ */
 export interface LastReading extends Reading {
   readonly topic: string;
-  /** The topic's newest position. If a message has come since, that one counts. */
+  /**
+   * The stream position of the topic's newest message when it was read. A message that has arrived since
+   * takes precedence.
+   */
   readonly position: number;
-  /** The message's time, and the same moved on by the time for which the cluster has been down since. */
+  /** The message's timestamp. `countedFromMs` is that timestamp plus the cluster's downtime since then. */
   readonly sinceMs: number;
   readonly countedFromMs: number;
 }
 
-/** One page of the topics that a rule found when it was set. */
+/** Adds one page of existing topics to an alarm rule that was just set. */
 export interface WatchTopicsCommand {
   readonly kind: "watch-topics";
   readonly name: string;
-  /** Of the rule by which the readings were judged. */
+  /** The revision of the rule against which the readings were evaluated. */
   readonly revision: number;
-  /** See `Alarms.troubleMs`. */
+  /**
+   * The log time of the last disruption, such as a leader change, that the submitting process saw. See
+   * `Alarms.troubleMs`.
+   */
   readonly troubleMs: number;
-  /** Newest first, also from one page to the next. */
+  /** The evaluated last message of each topic, sorted newest first across all pages. */
   readonly readings: readonly LastReading[];
   readonly isLast: boolean;
 }
@@ -63,21 +79,24 @@ export interface RemoveAlarmCommand {
 export interface MuteAlarmCommand {
   readonly kind: "mute-alarm";
   readonly name: string;
-  /** 0 ends the muting. */
+  /** How long to mute the rule, or 0 to unmute it. */
   readonly forMs: number;
 }
 
-/** Stops watching a topic until its next message. */
+/** Makes an alarm rule stop watching a topic until the topic's next message. */
 export interface ForgetTopicCommand {
   readonly kind: "forget-topic";
   readonly name: string;
   readonly topic: string;
 }
 
-/** Restarts the waits of silence rules, because a process refuses writes for lack of disk space. */
+/**
+ * Restarts the timers of silence alarms. A process submits it while it rejects writes for lack of disk space,
+ * since the affected topics only appear silent.
+ */
 export interface RestartSilencesCommand {
   readonly kind: "restart-silences";
-  /** It applies to the topics that these users created, or to all topics if the list is empty. */
+  /** The users whose topics are affected. An empty list means all topics. */
   readonly users: readonly string[];
 }
 
@@ -89,5 +108,7 @@ export type AlarmCommand =
   | ForgetTopicCommand
   | RestartSilencesCommand;
 
-/** These decide results, so they change only with a behaviour. */
+/**
+ * Limits on alarm rules. They affect the results of commands, so changing one requires a new cluster version.
+ */
 export const ALARM_LIMITS = { rulesMax: 1_000, wheresMax: 8, msMax: 3_660 * 24 * 3_600_000 } as const;

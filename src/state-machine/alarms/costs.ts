@@ -1,27 +1,40 @@
-/** The memory of alarms; see footprint.ts. */
+/** Estimates the memory use of alarms. See footprint.ts. */
 import { COSTS, newTopicCost, textCost } from "../footprint.js";
 import { SHOWN_TOPIC_CHARACTERS_MAX } from "./alarm-message.js";
 import type { AlarmSettings } from "./commands.js";
 import { VALUE_CHARACTERS_MAX } from "./criteria.js";
 
-/** A rule with its place in the trie and its empty table, and each topic in that table. */
+/**
+ * The fixed memory cost of an alarm rule, including its trie entry and its empty map of watched topics. Each
+ * topic in that map adds `WATCH_BYTES`.
+ */
 const RULE_BYTES = 1_200;
 export const WATCH_BYTES = 220;
 
-/** A condition is kept as text, and as a path with up to one step for two characters. */
+/**
+ * Returns the estimated memory of an alarm rule, in bytes. Each condition is held both as text and as a
+ * parsed path, which has up to one step for every two characters.
+ */
 export function ruleCost(name: string, { filter, where, when, until }: AlarmSettings): number {
   const conditions = [...where, when, until].reduce((bytes, text) => bytes + 8 * textCost(text), 0);
   return RULE_BYTES + textCost(name) + 2 * textCost(filter) + conditions;
 }
 
-/** One name under one rule. It counts from when the name is known, since nothing can refuse the message that makes the watch. */
+/**
+ * Returns the bytes of memory needed to watch one topic under one rule. They are reserved as soon as the
+ * topic name is known, because the message that creates the watch cannot be rejected.
+ */
 export function watchCost(rule: string, topic: string): number {
-  // Removing a rule makes a message for each of its raised alarms at once.
+  // Reserve memory for one queued message, because removing a rule queues a message for all its raised alarms
+  // at once.
   const unsent = WATCH_BYTES + payloadBytes(rule, topic);
   return WATCH_BYTES + textCost(topic) + VALUE_CHARACTERS_MAX + unsent + raisedCost(rule, topic);
 }
 
-/** The part of `watchCost` that is set aside for the topic and the retained message of the alarm. A large body counts twice. */
+/**
+ * Returns the part of `watchCost` that is reserved for a raised alarm's topic and retained message. The
+ * payload is counted twice, as large message bodies are.
+ */
 export function raisedCost(rule: string, topic: string): number {
   const retained = COSTS.retained + COSTS.leaf + COSTS.branch + COSTS.buffer;
   return newTopicCost(topic) + rule.length + retained + 2 * payloadBytes(rule, topic);

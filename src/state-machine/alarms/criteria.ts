@@ -1,4 +1,7 @@
-/** The conditions of an alarm rule, and what they make of a message. The scanner thus decides replicated results. */
+/**
+ * Parses the conditions of an alarm rule and evaluates messages against them. The results are replicated, so
+ * the payload field scanner must behave identically on all nodes.
+ */
 
 import { type Comparable, comparableOf, meets } from "../../base/fields/field-value.js";
 import type { Fields } from "../../base/fields/scanner.js";
@@ -11,7 +14,10 @@ import { ALARM_LIMITS } from "./commands.js";
 export const NO_READING: Reading = Object.freeze({ verdict: "none", value: "" });
 
 export const VALUE_CHARACTERS_MAX = 64;
-/** The cluster's other topics carry alarms or their dead letters, by which rules would set each other off. */
+/**
+ * The only system topics that an alarm rule may watch. The others carry alarms or their dead letters, through
+ * which rules could trigger each other.
+ */
 const WATCHED_PREFIXES = [CLIENTS_PREFIX, "$SYS/broker/connection/"];
 
 function conditionOf(name: string, text: string): Condition {
@@ -23,24 +29,29 @@ function conditionOf(name: string, text: string): Condition {
 }
 
 export class Criteria {
-  /** `null` in a rule about silence. */
+  /** The condition that raises the alarm, or `null` for a rule that detects silent topics. */
   readonly when: Condition | null;
   readonly until: Condition | null;
   readonly where: readonly Condition[];
 
-  /** Throws unless `problemOfAlarm` has passed the settings. */
+  /**
+   * Parses the conditions, and throws if one is invalid. Validate the settings with `problemOfAlarm` first.
+   */
   constructor({ where, when, until }: AlarmSettings) {
     this.where = where.map((text) => conditionOf("where", text));
     this.when = when === "" ? null : conditionOf("when", when);
     this.until = until === "" ? null : conditionOf("until", until);
   }
 
-  /** The fields that `read` looks at. */
+  /** The paths of all payload fields that the conditions refer to. */
   get paths(): FieldPath[] {
     return [...this.where, this.when, this.until].filter((it) => it !== null).map(({ path }) => path);
   }
 
-  /** Whether a value that met the `when` of an earlier revision meets this one. */
+  /**
+   * Returns whether a value that met the `when` condition of the rule's previous revision also meets the
+   * current condition.
+   */
   stillHolds({ when: before }: Criteria, value: string): boolean {
     const { when } = this;
     return (
@@ -49,7 +60,10 @@ export class Criteria {
     );
   }
 
-  /** `null` for a message that the rule passes over. One that deletes a retained message is no report. */
+  /**
+   * Evaluates a message against the rule. Returns `null` if the rule ignores the message, because it does not
+   * match `where` or only deletes a retained message.
+   */
   read({ payload, retain }: Pick<StoredMessage, "payload" | "retain">, fields: Fields): Reading | null {
     const { when, until } = this;
     if (retain && payload.length === 0) return null;
@@ -68,10 +82,14 @@ export class Criteria {
   }
 }
 
-/** What firmware sends for a value that it does not have. */
+/** Matches the placeholders that device firmware sends for a missing value. */
 const NO_VALUE = /^(?:null|-?nan|)$/i;
 
-/** A missing value is neither equal to another nor unequal, unless the condition names it. */
+/**
+ * Returns whether a value meets a condition, or `null` if that cannot be decided. A placeholder such as
+ * "null" or "NaN" is neither equal nor unequal to anything, unless the condition itself compares with a
+ * placeholder.
+ */
 function judged(value: Comparable | undefined, condition: Condition): boolean | null {
   const isMissing = value?.number === null && NO_VALUE.test(value.text ?? "");
   return isMissing && !NO_VALUE.test(condition.text) ? null : meets(value, condition);
@@ -81,7 +99,10 @@ function isSameField(one: Condition, other: Condition): boolean {
   return JSON.stringify(one.path) === JSON.stringify(other.path);
 }
 
-/** A copy, since a part of a string keeps the whole alive. Half a character would not come back from a record as it was. */
+/**
+ * Returns a truncated copy of a field value for storage. It copies because a V8 substring keeps the whole
+ * string in memory. It replaces a split surrogate pair, which would not survive encoding and decoding.
+ */
 export function keptValue(value: string): string {
   return Array.from(value.slice(0, VALUE_CHARACTERS_MAX).toWellFormed()).join("");
 }
@@ -97,14 +118,16 @@ export function isSameSettings(one: AlarmSettings, other: AlarmSettings): boolea
   );
 }
 
-/** Both are about silence or both about a condition, and they look at the same messages. */
+/**
+ * Returns whether two rules are of the same type (silence or condition) and have the same `where` conditions.
+ */
 export function isSameKind(one: AlarmSettings, other: AlarmSettings): boolean {
   return (
     (one.when === "") === (other.when === "") && JSON.stringify(one.where) === JSON.stringify(other.where)
   );
 }
 
-/** Why there can be no such rule; `null` if there can. */
+/** Validates an alarm rule. Returns an error message, or `null` if the rule is valid. */
 export function problemOfAlarm(name: string, settings: AlarmSettings): string | null {
   const { filter, where, when, until, forMs } = settings;
   if (!isConsumerName(name))

@@ -1,24 +1,38 @@
-/** Scans a message once for all alarm rules, and skips those whose `where` asks for another value. */
+/**
+ * Scans a message once for all alarm rules, and skips the rules whose `where` condition requires a different
+ * field value.
+ */
 import { EqualityIndex } from "../../base/fields/equality-index.js";
 import { FieldScanner, type Fields } from "../../base/fields/scanner.js";
 import type { Condition } from "../../base/fields/syntax.js";
 import type { AlarmRule } from "./alarm-rule.js";
 
-/** Testing fewer rules one by one is as fast as an index. */
+/**
+ * The minimum number of rules for which an index is built. With fewer rules, testing each is just as fast.
+ */
 const INDEXED_RULES_MIN = 8;
-/** Bounds the memory of all indexes together, because many lists may repeat the same rules. */
+/**
+ * The maximum total number of rules in all indexes. It bounds memory, because a rule can appear in many
+ * indexes.
+ */
 const INDEXED_RULES_MAX = 10_000;
 
 interface RuleIndex {
   readonly byEquality: EqualityIndex<AlarmRule>;
-  /** The rules without an equality in their `where`. */
+  /** The rules that cannot be indexed, because their `where` has no equality condition. */
   readonly others: readonly AlarmRule[];
 }
 
-/** A cache that changes no result. It is valid until a rule changes. */
+/**
+ * Selects the alarm rules that may apply to a message. It is only an optimization and never changes a result.
+ * It must be discarded when any rule changes.
+ */
 export class RuleSelector {
   readonly scanner: FieldScanner;
-  /** By the list that the topics with the same rules share. */
+  /**
+   * The index for each list of rules. Topics that match the same rules share one list, and therefore one
+   * index.
+   */
   readonly #indexes = new Map<readonly AlarmRule[], RuleIndex>();
   #indexedRules = 0;
 
@@ -26,7 +40,7 @@ export class RuleSelector {
     this.scanner = new FieldScanner([...all].flatMap(({ criteria }) => criteria.paths));
   }
 
-  /** Returns those of a topic's rules whose `where` the fields may meet, oldest first. */
+  /** Returns the rules whose `where` conditions may match the message's fields, oldest first. */
   candidates(rules: readonly AlarmRule[], fields: Fields): readonly AlarmRule[] {
     const index = rules.length < INDEXED_RULES_MIN ? undefined : this.#indexOf(rules);
     if (index === undefined) return rules;
@@ -48,7 +62,10 @@ export class RuleSelector {
   }
 }
 
-/** Indexes each rule by the value that the fewest rules ask for, such as a sensor's id and not its model. */
+/**
+ * Builds an index that files each rule under its most selective equality condition, such as a sensor's id
+ * rather than its model.
+ */
 function newIndex(rules: readonly AlarmRule[]): RuleIndex {
   const uses = new Map<string, number>();
   const usesOf = ({ text }: Condition): number => uses.get(text) ?? 0;

@@ -1,9 +1,10 @@
-/** Finds the silences that may only be the result of refused writes. */
+/** Finds watched topics that may appear silent only because writes to them were rejected. */
 import type { AlarmRule, Watch } from "./alarm-rule.js";
 import type { AlarmsView } from "./alarms.js";
 
 /**
- * A wait is restarted only after this fraction of it has passed. This decides results, so it cannot change.
+ * The fraction of a silence timer that must have elapsed before the timer is restarted. It affects replicated
+ * results, so it must not change.
  */
 export const RESTART_AFTER_RATIO = 0.1;
 
@@ -11,7 +12,7 @@ export function silenceRules(alarms: AlarmsView): readonly AlarmRule[] {
   return [...alarms.all()].filter(({ settings }) => settings.when === "");
 }
 
-/** The watches that a `RestartSilencesCommand` with these users restarts. */
+/** Yields the watched topics whose silence timer a `RestartSilencesCommand` for these users would restart. */
 export function* silencesOf(alarms: AlarmsView, users: readonly string[]): Generator<Watch, void> {
   const named = new Set(users);
   for (const { watches, settings } of silenceRules(alarms)) {

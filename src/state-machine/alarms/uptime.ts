@@ -1,27 +1,38 @@
 /**
- * A clock that runs only while the cluster can take messages. While an alarm waits, the leader has to write an entry by a known time. If
- * that comes late, or from another leader, the gap before it does not count: the cluster was down, asleep or without a majority, or its
- * clock has leapt.
+ * A clock for alarms that runs only while the cluster can accept messages. While an alarm is waiting, the
+ * leader must write a log entry by a known time. If that entry is late or comes from a new leader, the gap
+ * before it is not counted: the cluster was down, suspended or without a quorum, or its clock jumped.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 
-/** A tick that is later than this shows that the leader stood still. */
+/** How late an expected log entry may be before the leader is considered to have stalled. */
 const LATE_MS = 1_000;
-/** A device notices a dead node after one and a half keep-alive periods, commonly 90 seconds, and backs off for up to two minutes. */
+/**
+ * How long alarms are postponed after an outage, so that devices can reconnect. A device detects a dead node
+ * after 1.5 keep-alive periods, commonly 90 seconds, and then backs off for up to two minutes.
+ */
 export const GRACE_MS = 300_000;
-/** After a mere stall the connections are still there, and only what waits in them has to be read. */
+/**
+ * The grace period after a stall, as a multiple of the stall's length. It can be short, because connections
+ * survive a stall and only their buffered data has to be read.
+ */
 const GRACE_PER_LATE_MS = 3;
-/** A node that fails again and again must not hold back all alarms for ever. */
+/**
+ * The longest that grace periods can postpone an alarm, so that a repeatedly failing node cannot suppress all
+ * alarms forever.
+ */
 const HELD_MS_MAX = 3 * GRACE_MS;
 
 export class Uptime {
-  /** The log's time of the last envelope. */
+  /** The log time of the last applied batch of commands. */
   lastMs = 0;
-  /** The gap up to the next envelope does not count. */
+  /** Whether the time until the next batch of commands counts as downtime. */
   isOutage = false;
   #downMs = 0;
-  /** When clients last had to come back, and by when they should have. */
+  /**
+   * The log time at which clients were last forced to reconnect. They are expected back by `#graceEndsMs`.
+   */
   #troubleMs = 0;
   #graceEndsMs = 0;
 
@@ -29,7 +40,10 @@ export class Uptime {
     return this.lastMs - this.#downMs;
   }
 
-  /** `owedMs` is 0 if no entry was owed. The log's time may have run fast by the fraction `slew`. */
+  /**
+   * Advances the clock to log time `timeMs`, excluding downtime. `owedMs` is the time by which a log entry
+   * was expected, or 0 if none was. `slew` is the fraction by which log time may have run fast.
+   */
   advance(timeMs: number, owedMs: number, slew: number): void {
     const { lastMs, isOutage } = this;
     const lateMs = owedMs === 0 ? 0 : timeMs - Math.max(owedMs, lastMs);
@@ -41,13 +55,18 @@ export class Uptime {
     } else this.#downMs += Math.floor(slew * timeMs) - Math.floor(slew * lastMs);
   }
 
-  /** Some clients have lost their connections. */
+  /**
+   * Starts or extends the grace period in which alarms are postponed while disconnected clients reconnect.
+   */
   beginGrace(graceMs = GRACE_MS, atMs = this.lastMs): void {
     this.#troubleMs = Math.max(this.#troubleMs, atMs);
     this.#graceEndsMs = Math.max(this.#graceEndsMs, atMs + graceMs);
   }
 
-  /** The log's time at which a wait ends that began at `fromMs` of this clock. */
+  /**
+   * Returns the log time at which a wait of `lengthMs` ends, allowing for downtime and any grace period.
+   * `fromMs` is the start of the wait on this clock.
+   */
   endOf(fromMs: number, lengthMs: number, ruleSetMs: number): number {
     const endMs = fromMs + lengthMs + this.#downMs;
     const latestMs = Math.max(endMs, ruleSetMs) + HELD_MS_MAX;

@@ -1,5 +1,6 @@
 /**
- * The bytes of the commands about consumers, after their code. A number that may be missing is written plus one, with 0 for none.
+ * The binary encoding of the consumer commands. An optional number is stored as its value plus one, or 0 if
+ * it is absent. These fields follow the command code:
  *
  *     put      name revision settings seek pause redrives
  *     delete   consumer
@@ -40,7 +41,7 @@ const FIRST_BYTE = 0x38;
 const PAUSES = [null, false, true] as const;
 const ACTIONS = ["redrive", "discard"] as const;
 const TARGETS = ["job", "letter", "letters"] as const;
-/** Flags of a fill. */
+/** The flag bits of an encoded `fill` command. */
 const REDRIVE = 1;
 const HAS_AS_OF = 2;
 

@@ -1,64 +1,96 @@
-/** The commands about consumers, since behaviour 6. */
+/** Defines the commands that manage consumers and their jobs. Added in cluster version 6. */
 import type { OutgoingMessage } from "../topics/commands.js";
 
-/** Times are in milliseconds. */
+/** The configuration of a consumer. All durations are in milliseconds. */
 export interface ConsumerSettings {
   readonly filters: readonly string[];
-  /** The user with whose grants it reads; "" to read everything. */
+  /** The user with whose permissions the consumer reads, or "" for unrestricted access. */
   readonly user: string;
-  /** The users and groups that may pull, besides `user` and administrators. Without it the grants decide. Since behaviour 7. */
+  /**
+   * The users and groups that may pull jobs, in addition to `user` and administrators. If absent, read
+   * permissions on the filters decide. Added in cluster version 7.
+   */
   readonly workers?: readonly string[];
-  /** "topic": each topic has at most one open job, and its messages come in order. */
+  /**
+   * The delivery order. With "topic", each topic has at most one leased job at a time, so its messages are
+   * processed in order.
+   */
   readonly order: "none" | "topic";
   readonly maxOpen: number;
-  /** The length of a lease, and the time that an endpoint has to answer. */
+  /** How long a worker has to acknowledge a leased job, or a push endpoint has to respond. */
   readonly ackWaitMs: number;
   readonly maxAttempts: number;
-  /** The pause after the first failed attempt, after the second, and so on. */
+  /** The retry delays after the first failed attempt, after the second, and so on. */
   readonly backoffMs: readonly number[];
-  /** An operator gave `maxAttempts` or `backoffMs`, so an endpoint's 500 always spends an attempt. Since behaviour 7. */
+  /**
+   * Whether an operator set `maxAttempts` or `backoffMs` explicitly. If so, an HTTP 500 from the endpoint
+   * always uses up an attempt. Added in cluster version 7.
+   */
   readonly hasOwnRetries?: true;
-  /** When the endpoint has taken nothing for so long, a message that it keeps refusing is given up. Since behaviour 7. */
+  /**
+   * How long the endpoint may accept nothing before a message that it keeps rejecting becomes a dead letter.
+   * Added in cluster version 7.
+   */
   readonly giveUpMs?: number;
-  /** Where it is pushed, with its secrets, as JSON that the state machine does not read; "" if workers pull it. */
+  /**
+   * The push destination and its secrets, as JSON that the state machine does not parse, or "" for a pull
+   * consumer.
+   */
   readonly destination: string;
 }
 
-/** A `seek` beyond the head means the head. */
+/**
+ * A `seek` position that skips all existing messages. Any position beyond the newest message is clamped to
+ * that message.
+ */
 export const SEEK_LATEST = 2 ** 52;
 
-/** Makes or changes a consumer. */
+/** Creates or updates a consumer. */
 export interface PutConsumerCommand {
   readonly kind: "put-consumer";
   readonly name: string;
-  /** That of the consumer which the submitter saw, 0 for none. With any other the command fails (`consumer_changed`). */
+  /**
+   * The expected revision of the consumer, or 0 if it should not exist yet. On a mismatch the command fails
+   * with `consumer_changed`.
+   */
   readonly revision: number;
   readonly settings: ConsumerSettings;
-  /** The consumer goes on after this position; `null` leaves it where it is, and a new one at the head. */
+  /**
+   * The stream position after which the consumer continues. With `null`, an existing consumer keeps its
+   * position and a new one starts after the newest message.
+   */
   readonly seek: number | null;
   readonly isPaused: boolean | null;
-  /** Its dead letters are offered again. */
+  /** Whether to deliver the consumer's dead letters again. */
   readonly redrives: boolean;
 }
 
 export interface OfConsumer {
-  /** Its number. */
+  /** The number that identifies the consumer. */
   readonly consumer: number;
 }
 
-/** Leases up to `max` jobs. If there are none, the pull waits in the state. A `max` of 0 withdraws the pull that waits. */
+/**
+ * Leases up to `max` jobs to a worker. If none is available, the request waits in the replicated state. A
+ * `max` of 0 cancels a waiting request.
+ */
 export interface PullCommand extends OfConsumer {
   readonly kind: "pull";
-  /** Unique within the submitting process. */
+  /** The id of the pull request, unique within the submitting process. */
   readonly pull: number;
   readonly max: number;
   readonly waitMs: number;
 }
 
 /**
- * Workers say the first four. A node gives back a job that it did not deliver ("release"), and drops one that is not to be
- * delivered ("skip") or whose message retention has removed ("lost"). With "failed" the machine decides whether the message or the endpoint is
- * to blame; since behaviour 7. The order is part of the format.
+ * The outcomes that an acknowledgement can report for a job. The order is part of the binary format. Workers
+ * send the first four, and nodes send the rest:
+ *
+ * - "release" returns a job that the node did not deliver.
+ * - "skip" drops a job that must not be delivered.
+ * - "lost" drops a job whose message retention has removed.
+ * - "failed" lets the state machine decide whether the message or the endpoint is at fault. Added in cluster
+ *   version 7.
  */
 export const ACK_OUTCOMES = ["done", "retry", "extend", "dead", "release", "skip", "lost", "failed"] as const;
 
@@ -66,9 +98,12 @@ export interface Acknowledgement {
   readonly job: number;
   readonly lease: number;
   readonly outcome: (typeof ACK_OUTCOMES)[number];
-  /** For "retry"; `null` for the consumer's back-off. For "failed", the least rest that the endpoint has asked for. */
+  /**
+   * The delay before the next attempt. With "retry", `null` selects the consumer's backoff. With "failed", it
+   * is the minimum delay that the endpoint requested.
+   */
   readonly afterMs: number | null;
-  /** For "retry", "dead" and "failed"; may be "". */
+  /** The failure reason for the outcomes "retry", "dead" and "failed". It may be empty. */
   readonly reason: string;
 }
 
@@ -77,73 +112,99 @@ export interface AckCommand extends OfConsumer {
   readonly acks: readonly Acknowledgement[];
 }
 
-/** Where a job's message is stored. */
+/** Identifies the stored message that a job delivers. */
 export interface JobSource {
   readonly position: number;
   readonly topicId: number;
-  /** The id of the topic in whose order it goes. For a dead letter that is the original's. */
+  /**
+   * The id of the topic within which the job is ordered. For a dead letter, this is the original message's
+   * topic.
+   */
   readonly lane: number;
-  /** Of its payload and properties. */
+  /** The size of the message's payload and properties. */
   readonly bytes: number;
 }
 
-/** The leader adds a page of the backlog, or of the dead letters, to the consumer's table. */
+/** Adds a page of backlog messages or dead letters to a consumer's job table. The leader submits it. */
 export interface FillCommand extends OfConsumer {
   readonly kind: "fill";
   readonly revision: number;
   readonly isRedrive: boolean;
-  /** `jobs` are all its messages above `after` and up to `through`. */
+  /**
+   * The start of the page. `jobs` lists all of the consumer's messages with positions above `after`, up to
+   * and including `through`.
+   */
   readonly after: number;
   readonly through: number;
   /** The highest position above `after` at which the leader's retention has removed a matching message; 0 for none. */
   readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
-  /** The leader has passed over the topics with bookmarks, as of this `Consumer.nextNumber`. Since behaviour 7. */
+  /**
+   * The value of `Consumer.nextNumber` when the leader read the page. The leader skipped the topics that were
+   * bookmarked for later reading, so the page is valid only while that value is unchanged. Added in cluster
+   * version 7.
+   */
   readonly asOf?: number;
 }
 
-/** `jobs` are all the messages of a bookmark's topic from its position up to `through`. */
+/**
+ * A page of one topic's backlog. `jobs` lists all of the topic's messages from its bookmark (the position at
+ * which reading was suspended) up to `through`.
+ */
 export interface LaneFill {
-  /** Its number. */
+  /** The bookmark's number in the consumer's job table. */
   readonly bookmark: number;
   readonly through: number;
   readonly jobs: readonly JobSource[];
 }
 
-/** The leader adds the next messages of topics whose lanes have run low. Since behaviour 7. */
+/**
+ * Refills the per-topic job queues (lanes) of a consumer that are nearly empty. The leader submits it. Added
+ * in cluster version 7.
+ */
 export interface FillLanesCommand extends OfConsumer {
   readonly kind: "fill-lanes";
   readonly revision: number;
-  /** Retention has removed some of their messages. */
+  /** Whether retention removed messages of these topics before they could be read. */
   readonly hasLoss: boolean;
   readonly lanes: readonly LaneFill[];
 }
 
-/** A dead letter. No other letter of its topic lies above `after` and below it; the closer `after` is to the one before, the less the state has to keep. */
+/**
+ * Identifies a dead letter. Its topic has no other dead letter between `after` and `position`. The closer
+ * `after` is to the previous dead letter, the fewer position ranges the state has to store.
+ */
 export interface LetterSource extends JobSource {
   readonly after: number;
 }
 
 /**
- * An operator redrives or discards one job. It fails with `job_not_found` if the job is finished or the letter no longer dead. An
- * unfinished job that is redriven is tried now, and a dead letter becomes a job again. Since behaviour 7.
+ * Retries ("redrive") or discards a job at an operator's request. A redrive retries an unfinished job
+ * immediately, and turns a dead letter back into a job. The command fails with `job_not_found` if the job is
+ * finished or the dead letter was already handled. Added in cluster version 7.
  */
 export interface SteerJobCommand extends OfConsumer {
   readonly kind: "steer-job";
   readonly action: "redrive" | "discard";
-  /** The number of an unfinished job, one dead letter, or all of them. */
+  /** What to act on: the number of an unfinished job, one dead letter, or "letters" for all dead letters. */
   readonly target: number | LetterSource | "letters";
 }
 
-/** The leader supplies the dead letter of a job that has failed, since the machine holds no bodies. */
+/**
+ * Publishes the dead letter of a failed job. The leader supplies the content, because the state machine does
+ * not hold message bodies.
+ */
 export interface BuryCommand extends OfConsumer {
   readonly kind: "bury";
   readonly job: number;
-  /** `null` if the message is gone. */
+  /** The content of the dead letter, or `null` if the original message is no longer stored. */
   readonly letter: Pick<OutgoingMessage, "payload" | "contentType" | "properties"> | null;
 }
 
-/** A message that a bridge has got from the other broker. It counts only from the process that has claimed the bridge. */
+/**
+ * Stores a message that a bridge received from the remote broker. It is accepted only from the process that
+ * has claimed the bridge.
+ */
 export interface ReceiveCommand extends OfConsumer {
   readonly kind: "receive";
   readonly topic: string;
@@ -152,12 +213,16 @@ export interface ReceiveCommand extends OfConsumer {
 }
 
 /**
- * "gone" pauses the consumer. The last three are a bridge's: "linked" has the protocol as its reason, "refused" counts a message
- * that came in and cannot be stored, and "note" only sets the last error. The order is part of the format.
+ * The states that can be reported for a push endpoint. The order is part of the binary format. "gone" pauses
+ * the consumer. The last three apply only to bridges: "linked" reports a connection, with the protocol as its
+ * reason; "refused" counts an incoming message that cannot be stored; and "note" only sets the last error.
  */
 export const ENDPOINT_STATES = ["up", "down", "gone", "linked", "refused", "note"] as const;
 
-/** The pushing process says how the endpoint is doing, so that every node can show it. */
+/**
+ * Reports the state of a push endpoint, so that every node can display it. The process that pushes to the
+ * endpoint submits it.
+ */
 export interface ReportPushCommand extends OfConsumer {
   readonly kind: "report-push";
   readonly revision: number;
@@ -169,7 +234,10 @@ export interface DeleteConsumerCommand extends OfConsumer {
   readonly kind: "delete-consumer";
 }
 
-/** The submitting process takes over the pushing, and the leases of the one before end. */
+/**
+ * Makes the submitting process responsible for pushing a consumer's jobs, and ends the leases of the previous
+ * owner.
+ */
 export interface ClaimPushCommand extends OfConsumer {
   readonly kind: "claim-push";
 }

@@ -1,12 +1,17 @@
 /**
- * A consumer's records. In behaviour 6 it has one, with its jobs. From behaviour 7 on the jobs are in pages of their own, and that
- * record has version 8. A node of "" stands for no owner.
+ * Encodes and decodes the state records of consumers. At cluster version 6, one record holds a consumer and
+ * its jobs. From cluster version 7, jobs are stored in separate page records, and the consumer's record has
+ * format version 8. An empty `node` means that there is no owner.
  *
- *     c/<number>         name createdAtMs settings revision isPaused owner downSinceMs lostAtMs hasError [message atMs] cursor newest
- *                        trimmedThrough redriveCursor redriveThrough done retried lost buried dead nextNumber (jobs | aside) count pull... [bridge]
+ *     c/<number>         name createdAtMs settings revision isPaused owner downSinceMs lostAtMs hasError
+ *                        [message atMs] cursor newest
+ *                        trimmedThrough redriveCursor redriveThrough done retried lost buried dead nextNumber
+ *                        (jobs | aside) count pull... [bridge]
  *     j/<number>/<page>  jobs
- *     jobs               count (number flags position topicId lane bytes lease attempt dueMs [reason] [blamedFrom])...
- *     aside              failingSinceMs probeAtMs leaderlessSinceMs isDoomed count (after through)... count (job lease after through)...
+ *     jobs               count (number flags position topicId lane bytes lease attempt dueMs [reason]
+ *                        [blamedFrom])...
+ *     aside              failingSinceMs probeAtMs leaderlessSinceMs isDoomed count (after through)... count
+ *                        (job lease after through)...
  *     bridge             received refused protocol [sinceMs]
  *     pull               owner pull max untilMs
  *     owner              node [incarnation]
@@ -33,7 +38,10 @@ import { JobState, type JobTable, PAGE_JOBS } from "./job-table.js";
 const PLACES = ["cursor", "newest", "trimmedThrough"] as const;
 const COUNTS = ["done", "retried", "lost", "buried", "dead"] as const;
 const TIMES = ["failingSinceMs", "probeAtMs", "leaderlessSinceMs"] as const;
-/** The flags of a job. Its state is in the two lowest bits, and from the fifth state on in `LATER_STATE` too. */
+/**
+ * The flag bits of a stored job. The two lowest bits hold the index of the job's state, and `LATER_STATE`
+ * adds 4 to that index.
+ */
 const STATE_BITS = 0x03;
 const REDRIVEN = 0x04;
 const LATER_STATE = 0x08;
@@ -43,7 +51,7 @@ const HAS_FAILED = 0x40;
 
 export const JOB_PAGE_PREFIX = "j/";
 
-/** Returns false if the batch was full before all was written. */
+/** Writes a consumer's changed records. Returns false if the batch filled up before all were written. */
 export function writeChangesOf(out: RecordBatch, consumer: ConsumerState, exists: boolean): boolean {
   const { number, table } = consumer;
   if (out.isDropped) {
@@ -93,7 +101,10 @@ function writePage(out: RecordBatch, { number, table }: ConsumerState, page: num
   out.put(pageKey(number, page));
 }
 
-/** Throws `FatalError` `store_corrupt` or `store_version`. */
+/**
+ * Decodes a record with one page of a consumer's jobs. Throws `FatalError` `store_corrupt` or
+ * `store_version`.
+ */
 export function decodePage({ key, value }: StateRecord): { consumer: number; jobs: JobState[] } {
   const [consumer = 0, page = 0] = key.slice(JOB_PAGE_PREFIX.length).split("/").map(Number);
   const reader = openRecord(value);
@@ -104,7 +115,10 @@ export function decodePage({ key, value }: StateRecord): { consumer: number; job
   return { consumer, jobs };
 }
 
-/** Throws `FatalError` `store_corrupt`. */
+/**
+ * Adds decoded jobs to a consumer's table. Throws `FatalError` `store_corrupt` if their numbers are out of
+ * order.
+ */
 export function loadJobs(consumer: ConsumerState, jobs: readonly JobState[]): void {
   const { table } = consumer;
   let last = 0;
@@ -160,7 +174,7 @@ function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
   if (link !== null) writer.varint(link.sinceMs);
 }
 
-/** Throws `FatalError` `store_corrupt` or `store_version`. */
+/** Decodes a consumer's main record. Throws `FatalError` `store_corrupt` or `store_version`. */
 export function decodeConsumer(
   { key, value }: StateRecord,
   create: (made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">) => ConsumerState,
@@ -217,7 +231,10 @@ function readAside(reader: ByteReader, consumer: ConsumerState): void {
   table.changedPages = new Set();
 }
 
-/** Outside a page, only a dying job keeps its reason. */
+/**
+ * Encodes a job. In the older format without pages, the failure reason is stored only for a job that is about
+ * to become a dead letter.
+ */
 function writeJob(writer: ByteWriter, job: JobState, isInPage: boolean): void {
   const state = JOB_STATES.indexOf(job.state);
   const hasFailed = isInPage && job.reason !== "";

@@ -1,9 +1,11 @@
 /**
- * One consumer: a cursor, and a table of the unfinished messages below it. While the consumer is caught up, a publish enters the
- * table at once. Otherwise the leader reads the backlog from its store and adds it by a command.
+ * The state of one consumer: a cursor in the stream, and a table of jobs for the unfinished messages up to
+ * the cursor. While the consumer is caught up, a published message enters the table immediately. Otherwise
+ * the leader reads the backlog from its store and adds it with a command.
  *
- * Only the jobs that can run fill the window. A job that has failed is set aside with a due time, and a topic whose lane is full
- * gets a bookmark, from which the leader reads that topic when the lane runs low.
+ * Only jobs that can run count towards the read-ahead window. A failed job is set aside until its retry is
+ * due. When a topic's job queue (lane) is full, a bookmark records the position, and the leader resumes
+ * reading that topic from there when the queue is nearly empty.
  */
 import { ALL_RIGHTS, type Rights } from "../../base/access/rights.js";
 import type { AccessRules } from "../../base/access/rules.js";
@@ -31,7 +33,10 @@ import {
 import { DeadLetters } from "./dead-letters.js";
 import { type JobState, JobTable, type Order } from "./job-table.js";
 
-/** A pull that found no job. It is replicated, so that the entry which brings a message also leases it. */
+/**
+ * A pull request that is waiting for a job. It is replicated, so that the log entry that publishes a message
+ * can also lease it.
+ */
 export interface WaitingPull {
   readonly owner: SessionOwner;
   readonly pull: number;
@@ -39,11 +44,14 @@ export interface WaitingPull {
   readonly untilMs: number;
 }
 
-/** What a consumer needs to know of all the others. */
+/** The parts of the `Consumers` collection that a single consumer depends on. */
 interface Others {
-  /** The number of jobs that a table may hold besides the open ones. */
+  /** The number of jobs that a consumer's table may hold in addition to the leased jobs. */
   readonly window: number;
-  /** The rules of behaviour 7 are in force. */
+  /**
+   * Whether failed jobs are set aside so that they do not block other jobs. It is true from cluster version
+   * 7.
+   */
   readonly setsAside: boolean;
   stretched(durationMs: number): number;
   byName(name: string): Pick<Consumer, "settings"> | undefined;
@@ -83,17 +91,29 @@ export class ConsumerState implements Consumer {
     refused: 0,
   };
   cursor = 0;
-  /** No matching message lies above this. */
+  /** An upper bound on the stream position of the newest message that matches the consumer's filters. */
   newest = 0;
-  /** Retention's removals up to here are known. After a seek into the past it is `UNKNOWN` until the first fill. */
+  /**
+   * The stream position up to which removals by retention are already accounted for. After a seek to an
+   * earlier position, it is `UNKNOWN` until the first `fill` command.
+   */
   trimmedThrough = 0;
-  /** Since when pushes fail and none is taken, and when the next held job is tried; 0 for none. See job-outcomes.ts. */
+  /**
+   * The log time since which all pushes have failed, or 0. `probeAtMs` is when the next job is sent to test
+   * the endpoint, or 0. See job-outcomes.ts.
+   */
   failingSinceMs = 0;
   probeAtMs = 0;
-  /** From a new leader's first entry until the next envelope: the time of the envelope before. */
+  /**
+   * The log time of the last batch of commands before a leader change. It is nonzero only from the new
+   * leader's first entry until the next batch.
+   */
   leaderlessSinceMs = 0;
   pulls: WaitingPull[] = [];
-  /** No lease, rest or pause ends before this; 0 when there is none. It may be too early, and is not stored. */
+  /**
+   * A lower bound on the time at which the next lease, retry delay or probe delay ends, or 0 if there is
+   * none. It is not stored.
+   */
   dueMs = 0;
   isUnauthorized = false;
   #rights: Rights = ALL_RIGHTS;
@@ -121,7 +141,7 @@ export class ConsumerState implements Consumer {
     return this.letters.redrive;
   }
 
-  /** Redriven jobs read their messages from the topic of dead letters. */
+  /** Whether the dead-letter topic is still needed, because redriven jobs read their messages from it. */
   get needsLetters(): boolean {
     return this.redrive !== null || this.table.redrivenCount > 0;
   }
@@ -182,7 +202,10 @@ export class ConsumerState implements Consumer {
     return this.cursor >= this.newest && this.redrive === null ? 0 : this.#wanted;
   }
 
-  /** Nothing is wanted until half the window is free, so that fills are large. */
+  /**
+   * The number of jobs to read from the backlog. It is 0 until half of the read-ahead window is free, so that
+   * jobs are read in large batches.
+   */
   get #wanted(): number {
     const { room } = this;
     return 2 * room >= this.#others.window ? room : 0;
@@ -191,7 +214,7 @@ export class ConsumerState implements Consumer {
   get room(): number {
     const { table, setsAside } = this;
     const bytes = setsAside ? table.readyBytes : table.bytes;
-    // Large messages are not read far ahead, unless all that were read are held up.
+    // Stop reading ahead at the byte limit, unless none of the jobs already read can run.
     if (this.isUnauthorized || (bytes > limits.consumerReadAheadBytes && table.ready.size > 0)) return 0;
     return Math.max(0, this.#others.window - (setsAside ? table.ready.size : table.size - table.open.size));
   }
@@ -239,7 +262,10 @@ export class ConsumerState implements Consumer {
     this.table.setOrder(orderOf(settings));
   }
 
-  /** Must follow every change of the settings, and of the user's rights. */
+  /**
+   * Recomputes the consumer's permissions. Call it after every change to the settings or to the user's
+   * permissions.
+   */
   fitToRights(access: AccessRules): void {
     const { user, filters } = this.settings;
     const rights = user === "" ? ALL_RIGHTS : rightsOfUser(access, user);
@@ -255,20 +281,24 @@ export class ConsumerState implements Consumer {
     return this.#rights.mayWrite(topic);
   }
 
-  /** Ends the claim of the process that pushes it. */
+  /** Detaches the consumer from the process that pushes its jobs, and releases all leased jobs. */
   disown(): void {
     this.releaseAll();
     this.owner = null;
     this.link = null;
   }
 
-  /** Takes a new message that a filter matches. Returns whether that changed anything. */
+  /**
+   * Handles a new message that matches one of the consumer's filters. Returns whether the consumer's state
+   * changed.
+   */
   take(message: StoredMessage): boolean {
     const { position, topic } = message;
     if (message.publisher === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
-      // Only the leader takes a table past its window, because it knows whether the members have the memory.
+      // Do not grow the job table beyond its read-ahead window here. Only the leader may do that, because it
+      // knows whether the members have enough memory.
       const hasRoom = (this.room > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
       if (hasRoom) this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
       this.cursor = hasRoom ? position : position - 1;
@@ -277,7 +307,10 @@ export class ConsumerState implements Consumer {
     return true;
   }
 
-  /** Forgets the jobs of the stream, whose receipts become stale. Redriven ones stay, because nothing would bring them back. */
+  /**
+   * Moves the cursor and drops the current jobs, whose receipts become invalid. Redriven dead letters stay,
+   * because they could not be recovered otherwise.
+   */
   seek(position: number, head: number): void {
     this.table.removeAll(({ isRedriven }) => !isRedriven);
     this.cursor = position;
@@ -285,7 +318,10 @@ export class ConsumerState implements Consumer {
     this.trimmedThrough = position < head ? UNKNOWN : head;
   }
 
-  /** Adds a page that the leader has read. What retention removed before a seek was never promised, and is no loss. */
+  /**
+   * Adds a page of jobs that the leader read from its store. Messages that retention removed before a seek
+   * are not reported as lost, because their delivery was never promised.
+   */
   fill({ isRedrive, after, through, trimmedThrough, jobs }: FillCommand, nowMs: number): void {
     for (const job of jobs) {
       if (!isRedrive) this.#admit(job);
@@ -301,17 +337,24 @@ export class ConsumerState implements Consumer {
     this.trimmedThrough = Math.max(known, trimmedThrough);
   }
 
-  /** Adds the next messages of a topic, and moves its bookmark behind them. `newest` is the position of the topic's last message. */
+  /**
+   * Adds jobs for a topic's next backlog messages, and moves the topic's bookmark past them. `newest` is the
+   * position of the topic's last message.
+   */
   fillLane(bookmark: JobState, { through, jobs }: LaneFill, newest: number): void {
     const { table } = this;
     table.remove(bookmark);
-    // Fills that passed over the topic no longer fit the table, even if no job is added.
+    // Change `nextNumber` even if no job is added, to invalidate pending `fill` commands that skipped this
+    // topic.
     table.nextNumber += 1;
     for (const job of jobs) table.add(job, false);
     if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);
   }
 
-  /** Leases the oldest jobs that are ready. A push has no deadline here: its lease ends when another process claims the consumer. */
+  /**
+   * Leases up to `max` ready jobs, oldest first. A push consumer's leases have no deadline here; they end
+   * when another process claims the consumer.
+   */
   lease(max: number, nowMs: number): Lease[] {
     const { table, settings, isPushed } = this;
     const jobs: JobState[] = [];
@@ -336,13 +379,16 @@ export class ConsumerState implements Consumer {
 
   #leaseOne(job: JobState, dueMs: number): JobState {
     job.lease += 1;
-    // A last attempt that ran out in a batch is made once more, alone.
+    // If a job's last attempt timed out as part of a batch, repeat it alone without counting another attempt.
     if (!job.isAlone || job.attempt < this.settings.maxAttempts) job.attempt += 1;
     this.move(job, "leased", dueMs);
     return job;
   }
 
-  /** A bridge may have only one topic. While nothing else is taken, the jobs behind a failed one show whether any message is. */
+  /**
+   * Returns the waiting jobs that follow a failed job in its topic. Sending them along shows whether the
+   * remote broker accepts any message at all, which matters because a bridge may have no other topic.
+   */
   #witnessesOf(leased: JobState): readonly JobState[] {
     const jobs: JobState[] = [];
     const max = Math.min(this.laneMax - 1, this.settings.maxOpen - this.table.open.size);
@@ -351,14 +397,17 @@ export class ConsumerState implements Consumer {
     return jobs;
   }
 
-  /** Takes back the open jobs behind a failed one of a bridge. They go again after it, and their attempts do not count. */
+  /**
+   * Releases the leased jobs that follow a bridge's failed job in its topic. They are resent after the failed
+   * job, and their current attempts are not counted.
+   */
   releaseBehind(job: JobState): void {
     if (!this.table.isPipelined) return;
     for (let next = job.behind; next !== null && next.state !== "waiting"; next = next.behind)
       if (next.state === "leased") this.release(next);
   }
 
-  /** Takes back all open jobs. Their attempts do not count. */
+  /** Returns all leased jobs to the queue without counting their current attempts. */
   releaseAll(): void {
     for (const job of [...this.table.open]) this.release(job);
   }
@@ -374,14 +423,14 @@ export class ConsumerState implements Consumer {
     this.expect(dueMs);
   }
 
-  /** The endpoint has taken a job, or none that failed is left. */
+  /** Clears the endpoint's failure state, because it accepted a job or no failed job is left. */
   endFailing(): void {
     this.failingSinceMs = 0;
     this.probeAtMs = 0;
     this.downSinceMs = 0;
   }
 
-  /** Makes the consumer due no later than this; 0 does nothing. */
+  /** Ensures that the consumer's timers are checked no later than `dueMs`. A value of 0 is ignored. */
   expect(dueMs: number): void {
     if (dueMs !== 0 && (this.dueMs === 0 || dueMs < this.dueMs)) this.dueMs = dueMs;
   }
@@ -395,14 +444,20 @@ export class ConsumerState implements Consumer {
     this.note(LOST, atMs);
   }
 
-  /** Consumers of `$dead/#` that fail would otherwise feed themselves, or each other, for ever. */
+  /**
+   * Returns whether the consumer may read a topic. It may never read the dead letters of a consumer that
+   * itself reads `$dead/` topics, because failures could then loop forever.
+   */
   #mayRead(topic: string): boolean {
     const writer = consumerOfDeadTopic(topic);
     const filters = writer === null ? undefined : this.#others.byName(writer)?.settings.filters;
     return !filters?.some((filter) => filter.startsWith(DEAD_PREFIX)) && this.#rights.mayRead(topic);
   }
 
-  /** A held job is ready once the endpoint has taken another. */
+  /**
+   * Returns the next job to lease. A job that is held after a failed push becomes eligible once the endpoint
+   * has accepted another job.
+   */
   #next(): JobState | undefined {
     const ready = this.table.ready.first;
     const held = this.table.held.first;
@@ -410,7 +465,10 @@ export class ConsumerState implements Consumer {
     return ready !== undefined && ready.number < held.number ? ready : held;
   }
 
-  /** Adds a message of the stream, unless its topic has a bookmark or gets one now. */
+  /**
+   * Adds a job for a message. If the topic's job queue is full or the topic already has a bookmark, the
+   * message is left to be read later from the bookmark.
+   */
   #admit(job: JobSource): void {
     const { table } = this;
     if (table.bookmarks.size > 0 && table.bookmarks.has(job.topicId)) return;

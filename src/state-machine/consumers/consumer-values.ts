@@ -1,7 +1,8 @@
 /**
- * The bytes of the values that the commands about consumers and their records share.
+ * The binary encoding of the values that appear both in consumer commands and in consumer state records.
  *
- *     settings   count filter... user flags maxOpen ackWaitMs maxAttempts count backoffMs... destination [count worker...] [giveUpMs]
+ *     settings   count filter... user flags maxOpen ackWaitMs maxAttempts count backoffMs... destination
+ *                [count worker...] [giveUpMs]
  *     job        position topicId lane bytes
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
@@ -9,7 +10,7 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
 const ORDERED = 1;
-/** Since version 7. */
+/** This flag and the two that follow were added in format version 7. */
 const HAS_WORKERS = 2;
 const OWN_RETRIES = 4;
 const HAS_GIVE_UP = 8;

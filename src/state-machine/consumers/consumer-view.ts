@@ -1,4 +1,7 @@
-/** A consumer as the rest of the node may read it, and the rules about it that protocol servers and the machine share. */
+/**
+ * Defines the read-only view of a consumer, and the validation and permission rules that the protocol servers
+ * share with the state machine.
+ */
 
 import { ADMINS, type Login } from "../../base/access/model.js";
 import type { Rights } from "../../base/access/rights.js";
@@ -16,110 +19,161 @@ import type { BacklogCursor } from "../holdings.js";
 import type { ConsumerSettings, JobSource } from "./commands.js";
 
 /**
- * The order is part of the stored format. A "resting" job waits for its next attempt, a "dying" one for its dead letter to be written,
- * and a "held" one for the endpoint to take another job. A "bookmark" is no job: it stands for its topic's messages from its position
- * up to the consumer's cursor. The last two exist since behaviour 7.
+ * The states of a job. The order is part of the stored format, and the last two were added in cluster version
+ * 7.
+ *
+ * - "resting": the job is waiting for its retry delay to pass.
+ * - "dying": the job is waiting for its dead letter to be written.
+ * - "held": a push failed, and the job is waiting until the endpoint accepts another job.
+ * - "bookmark": a placeholder for a topic's unread messages, from its position up to the consumer's cursor.
  */
 export const JOB_STATES = ["waiting", "leased", "resting", "dying", "held", "bookmark"] as const;
 
-/** A message in a consumer's table. Its body stays in the store. */
+/** A message that a consumer has yet to finish processing. The message body stays in the store. */
 export interface Job extends JobSource {
-  /** Counts up within the consumer, and is never used again. */
+  /** The job's id, which increases within the consumer and is never reused. */
   readonly number: number;
-  /** The message is the consumer's own dead letter, and stands for the original. */
+  /** Whether the job redelivers one of the consumer's dead letters in place of the original message. */
   readonly isRedriven: boolean;
   readonly state: (typeof JOB_STATES)[number];
-  /** Tells the present lease from earlier ones. */
+  /** A counter that distinguishes the job's current lease from earlier ones. */
   readonly lease: number;
-  /** The attempts so far, with the present one. */
+  /** The number of delivery attempts so far, including the current one. */
   readonly attempt: number;
-  /** Why it last failed; "" if it has not. */
+  /** The reason for the job's last failure, or "" if it has not failed. */
   readonly reason: string;
-  /** When its lease or its rest ends, or since when it is held; otherwise 0. */
+  /**
+   * The log time at which the job's lease or retry delay ends, or at which it entered the "held" state.
+   * Otherwise 0.
+   */
   readonly dueMs: number;
-  /** Its last lease ran out, so it may be what crashes workers. It is leased without other jobs. */
+  /**
+   * Whether the job must be leased on its own. This is set when its last lease expired, because its message
+   * may be crashing workers.
+   */
   readonly isAlone: boolean;
 }
 
-/** Positions above `after` and up to `through`. */
+/** A range of stream positions, from `after` (exclusive) to `through` (inclusive). */
 export interface Range {
   readonly after: number;
   readonly through: number;
 }
 
 export interface ConsumerCounts {
-  /** Acknowledged jobs. */
+  /** The number of jobs that were acknowledged as done. */
   done: number;
-  /** Attempts that failed or timed out and were followed by another. */
+  /** The number of attempts that failed or timed out and were retried. */
   retried: number;
-  /** Jobs whose message retention had removed. */
+  /** The number of jobs whose message retention removed before it was processed. */
   lost: number;
-  /** All dead letters, and those since the last redrive. */
+  /**
+   * The total number of dead letters written. `dead` counts only those that have not been redriven or
+   * discarded.
+   */
   buried: number;
   dead: number;
-  /** Of a bridge: the messages that came in and were stored, and those that could not be. */
+  /** The number of incoming messages that a bridge stored. `refused` counts those that it could not store. */
   received: number;
   refused: number;
 }
 
-/** Valid until the next entry is applied. */
+/** A read-only view of a consumer. It is valid only until the next log entry is applied. */
 export interface Consumer {
-  /** Never used again. */
+  /** The consumer's id, which is never reused. */
   readonly number: number;
   readonly name: string;
-  /** Changes with each `put-consumer`. */
+  /** A number that changes with each `put-consumer` command. */
   readonly revision: number;
   readonly settings: ConsumerSettings;
   readonly createdAtMs: number;
   readonly isPaused: boolean;
-  /** Its user may read nothing of its filters. The backlog waits for a grant. */
+  /**
+   * Whether the consumer's user lacks read permission for all of its filters. The backlog is kept until a
+   * permission is granted.
+   */
   readonly isUnauthorized: boolean;
-  /** The process that pushes it; `null` for a consumer that is pulled, and until a leader has claimed it. */
+  /**
+   * The process that pushes the consumer's jobs. It is `null` for a pull consumer, and until a leader has
+   * claimed the consumer.
+   */
   readonly owner: SessionOwner | null;
-  /** Since when its endpoint is down; 0 while it is not. */
+  /** The log time since which the push endpoint has been down, or 0 if it is not down. */
   readonly downSinceMs: number;
-  /** A bridge's connection; `null` while it has none. */
+  /** A bridge's connection to the remote broker, or `null` while it is disconnected. */
   readonly link: { readonly sinceMs: number; readonly protocol: string } | null;
   readonly lastError: { readonly message: string; readonly atMs: number } | null;
-  /** When it last found that retention had removed messages which it needed; 0 for never. */
+  /** When the consumer last found that retention had removed undelivered messages, or 0 if it never has. */
   readonly lostAtMs: number;
   readonly counts: Readonly<ConsumerCounts>;
-  /** Failed jobs are set aside, by the rule of blame. False while members of the release before take part. */
+  /**
+   * Whether failed jobs are set aside so that they do not block other jobs (see job-outcomes.ts). It is false
+   * before cluster version 7.
+   */
   readonly setsAside: boolean;
 
-  /** Every matching message up to here is finished, in the table, or behind a bookmark. */
+  /**
+   * The stream position up to which every matching message is finished, is in the job table, or is bookmarked
+   * for later reading.
+   */
   readonly cursor: number;
-  /** Where its messages lie that are not in the table yet; `null` when there are none. */
+  /**
+   * The range of positions with matching messages that are not in the job table yet, or `null` if the
+   * consumer is caught up.
+   */
   readonly backlog: Range | null;
-  /** The same for dead letters that were redriven. */
+  /**
+   * The range of positions with redriven dead letters that are not in the job table yet, or `null` if there
+   * are none.
+   */
   readonly redrive: Range | null;
-  /** The number of jobs in the table, in any state. The lag is this and the messages of `backlog`, `redrive` and `bookmarks`. */
+  /**
+   * The number of jobs in the table, in any state. The consumer's lag is this number plus the messages
+   * covered by `backlog`, `redrive` and `bookmarks`.
+   */
   readonly size: number;
   readonly open: ReadonlySet<Job>;
   readonly dying: ReadonlySet<Job>;
   job(number: number): Job | undefined;
-  /** How many messages the leader should add to the table now. */
+  /** The number of backlog messages that the leader should add to the job table now. */
   readonly wanted: number;
-  /** By the id of their topic. */
+  /** The positions at which reading of individual topics must resume, keyed by topic id. */
   readonly bookmarks: ReadonlyMap<number, Job>;
-  /** The bookmarks from which the leader should read now, and how many messages of each. */
+  /**
+   * The bookmarks of topics that are running out of jobs. The leader should now read up to `laneMax` messages
+   * from each.
+   */
   readonly hungry: ReadonlySet<Job>;
   readonly laneMax: number;
-  /** Changes whenever a job is added or a bookmark goes. */
+  /** The number of the next job. It changes whenever a job is added or a topic's bookmark is removed. */
   readonly nextNumber: number;
-  /** Its jobs that are not open are more than its share. Further ones need memory to spare. */
+  /**
+   * Whether the unleased jobs fill the consumer's read-ahead quota. More jobs are then added only if there is
+   * spare memory.
+   */
   readonly isPastWindow: boolean;
-  /** Of its jobs; see footprint.ts. */
+  /** The estimated memory use of the consumer's jobs, in bytes. See footprint.ts. */
   readonly memoryBytes: number;
-  /** The unfinished jobs that have failed, by their numbers. It walks the whole table, and entries may be applied meanwhile. */
+  /**
+   * Yields the unfinished jobs that have failed, in order of job number. It scans the whole table, and log
+   * entries may be applied during the iteration.
+   */
   failing(): Iterable<Job>;
-  /** Of a bridge: the position of the topic's oldest message that is in the table or behind a bookmark; `Infinity` for none. */
+  /**
+   * Returns the position of a bridge's oldest pending message in a topic, whether it is a job or only
+   * bookmarked. Returns `Infinity` if there is none.
+   */
   oldestOf(topicId: number): number;
-  /** Of a bridge: whether a job that has never failed is open while the one before it in its topic waits. It walks the whole table. */
+  /**
+   * Returns whether a bridge has leased a job out of order: a job that never failed is leased while its
+   * predecessor in the topic is still waiting. It scans the whole table.
+   */
   hasJobOutOfTurn(): boolean;
-  /** No dead letter up to this position counts any more. */
+  /** The stream position up to which all dead letters have been redriven or discarded. */
   readonly lettersAfter: number;
-  /** Whether the letter at this position of its topic `$dead/NAME` has been neither redriven nor discarded. */
+  /**
+   * Returns whether the dead letter at this position in `$dead/NAME` has been neither redriven nor discarded.
+   */
   isDead(position: number): boolean;
 
   /** Whether a filter matches the topic, and the consumer's user may read it. */
@@ -127,19 +181,29 @@ export interface Consumer {
   waitingPulls(nowMs: number): number;
 }
 
-/** The user properties that end a dead letter. Stored letters are read by their place in this list. */
+/**
+ * The names of the user properties that are appended to a dead letter to describe its origin. Stored dead
+ * letters are read by index into this list, so the order must not change.
+ */
 export const ORIGIN = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map(
   (name) => `jangada-${name}`,
 );
 
-/** A request's expiry: its caller was told that it is not sent later. The letter itself has none, so that an operator can still read it. It stands before the others. */
+/**
+ * The user property that holds the expiry of a dead-lettered request, whose caller was promised that it is
+ * not sent after that time. The dead letter itself does not expire, so that an operator can still read it.
+ * This property precedes those in `ORIGIN`.
+ */
 export const EXPIRY = "jangada-expires-at";
 
 export function deadTopicOf(consumer: string): string {
   return DEAD_PREFIX + consumer;
 }
 
-/** src/services/consumers/bridge/bridge-settings.ts has the format. */
+/**
+ * Returns whether a consumer's destination is an MQTT bridge. The format is defined in
+ * src/services/consumers/bridge/bridge-settings.ts.
+ */
 export function isBridge(destination: string): boolean {
   return destination.startsWith('{"bridge":');
 }
@@ -149,12 +213,17 @@ export const DEFAULT_RETRIES: Pick<ConsumerSettings, "maxAttempts" | "backoffMs"
   backoffMs: [1_000, 5_000, 30_000, 120_000],
 };
 
-/** The last entry of the list stands for all later attempts. */
+/**
+ * Returns the retry delay after a failed attempt. The last configured delay applies to all later attempts.
+ */
 export function backoffMs(settings: ConsumerSettings, attempt: number): number {
   return settings.backoffMs[attempt - 1] ?? settings.backoffMs.at(-1) ?? 0;
 }
 
-/** Whether an operator has chosen the retries. Settings from before behaviour 7 show that only by differing from the defaults. */
+/**
+ * Returns whether an operator configured the retries explicitly. Settings from before cluster version 7 have
+ * no flag for this, so they are compared with the defaults.
+ */
 export function hasOwnRetries(settings: ConsumerSettings): boolean {
   return (
     settings.hasOwnRetries === true ||
@@ -163,15 +232,23 @@ export function hasOwnRetries(settings: ConsumerSettings): boolean {
   );
 }
 
-/** Above the number of any session. */
+/**
+ * The base of the publisher ids that bridges use. It is above any session number, so the two cannot collide.
+ */
 export const BRIDGE_PUBLISHERS = 2 ** 48;
 
-/** The `publisher` of the messages that came in by a bridge, which do not go out by it again. */
+/**
+ * Returns the `publisher` id that marks messages received through a bridge, so that the bridge does not send
+ * them back.
+ */
 export function publisherOf({ number }: Pick<Consumer, "number">): number {
   return BRIDGE_PUBLISHERS + number;
 }
 
-/** Where a bridge's open jobs and its backlog begin; behind `head` if it has neither. A topic that waits begins earlier: see `oldestOf`. */
+/**
+ * Returns the first stream position among a bridge's leased jobs and backlog, or `head + 1` if it has
+ * neither. A blocked topic may have older pending messages; see `oldestOf`.
+ */
 export function unsentFrom({ open, backlog }: Consumer, head: number): number {
   let from = (backlog?.after ?? head) + 1;
   for (const { position } of open) from = Math.min(from, position);
@@ -182,15 +259,20 @@ export function refusalOf(topic: string, problem: string): string {
   return `a message that came in on ${JSON.stringify(topic.slice(0, 200))} was not stored: ${problem}`;
 }
 
-/** The rights with which a consumer reads as this user. Groups that only a token or a certificate confers do not count. */
+/**
+ * Returns the permissions of a consumer that runs as this user. Groups that only a token or a certificate
+ * confers are not included.
+ */
 export function rightsOfUser(access: AccessRules, user: string): Rights {
   const by = access.user(user)?.password ? "password" : "certificate";
   return access.rightsOf({ by, user, groups: [], issuer: "", revision: 0, expiresAtMs: 0 }, "");
 }
 
 /**
- * The consumer's user and administrators may pull and acknowledge. So may the workers that it names, or else the logins that may
- * read all its filters. A public topic does not make a user's jobs public, because a worker takes a job away from the others.
+ * Returns whether a client may pull and acknowledge a consumer's jobs. The consumer's user and administrators
+ * always may. So may the listed `workers` or, without such a list, clients that may read all of the filters.
+ * If the consumer has a user, public read access is not enough, because pulling takes a job away from other
+ * workers.
  */
 export function mayPull(access: AccessRules, login: Login, settings: ConsumerSettings): boolean {
   const { user, filters, workers } = settings;
@@ -202,7 +284,10 @@ export function mayPull(access: AccessRules, login: Login, settings: ConsumerSet
   return filters.length > 0 && rights.mayReadAll(filters);
 }
 
-/** The machine's rule before behaviour 7. */
+/**
+ * Returns whether a client may pull jobs under the rule used before cluster version 7, in which any read
+ * permission counts, even a public one.
+ */
 export function mayPullByAnyGrant(
   access: AccessRules,
   login: Login,
@@ -213,14 +298,14 @@ export function mayPullByAnyGrant(
   return filters.length > 0 && access.rightsOf(login, "").mayReadAll(filters);
 }
 
-/** Why a consumer cannot have this name; `null` if it can. */
+/** Validates a consumer name. Returns an error message, or `null` if the name is valid. */
 export function problemOfName(name: string): string | null {
   return isConsumerName(name)
     ? null
     : "a consumer's name has 1 to 128 letters, digits, '.', '_' and '-', and begins with a letter or a digit";
 }
 
-/** Why a consumer cannot have this filter; `null` if it can. */
+/** Validates a consumer's topic filter. Returns an error message, or `null` if the filter is valid. */
 export function problemOfFilter(filter: string): string | null {
   const quoted = JSON.stringify(filter.slice(0, 200));
   if (!isTopicFilter(filter))
@@ -233,10 +318,13 @@ export function problemOfFilter(filter: string): string | null {
   return null;
 }
 
-/** The machine's own check. A protocol server checks first, with the names that its users know. */
+/**
+ * Validates consumer settings in the state machine, and returns an error message or `null`. Protocol servers
+ * validate earlier, using the field names that their users know.
+ */
 export function problemOfSettings(settings: ConsumerSettings): string | null {
   const { filters, maxOpen, ackWaitMs, maxAttempts, backoffMs, destination } = settings;
-  // A bridge may only bring messages in.
+  // Allow an empty filter list if there is a destination, because an inbound-only bridge has no filters.
   if ((filters.length === 0 && destination === "") || filters.length > limits.consumerFiltersMax)
     return `a consumer has 1 to ${limits.consumerFiltersMax} filters`;
   if ((settings.workers?.length ?? 0) > limits.consumerWorkersMax)
@@ -255,8 +343,8 @@ export interface ConsumersView {
   readonly size: number;
   byName(name: string): Consumer | undefined;
   byNumber(number: number): Consumer | undefined;
-  /** Oldest first. */
+  /** Returns all consumers, oldest first. */
   all(): Iterable<Consumer>;
-  /** The messages that retention must keep for them. */
+  /** Returns the filters and start positions of the messages that retention must keep for consumers. */
   cursors(): Iterable<BacklogCursor>;
 }

@@ -1,6 +1,7 @@
 /**
- * All consumers: matches new messages to them, and ends leases that are due. Jobs go to waiting pulls and to the pushing
- * process at the end of an envelope, so that a batch of messages is leased together.
+ * Manages all consumers: it routes new messages to them and expires their leases. Jobs are leased to waiting
+ * pull requests and to the pushing process at the end of each batch of commands, so that the batch's messages
+ * are leased together.
  */
 
 import { limits } from "../../base/limits/limits.js";
@@ -16,12 +17,12 @@ import type { Consumer, Job } from "./consumer-view.js";
 import { consumerCost } from "./costs.js";
 import { expire, keepProbing } from "./job-outcomes.js";
 
-/** The cache of consumers by topic is cleared at this size. */
+/** The number of topics at which the cache of matching consumers is cleared. */
 const CACHED_TOPICS_MAX = 16_384;
 const NONE: readonly ConsumerState[] = Object.freeze([]);
 
 export class Consumers {
-  /** See `State.stretched`. */
+  /** Converts a real duration to log time, which may run fast. See `State.stretched`. */
   readonly stretched: (durationMs: number) => number;
   readonly #jobsMax: number;
   readonly #behaviour: () => number;
@@ -30,16 +31,16 @@ export class Consumers {
   readonly #byFilter = new TopicTrie<ConsumerState>();
   readonly #byTopic = new Map<number, readonly ConsumerState[]>();
   readonly #due = new DueTimes<ConsumerState>();
-  /** Changed in this envelope, each with its `dueMs` from before. */
+  /** The consumers that the current batch of commands has changed, each with its previous `dueMs`. */
   readonly #touched = new Map<ConsumerState, number>();
   readonly #deletedTopics = new Set<number>();
-  /** Changed or deleted since the last checkpoint. */
+  /** The consumers that were changed or deleted since the last checkpoint. */
   readonly #changed = new Set<ConsumerState>();
-  /** The memory of each consumer when it was last settled, and the sum. */
+  /** The last computed memory use of each consumer, in bytes. `#memoryBytes` is the sum. */
   readonly #costs = new Map<ConsumerState, number>();
   #memoryBytes = 0;
 
-  /** `jobsMax` is shared equally between the consumers. */
+  /** `jobsMax` is the total number of jobs to read ahead, which is divided equally among the consumers. */
   constructor(jobsMax: number, stretched: (durationMs: number) => number, behaviour: () => number) {
     this.stretched = stretched;
     this.#behaviour = behaviour;
@@ -50,7 +51,7 @@ export class Consumers {
     return this.#byNumber.size;
   }
 
-  /** The number of jobs that a table may hold besides the open ones. */
+  /** The number of jobs that each consumer's table may hold in addition to the leased jobs. */
   get window(): number {
     return Math.min(limits.consumerWindowMax, Math.ceil(this.#jobsMax / this.size));
   }
@@ -59,7 +60,7 @@ export class Consumers {
     return this.#behaviour() >= SET_ASIDE_SINCE;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of all consumers and their jobs, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
@@ -76,17 +77,17 @@ export class Consumers {
     return this.#byName.get(name);
   }
 
-  /** Oldest first. */
+  /** Returns all consumers, oldest first. */
   all(): Iterable<ConsumerState> {
     return this.#byNumber.values();
   }
 
-  /** When the next lease or rest may end; 0 for none. */
+  /** Returns the earliest log time at which a lease or retry delay may end, or 0 if there is none. */
   nextDueMs(): number {
     return this.#due.nextMs();
   }
 
-  /** The consumer counts once it is given to `add` or `load`. */
+  /** Creates a consumer without registering it. Pass it to `add` or `load` afterwards. */
   create(made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">): ConsumerState {
     return new ConsumerState(made, this);
   }
@@ -97,7 +98,9 @@ export class Consumers {
     this.#listen(consumer, true);
   }
 
-  /** Consumers must come in the order of their numbers. */
+  /**
+   * Registers a consumer that was loaded from storage. Consumers must be loaded in order of their numbers.
+   */
   load(consumer: ConsumerState): void {
     this.add(consumer);
     this.#due.changed(consumer);
@@ -118,12 +121,15 @@ export class Consumers {
     this.#listen(consumer, true);
   }
 
-  /** Must be called before a command changes the consumer. */
+  /** Marks a consumer as changed in the current batch of commands. Call it before making the change. */
   touch(consumer: ConsumerState): void {
     if (!this.#touched.has(consumer)) this.#touched.set(consumer, consumer.dueMs);
   }
 
-  /** Has a consumer stored that was changed while no node runs. */
+  /**
+   * Marks a consumer to be written by the next checkpoint. It is used for changes made while the node is
+   * offline.
+   */
   store(consumer: ConsumerState): void {
     this.#changed.add(consumer);
   }
@@ -134,13 +140,19 @@ export class Consumers {
     for (const consumer of this.#matching(message.topic)) if (consumer.take(message)) this.touch(consumer);
   }
 
-  /** The jobs of a deleted topic go at the end of the envelope, so that a table is searched once for many topics. */
+  /**
+   * Schedules the removal of a deleted topic's jobs. They are removed at the end of the batch of commands, so
+   * that each job table is scanned only once for many deletions.
+   */
   forgetTopic({ id }: TopicRef): void {
     if (this.#byNumber.size > 0) this.#deletedTopics.add(id);
     this.#byTopic.delete(id);
   }
 
-  /** A new leader has written its first entry, and `lastMs` is the time of the envelope before. The next one renews the leases. */
+  /**
+   * Records a leader change, so that the next batch of commands renews all leases. `lastMs` is the log time
+   * of the last batch before the change.
+   */
   leaderChanged(lastMs: number): void {
     if (!this.setsAside) return;
     for (const consumer of this.all()) {
@@ -155,17 +167,22 @@ export class Consumers {
 
   expire(nowMs: number): void {
     if (this.#byNumber.size === 0) return;
-    // A consumer may stay due, when more rests end than one envelope takes.
+    // Collect the due consumers first, because a consumer stays due if more retry delays end than one batch
+    // may process.
     const due = new Set<ConsumerState>();
     for (let one = this.#due.take(nowMs); one !== undefined; one = this.#due.take(nowMs)) due.add(one);
     for (const consumer of due) {
-      // `dueMs` may be too early on one node and exact on another, so being due must not count as a change.
+      // Mark the consumer as changed only if something really expired. `dueMs` may be too early on one node
+      // and exact on another.
       if (expire(consumer, nowMs)) this.touch(consumer);
       this.#due.changed(consumer);
     }
   }
 
-  /** Ends an envelope. `isUp` says whether a process can still answer its pulls. */
+  /**
+   * Leases the ready jobs of all changed consumers at the end of a batch of commands. `isUp` reports whether
+   * a process can still respond to its pull requests.
+   */
   settle(nowMs: number, isUp: (owner: SessionOwner) => boolean, effects: EffectList): void {
     if (this.#deletedTopics.size > 0) this.#dropDeleted();
     if (this.#touched.size === 0) return;
@@ -185,7 +202,10 @@ export class Consumers {
     this.#due.tidy(this.all(), this.size);
   }
 
-  /** The messages that retention must keep: all that match the filter, from the position on. */
+  /**
+   * Yields the messages that retention must keep for consumers, as pairs of a topic filter and a start
+   * position.
+   */
   *cursors(): Iterable<BacklogCursor> {
     for (const consumer of this.all()) {
       let position = consumer.backlog === null ? Number.POSITIVE_INFINITY : consumer.cursor + 1;
@@ -214,7 +234,10 @@ export class Consumers {
     for (const consumer of this.all()) writeAllOf(out, consumer);
   }
 
-  /** Every table is searched, because a consumer may have jobs from filters that it no longer has. */
+  /**
+   * Removes the jobs of deleted topics. It scans every consumer, because a consumer may have jobs from
+   * filters that it no longer has.
+   */
   #dropDeleted(): void {
     const isDeleted = ({ topicId }: Job): boolean => this.#deletedTopics.has(topicId);
     for (const consumer of this.all()) {
@@ -256,7 +279,7 @@ export class Consumers {
   }
 }
 
-/** Leases jobs to the pulls that wait, the oldest pull first. */
+/** Leases jobs to a consumer's waiting pull requests, oldest request first. */
 function serve(
   consumer: ConsumerState,
   nowMs: number,

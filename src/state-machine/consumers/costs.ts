@@ -1,4 +1,4 @@
-/** The memory of a consumer without its jobs; see footprint.ts. */
+/** Estimates the memory use of a consumer, excluding its jobs. See footprint.ts. */
 import { COSTS, textCost } from "../footprint.js";
 import type { ConsumerSettings } from "./commands.js";
 

@@ -1,8 +1,14 @@
-/** Which of the letters in a consumer's topic `$dead/NAME` still count. The topic only grows, so the others are ranges of positions. */
+/**
+ * Tracks which dead letters in a consumer's `$dead/NAME` topic have been redriven or discarded. The topic is
+ * append-only, so these are recorded as ranges of positions.
+ */
 import { lowerBound } from "../../../common/search.js";
 import type { Range } from "./consumer-view.js";
 
-/** A letter whose job's last lease ran out. Its worker may yet report that the job is done. */
+/**
+ * A dead letter that was written because the job's last lease expired. The worker may still report the job as
+ * done, which withdraws the dead letter.
+ */
 export interface LateLetter extends Range {
   readonly lease: number;
 }
@@ -10,22 +16,31 @@ export interface LateLetter extends Range {
 const LATE_LETTERS_MAX = 1_000;
 
 export class DeadLetters {
-  /** Every letter up to here is redriven or discarded. */
+  /** The stream position up to which every dead letter has been redriven or discarded. */
   cursor = 0;
-  /** The letters up to here are redriven, and those above the cursor have yet to enter the table. */
+  /**
+   * The stream position up to which a redrive was requested. Dead letters between `cursor` and this position
+   * are not in the job table yet.
+   */
   redrivenThrough = 0;
-  /** The letters above the cursor that were redriven or discarded by themselves, in order. No two ranges touch. */
+  /**
+   * The position ranges above `cursor` whose dead letters were redriven or discarded individually. The ranges
+   * are sorted and never adjacent.
+   */
   readonly settled: Range[] = [];
-  /** By the number of the job, oldest first. */
+  /** The dead letters that a late acknowledgement can still withdraw, keyed by job number, oldest first. */
   readonly late = new Map<number, LateLetter>();
-  /** The topic was deleted while redriven jobs needed it. It goes when they are finished. */
+  /**
+   * Whether deletion of the dead-letter topic is deferred until the redriven jobs that read from it are
+   * finished.
+   */
   isDoomed = false;
 
   get redrive(): Range | null {
     return this.cursor < this.redrivenThrough ? { after: this.cursor, through: this.redrivenThrough } : null;
   }
 
-  /** Every letter up to here is redriven or discarded, or is about to be read for a redrive. */
+  /** The stream position up to which every dead letter is redriven, discarded or queued for a redrive. */
   get floor(): number {
     return Math.max(this.cursor, this.redrivenThrough);
   }
@@ -40,7 +55,7 @@ export class DeadLetters {
 
   settle({ after, through }: Range): void {
     const { settled } = this;
-    // A redrive that is under way must not lose letters.
+    // Start the range no lower than `floor`, so that a redrive in progress does not skip dead letters.
     const range = { after: Math.max(after, this.floor), through };
     const first = this.#firstReaching(range.after);
     let end = first;
@@ -53,7 +68,7 @@ export class DeadLetters {
     this.advance(this.cursor);
   }
 
-  /** Moves the cursor at least so far, and past the ranges that it reaches. */
+  /** Moves the cursor to `position`, and on past any `settled` ranges that it reaches. */
   advance(position: number): void {
     const { settled } = this;
     this.cursor = position;

@@ -1,9 +1,12 @@
-/** Discarding all of a consumer's dead letters. */
+/** Discards all dead letters of a consumer. */
 import { consumerOfDeadTopic } from "../../base/topic-names/topic-name.js";
 import type { ConsumerState } from "./consumer-state.js";
 import type { Consumers } from "./consumers.js";
 
-/** Deleting the topic of a consumer's dead letters discards them. Returns false if the topic has to stay for redriven jobs. */
+/**
+ * Discards a consumer's dead letters when their topic is being deleted. Returns false if the deletion must
+ * wait, because redriven jobs still read from the topic.
+ */
 export function forgetDeadLetters(consumers: Consumers, topic: string, head: number): boolean {
   const consumer = consumers.byName(consumerOfDeadTopic(topic) ?? "");
   if (consumer === undefined) return true;
@@ -15,7 +18,7 @@ export function forgetDeadLetters(consumers: Consumers, topic: string, head: num
   return !letters.isDoomed;
 }
 
-/** Those that were redriven before stay. */
+/** Discards all of a consumer's dead letters, except those that were already redriven. */
 export function discardLetters({ counts, letters }: ConsumerState, head: number): void {
   letters.settle({ after: 0, through: head });
   counts.dead = 0;

@@ -1,10 +1,13 @@
-/** A binary heap from which any job can be removed. A job is in one heap at a time, and remembers its place there. */
+/**
+ * A binary heap that supports removing any job. Each job stores its own heap index, so it can be in only one
+ * heap at a time.
+ */
 
 export class JobHeap<Item extends { place: number }> {
   #items: Item[] = [];
   readonly #isBefore: (one: Item, other: Item) => boolean;
 
-  /** The order must be total, so that it is the same on every node. */
+  /** `isBefore` must define a total order, so that every node orders the jobs identically. */
   constructor(isBefore: (one: Item, other: Item) => boolean) {
     this.#isBefore = isBefore;
   }
@@ -50,7 +53,7 @@ export class JobHeap<Item extends { place: number }> {
     item.place = at;
   }
 
-  /** Moves the item into the free place, and returns the one that it leaves. */
+  /** Moves an item to the heap index `free`, and returns the index that it vacated. */
   #swap(item: Item, free: number): number {
     const left = item.place;
     this.#items[free] = item;

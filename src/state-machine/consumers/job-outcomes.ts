@@ -1,9 +1,10 @@
 /**
- * What becomes of a consumer's jobs when they are answered, fail or run out of time.
+ * Handles the acknowledgements, failures and timeouts of a consumer's jobs.
  *
- * The rule of blame: a failed push spends an attempt only if the endpoint has taken another job since this one last failed. Otherwise
- * the job is held until the endpoint takes one, so an outage makes a backlog. Meanwhile the held jobs take turns as probes, and if
- * nothing is taken for `giveUpMs`, one of them is given up.
+ * A failed push uses up an attempt only if the endpoint has accepted another job since this job last failed,
+ * which shows that the message is at fault. Otherwise the job is held until the endpoint accepts one, so an
+ * outage produces a backlog instead of dead letters. Meanwhile the held jobs are retried in turn to probe the
+ * endpoint. If it accepts nothing for `giveUpMs`, one of them becomes a dead letter.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Acknowledgement } from "./commands.js";
@@ -17,16 +18,22 @@ const DEFAULT_REASONS = {
   dead: "the worker gave it up",
   failed: "the endpoint did not take it",
 };
-/** Rests that end with one envelope. The leader's next tick ends more. */
+/**
+ * The maximum number of a consumer's retry delays that end in one log entry. The leader's next tick handles
+ * the rest.
+ */
 const RESTS_ENDED_MAX = 50_000;
 
-/** Returns false for a stale receipt. */
+/**
+ * Applies an acknowledgement to its job. Returns false if the acknowledgement refers to a lease that is no
+ * longer valid.
+ */
 export function acknowledge(consumer: ConsumerState, ack: Acknowledgement, nowMs: number): boolean {
   const { lease, outcome, afterMs } = ack;
   const job = consumer.table.get(ack.job);
   if (job === undefined) return outcome === "done" && withdrawLetter(consumer, ack);
   if (job.lease !== lease || job.attempt === 0) return false;
-  // Work that was finished late still counts, unless the job has been leased again.
+  // Accept "done" even after the lease has expired, as long as the job has not been leased again.
   if (job.state !== "leased" && outcome !== "done") return false;
   switch (outcome) {
     case "extend":
@@ -67,7 +74,10 @@ export function finish(
   else if (consumer.failingSinceMs !== 0) consumer.endFailing();
 }
 
-/** An operator who has changed or resumed the consumer expects a try now, also after a `Retry-After`. */
+/**
+ * Schedules an immediate retry of a failing endpoint, overriding any `Retry-After`. An operator expects this
+ * after changing or resuming the consumer.
+ */
 export function tryNow(consumer: ConsumerState, nowMs: number): void {
   const { table, counts } = consumer;
   if (consumer.failingSinceMs !== 0) consumer.failingSinceMs = nowMs;
@@ -78,7 +88,10 @@ export function tryNow(consumer: ConsumerState, nowMs: number): void {
   consumer.expect(consumer.probeAtMs);
 }
 
-/** Ends the leases, rests and pauses that are due, and sets `dueMs` exactly. Returns whether anything changed. */
+/**
+ * Ends the leases, retry delays and probe delays that are due, and recomputes the exact `dueMs`. Returns
+ * whether anything changed.
+ */
 export function expire(consumer: ConsumerState, nowMs: number): boolean {
   const { table } = consumer;
   let hasChanged = renewLeases(consumer, nowMs);
@@ -105,7 +118,11 @@ export function expire(consumer: ConsumerState, nowMs: number): boolean {
   return hasChanged;
 }
 
-/** No worker could extend a lease while there was no leader, and no endpoint was tried. */
+/**
+ * Renews all leases after a leader change, and excludes the time without a leader from the endpoint's failure
+ * time. No worker could extend a lease and no push was attempted in that time. Returns whether there was a
+ * leader change.
+ */
 function renewLeases(consumer: ConsumerState, nowMs: number): boolean {
   if (consumer.leaderlessSinceMs === 0) return false;
   if (consumer.failingSinceMs !== 0) consumer.failingSinceMs += nowMs - consumer.leaderlessSinceMs;
@@ -115,7 +132,10 @@ function renewLeases(consumer: ConsumerState, nowMs: number): boolean {
   return true;
 }
 
-/** Any job of a batch may have crashed the worker, so each comes alone from now on, and none is given up before that. */
+/**
+ * Handles an expired lease. Any job of a batch may have crashed the worker, so the job is next leased on its
+ * own, and it cannot become a dead letter before that.
+ */
 function endLease(consumer: ConsumerState, job: JobState, nowMs: number): void {
   noteFailure(consumer, job, EXPIRED, nowMs);
   job.isAlone = consumer.setsAside;
@@ -154,7 +174,10 @@ function blame(consumer: ConsumerState, job: JobState, askedMs: number, nowMs: n
   if (consumer.probeAtMs === 0) awaitProbe(consumer, nowMs);
 }
 
-/** Nothing was taken for a whole pause, so the endpoint counts as down. */
+/**
+ * Marks the endpoint as down, because it accepted nothing for a whole probe interval, and releases one held
+ * job to test it.
+ */
 function probe(consumer: ConsumerState, nowMs: number): void {
   const { table } = consumer;
   consumer.probeAtMs = 0;
@@ -163,13 +186,20 @@ function probe(consumer: ConsumerState, nowMs: number): void {
   if (table.held.size > 0) awaitProbe(consumer, nowMs);
 }
 
-/** A job that was held behind another of its lane had no part in the probes, and would wait for ever once it is the first. */
+/**
+ * Schedules a probe of the endpoint if a job is held and no probe is scheduled. A job that was held behind
+ * another job of its topic was not part of earlier probes, and would otherwise wait forever once it is first
+ * in line.
+ */
 export function keepProbing(consumer: ConsumerState, nowMs: number): void {
   const isHeld = consumer.isPushed && (consumer.table.held.first?.blamedFrom ?? 0) > consumer.counts.done;
   if (isHeld && consumer.probeAtMs === 0) awaitProbe(consumer, nowMs);
 }
 
-/** A pause is as long as the outage so far, so the pauses double. */
+/**
+ * Schedules the next probe of a failing endpoint. The delay equals the length of the outage so far, which
+ * gives exponential backoff.
+ */
 function awaitProbe(consumer: ConsumerState, nowMs: number): void {
   const sinceMs = consumer.failingSinceMs || consumer.downSinceMs || nowMs;
   consumer.probeAtMs = nowMs + Math.min(Math.max(nowMs - sinceMs, limits.outageFirstMs), limits.outageMsMax);
@@ -183,7 +213,7 @@ function spendAttempt(consumer: ConsumerState, job: JobState, restMs: number, no
 
 function retry(consumer: ConsumerState, job: JobState, restMs: number, nowMs: number): void {
   consumer.counts.retried += 1;
-  // The records of behaviour 6 have no room for it.
+  // Clear the failure reason at cluster version 6, whose records cannot store it.
   if (!consumer.setsAside) consumer.table.setReason(job, "");
   if (restMs === 0) consumer.move(job, "waiting");
   else rest(consumer, job, restMs, nowMs);
@@ -193,7 +223,10 @@ function rest(consumer: ConsumerState, job: JobState, restMs: number, nowMs: num
   consumer.move(job, "resting", nowMs + consumer.stretched(Math.min(restMs, limits.consumerWaitMsMax)));
 }
 
-/** A job that was done after its last lease ran out is no dead letter after all. */
+/**
+ * Withdraws the dead letter of a job that was reported as done after its last lease expired. Returns whether
+ * there was such a dead letter.
+ */
 function withdrawLetter({ letters, counts }: ConsumerState, { job, lease }: Acknowledgement): boolean {
   const letter = letters.late.get(job);
   if (letter?.lease !== lease || !letters.isDead(letter.through)) return false;

@@ -1,13 +1,16 @@
 /**
- * The jobs of one consumer, indexed by what may happen to each next. All indexes follow from the jobs, so only those are stored.
- * No step but a rebuild takes longer with a million jobs that wait.
+ * The jobs of one consumer, indexed by state. The indexes are derived from the jobs, so only the jobs are
+ * stored. Every operation except a rebuild stays fast with a million waiting jobs.
  */
 import { COSTS, textCost } from "../footprint.js";
 import type { JobSource } from "./commands.js";
 import type { Job } from "./consumer-view.js";
 import { JobHeap } from "./job-heap.js";
 
-/** Jobs are stored in pages of so many numbers, so that a checkpoint writes only those that have changed. */
+/**
+ * The number of consecutive job numbers in one stored page. Paging lets a checkpoint write only the pages
+ * that have changed.
+ */
 export const PAGE_JOBS = 64;
 
 export class JobState implements Job {
@@ -23,13 +26,16 @@ export class JobState implements Job {
   reason = "";
   dueMs = 0;
   isAlone = false;
-  /** Its lease was given together with others. */
+  /** Whether the job was last leased together with other jobs. */
   isInBatch = false;
-  /** 0 until a push of it fails. Then the count of jobs done at which the endpoint has taken another one since. */
+  /**
+   * The value that the consumer's `counts.done` reaches once the endpoint has accepted another job after this
+   * job's failed push. From then on, a failure is attributed to this job. It is 0 until a push fails.
+   */
   blamedFrom = 0;
-  /** In its heap. */
+  /** The job's index in the `JobHeap` that contains it. */
   place = 0;
-  /** The next job of its lane. */
+  /** The next job in the same topic's queue, or `null` if there is none. */
   behind: JobState | null = null;
 
   constructor(number: number, { position, topicId, lane, bytes }: JobSource, isRedriven: boolean) {
@@ -43,21 +49,25 @@ export class JobState implements Job {
 }
 
 /**
- * With "topic" only the first job of a lane may be leased. With "pipelined" all may, since one connection keeps their order, until one
- * fails: then the others wait for that one.
+ * How the jobs of one topic are ordered. With "topic", only the first job may be leased. With "pipelined",
+ * all may be leased, because a single connection preserves their order; but once a job fails, the others wait
+ * for it.
  */
 export type Order = "none" | "topic" | "pipelined";
 
-/** The jobs of one topic, without its bookmark. */
+/** The queue of one topic's jobs, as a linked list. The topic's bookmark is not part of it. */
 interface Lane {
   first: JobState;
   last: JobState;
   size: number;
-  /** The jobs whose push has failed. Only a pipelined table counts them. */
+  /** The number of jobs in this queue whose push has failed. It is counted only with "pipelined" order. */
   failed: number;
 }
 
-/** A bookmark is followed up while its lane still has a job to work on. */
+/**
+ * The length at which a topic's job queue is refilled from the store. It is above 0, so that a job is still
+ * available during the refill.
+ */
 const LANE_LOW = 1;
 
 const isOlder = (one: Job, other: Job): boolean => one.number < other.number;
@@ -68,7 +78,10 @@ const isHeldLonger = (one: JobState, other: JobState): boolean =>
 
 export class JobTable {
   nextNumber = 1;
-  /** The bodies of all jobs and of the ready ones, which bound how far the leader reads ahead. */
+  /**
+   * The total message size of all jobs. This and `readyBytes`, the size of the ready jobs, limit how far the
+   * leader reads ahead.
+   */
   bytes = 0;
   readyBytes = 0;
   redrivenCount = 0;
@@ -78,19 +91,19 @@ export class JobTable {
   readonly resting = new JobHeap<JobState>(isDueSooner);
   readonly held = new JobHeap<JobState>(isHeldLonger);
   readonly dying = new Set<JobState>();
-  /** By topic. */
+  /** The positions at which reading of individual topics must resume, keyed by topic id. */
   readonly bookmarks = new Map<number, JobState>();
-  /** The bookmarks whose lanes have run low. */
+  /** The bookmarks of topics whose job queue is nearly empty and should be refilled. */
   readonly hungry = new Set<JobState>();
   /** The pages that have changed since the last checkpoint; `null` while the jobs are stored in the consumer's own record. */
   changedPages: Set<number> | null = null;
   readonly #jobs = new Map<number, JobState>();
   #order: Order = "none";
-  /** By topic; `null` without an order. */
+  /** The job queue of each topic, keyed by topic id, or `null` if the consumer is unordered. */
   #lanes: Map<number, Lane> | null = null;
   #reasonBytes = 0;
 
-  /** With the bookmarks. */
+  /** The number of entries in the table, including bookmarks. */
   get size(): number {
     return this.#jobs.size;
   }
@@ -99,7 +112,7 @@ export class JobTable {
     return this.#lanes?.size ?? 0;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of the job table, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return COSTS.job * this.size + COSTS.lane * (this.laneCount + this.bookmarks.size) + this.#reasonBytes;
   }
@@ -108,13 +121,18 @@ export class JobTable {
     return this.#order === "pipelined";
   }
 
-  /** 0 unless the topic's jobs wait for each other. */
+  /**
+   * Returns the length of a topic's job queue, or 0 if the topic's jobs do not have to wait for each other.
+   */
   laneSize(topicId: number): number {
     const lane = this.#lanes?.get(topicId);
     return lane === undefined || (this.isPipelined && lane.failed === 0) ? 0 : lane.size;
   }
 
-  /** The topic's oldest job, or else its bookmark. Without an order only the bookmark is known. */
+  /**
+   * Returns a topic's oldest job, or its bookmark if it has no job. An unordered table does not index jobs by
+   * topic, so it can return only the bookmark.
+   */
   firstOf(topicId: number): JobState | undefined {
     return this.#lanes?.get(topicId)?.first ?? this.bookmarks.get(topicId);
   }
@@ -123,7 +141,7 @@ export class JobTable {
     return this.#jobs.get(number);
   }
 
-  /** Oldest first. */
+  /** Returns all jobs and bookmarks, oldest first. */
   all(): Iterable<JobState> {
     return this.#jobs.values();
   }
@@ -136,7 +154,7 @@ export class JobTable {
     this.touch(job);
   }
 
-  /** Jobs must come in the order of their numbers. */
+  /** Inserts a job without marking it as changed. Jobs must be inserted in order of their numbers. */
   load(job: JobState): void {
     this.#jobs.set(job.number, job);
     this.#count(job, 1);
@@ -144,7 +162,10 @@ export class JobTable {
     this.#enter(job);
   }
 
-  /** A change of a job's other fields is stored with this. */
+  /**
+   * Changes a job's state and marks the job for the next checkpoint, which also saves changes to its other
+   * fields.
+   */
   move(job: JobState, state: Job["state"], dueMs = 0): void {
     this.#leave(job);
     job.state = state;
@@ -159,7 +180,7 @@ export class JobTable {
     this.#count(job, 1);
   }
 
-  /** For a job that is leased. */
+  /** Records a failed push in `job.blamedFrom`. The job must currently be leased. */
   setBlamedFrom(job: JobState, blamedFrom: number): void {
     const isFirstFailure = job.blamedFrom === 0;
     job.blamedFrom = blamedFrom;
@@ -243,7 +264,10 @@ export class JobTable {
     this.#lookAtBookmark(job.lane);
   }
 
-  /** The first failed job of a pipelined lane stops the others, and the last one to go lets them run again. */
+  /**
+   * Updates the count of failed jobs in a pipelined topic queue. The first failed job blocks the topic's
+   * other jobs, and removing the last one unblocks them.
+   */
   #countFailed({ lane: topicId }: Job, sign: 1 | -1): void {
     const lane = this.isPipelined ? this.#lanes?.get(topicId) : undefined;
     if (lane === undefined) return;
@@ -286,7 +310,9 @@ export class JobTable {
     if (index === this.ready) this.readyBytes -= job.bytes;
   }
 
-  /** `null` for a job that waits for an earlier one of its lane. */
+  /**
+   * Returns the index that a job belongs in, or `null` if the job is blocked by an earlier job of its topic.
+   */
   #indexOf(job: JobState): Set<JobState> | JobHeap<JobState> | null {
     if (job.state === "leased") return this.open;
     if (job.state === "resting") return this.resting;
@@ -302,7 +328,10 @@ export class JobTable {
   }
 }
 
-/** A job can be under way behind another of its lane when topic order was turned on meanwhile. */
+/**
+ * Returns whether a job is leased, or is waiting for a retry or for its dead letter. Such a job may not be
+ * first in its topic's queue, if topic order was turned on after the job started.
+ */
 function isUnderWay({ state }: Job): boolean {
   return state !== "waiting" && state !== "held";
 }

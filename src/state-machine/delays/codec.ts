@@ -1,8 +1,9 @@
 /**
- * The bytes of the commands about delayed publishes, after their code.
+ * The binary encoding of the commands for delayed publishes. These fields follow the command code:
  *
  *     delay     key delayMs atMs expiry clientId [0x60 schedule] publish
- *               expiry is 0 for never, else the seconds plus 1; the publish has its own code, and always its topic
+ *               expiry is 0 for never, else the seconds plus 1; the publish has its own code, and always its
+ *               topic
  *     cancel    topic key
  *     recur     count (number dueMs nextMs)..., or 0 delaysThroughMs count (number dueMs nextMs lastMs)...
  *     schedule  startMs everyMs, or startMs 0 cron zone
@@ -13,9 +14,12 @@ import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec
 import { PUBLISH_CODEC } from "../topics/codec.js";
 import type { CancelDelayCommand, DelayCommand, Occurrence, RecurCommand, Schedule } from "./commands.js";
 
-/** The expiry of a delayed publish: 32 bits of seconds, plus 1. */
+/** The largest encoded expiry of a delayed publish: a 32-bit number of seconds, plus 1. */
 const EXPIRY_MAX = 2 ** 32;
-/** Stands where the code of the publish would. */
+/**
+ * The marker byte that announces a schedule. It appears where the embedded publish's command code would
+ * otherwise be.
+ */
 const HAS_SCHEDULE = 0x60;
 
 export const DELAY_CODEC: CommandCodec<DelayCommand> = {
@@ -94,7 +98,8 @@ function encodeDelay(writer: ByteWriter, command: DelayCommand, { hasDeadline }:
     writer.byte(HAS_SCHEDULE);
     writeSchedule(writer, command.schedule);
   }
-  // As a publish of the usual shape, so that its codec sees no other and stays fast.
+  // Build a plain publish object, so that the publish codec sees only one object shape and V8 keeps it
+  // optimized.
   const { topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
   writer.byte(PUBLISH_CODEC.code[0]);
   PUBLISH_CODEC.write(

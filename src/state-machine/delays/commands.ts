@@ -1,18 +1,33 @@
-/** The commands about delayed publishes. */
+/** Defines the commands for delayed publishes and schedules. */
 import type { PublishCommand } from "../topics/commands.js";
 
-/** A publish that takes effect later, in place of the waiting one with its topic and key. Since behaviour 6. */
+/**
+ * Publishes messages at a later time. It replaces any pending delayed publish with the same topic and key.
+ * Added in cluster version 6.
+ */
 export interface DelayCommand extends Omit<PublishCommand, "kind"> {
   readonly kind: "delay";
   readonly key: string;
-  /** It is due this long after it is applied, by the log's time, or else at the date `atMs`. Either may be 0; see `DELAY_CORRECTION_MS_MAX` for both. */
+  /**
+   * The delay in log time, counted from when the command is applied. If it is 0, the publish is due at the
+   * date `atMs`. Either may be 0; see `DELAY_CORRECTION_MS_MAX` for the case that both are set.
+   */
   readonly delayMs: number;
   readonly atMs: number;
-  /** Counted from when the messages are published, in place of their `expiresAtMs`; `null` for never. */
+  /**
+   * The message expiry interval, counted from when the messages are published, or `null` for no expiry. It
+   * overrides their `expiresAtMs`.
+   */
   readonly expirySeconds: number | null;
-  /** For grants with `%c`; "" over HTTP. The actor's login and this id are checked again when it is due. */
+  /**
+   * The publisher's MQTT client id, for grants that contain `%c`, or "" over HTTP. Permissions are checked
+   * again with this id when the publish is due.
+   */
   readonly clientId: string;
-  /** Makes it repeat; `delayMs` and `atMs` then give its first occurrence. Since behaviour 7. */
+  /**
+   * The schedule on which the publish repeats. `delayMs` and `atMs` then give the first occurrence. Added in
+   * cluster version 7.
+   */
   readonly schedule?: Schedule;
 }
 
@@ -22,33 +37,55 @@ export interface CronRule {
 }
 
 export type Schedule = ({ readonly everyMs: number } | CronRule) & {
-  /** The delay or the time that the publisher asked for. It only tells a repeated registration from a new start. */
+  /**
+   * The initial delay or start time that the publisher requested. It distinguishes registering the same
+   * schedule again from giving it a new start.
+   */
   readonly startMs: number;
 };
 
 export interface Occurrence {
-  /** These two name it, so it does nothing once it is published, or its schedule is cancelled or has other times. */
+  /**
+   * The schedule's id. Together with `dueMs` it identifies the occurrence, which is ignored if it was already
+   * published or the schedule was cancelled or rescheduled.
+   */
   readonly number: number;
   readonly dueMs: number;
-  /** The following occurrence of a cron expression, by the leader's zone data; 0 for a fixed period. */
+  /**
+   * The time of a cron schedule's next occurrence, computed with the leader's time zone data, or 0 for a
+   * fixed interval.
+   */
   readonly nextMs: number;
-  /** The last time of a cron expression before `nextMs`, if that is not `dueMs`. Written only beside `RecurCommand.delaysThroughMs`. */
+  /**
+   * The last time before `nextMs` that the cron expression matches, if that differs from `dueMs`. It is
+   * encoded only if `RecurCommand.delaysThroughMs` is set.
+   */
   readonly lastMs?: number;
 }
 
-/** Publishes occurrences that are due, and moves their schedules on. Since behaviour 7. */
+/**
+ * Publishes the due occurrences of schedules, and advances each schedule to its next time. Added in cluster
+ * version 7.
+ */
 export interface RecurCommand {
   readonly kind: "recur";
-  /** Not empty without `delaysThroughMs`. */
+  /** The occurrences to publish. The list may be empty only if `delaysThroughMs` is set. */
   readonly occurrences: readonly Occurrence[];
-  /** The single delays that wait for the schedules follow up to this due time; see `holdsDelays`. Since behaviour 8. */
+  /**
+   * The due time up to which one-time delayed publishes are also published. They were held back to stay in
+   * order with late schedules; see `holdsDelays`. Added in cluster version 8.
+   */
   readonly delaysThroughMs?: number;
 }
 
-/** Beside a `delayMs`, an `atMs` is a time of the log, the node's correction by its wall clock. It adds this much at most, so that a wrong clock does no harm. */
+/**
+ * The most that a node's clock correction can add to a delay, so that a wrong clock does no harm. If a
+ * command has both `delayMs` and `atMs`, then `atMs` is that correction: the due time in log time, as
+ * estimated from the node's wall clock.
+ */
 export const DELAY_CORRECTION_MS_MAX = 100;
 
-/** Removes a delayed publish that waits. Since behaviour 6. */
+/** Cancels a pending delayed publish. Added in cluster version 6. */
 export interface CancelDelayCommand {
   readonly kind: "cancel-delay";
   readonly topic: string;

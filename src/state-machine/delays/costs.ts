@@ -1,10 +1,16 @@
 import { COSTS, INLINE_BYTES_MAX, newTopicCost, textCost } from "../footprint.js";
 import type { DelayRecord } from "./delay-records.js";
 
-/** The rule of a schedule, its entry by number, a stale due time, and its place in the leader's line. */
+/**
+ * The extra bytes of memory that a schedule needs: its rule, its map entry, one stale heap entry, and its
+ * entry in the leader's queue.
+ */
 const SCHEDULE_COST = 148;
 
-/** Like `willCost`, it includes the retained message that it may become. */
+/**
+ * Returns the estimated memory of a delayed publish, in bytes. Like `willCost`, it includes the retained
+ * message that the publish may create.
+ */
 export function delayCost(
   { topic, key, schedule }: Pick<DelayRecord, "topic" | "key" | "schedule">,
   bodyBytes: number,
@@ -18,7 +24,10 @@ export function delayCost(
   return COSTS.delay + textCost(topic) + textCost(key) + body + retained + repeats;
 }
 
-/** For each name that delayed publishes wait for. It includes the topic that they may make. */
+/**
+ * Returns the bytes of memory charged once for each topic that has pending delayed publishes, including the
+ * topic that they may create.
+ */
 export function delayedTopicCost(name: string): number {
   return COSTS.delaysOfTopic + newTopicCost(name);
 }

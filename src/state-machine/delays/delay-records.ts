@@ -1,12 +1,12 @@
 /**
- * The records of delayed publishes, since behaviour 6.
+ * Encodes and decodes the state records of delayed publishes. Added in cluster version 6.
  *
  *     d/<number>   dueMs topic key body [schedule [hasOccurred lastDateMs]]
  *     d/0          the next number; missing before the first delayed publish
  *     body         login clientId publisher autoCreate expiry count (flags contentType properties payload)...
  *
- * `expiry` is 0 for never, else the seconds plus 1. A waiting publish keeps its body in this form in memory too, where it takes
- * a fraction of the room of its objects.
+ * `expiry` is the number of seconds plus 1, or 0 for no expiry. A pending publish also keeps its body encoded
+ * in memory, which takes a fraction of the space that objects would.
  */
 import type { Login } from "../../base/access/model.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
@@ -27,32 +27,41 @@ export interface DelayRecord {
   readonly dueMs: number;
   readonly topic: string;
   readonly key: string;
-  /** From `encodeBody`. */
+  /** The messages and publisher details, as encoded by `encodeBody`. */
   readonly body: Uint8Array;
   readonly schedule?: Schedule | undefined;
-  /** See `Repeating`. */
+  /** Whether the schedule has had its first occurrence. See `Repeating` for this and `lastDateMs`. */
   readonly hasOccurred?: boolean;
   readonly lastDateMs?: number;
-  /** A single publish that waits for a date. */
+  /** Whether this is a one-time publish that is due at a date, rather than after a duration. */
   readonly isDated?: boolean;
 }
 
-/** Version of a record with a schedule, since behaviour 7. */
+/** The record format version for a delayed publish with a schedule. Added in cluster version 7. */
 const RECORD_VERSION_SCHEDULE = 3;
-/** The same fields, of a schedule that has occurred. */
+/**
+ * The record format version for a schedule that has had its first occurrence. The fields are the same as in
+ * `RECORD_VERSION_SCHEDULE`.
+ */
 const RECORD_VERSION_OCCURRED = 4;
-/** Version of a single publish that waits for a date, since behaviour 8. */
+/** The record format version for a one-time publish that is due at a date. Added in cluster version 8. */
 const RECORD_VERSION_DATED = 8;
-/** Version of a schedule with the date of its last occurrence, since behaviour 9. */
+/**
+ * The record format version for a schedule that stores the date of its last occurrence. Added in cluster
+ * version 9.
+ */
 const RECORD_VERSION_LAST_DATE = 9;
 const QOS_MASK = 0x03;
 const RETAIN = 0x04;
 const scratch = new ByteWriter(16 * 1024);
 
-/** The last login that was measured. The delays of a transaction all have the same. */
+/**
+ * Caches the encoded length of the most recent identity, because all delayed publishes of a transaction have
+ * the same identity.
+ */
 let measured: { readonly login: Login; readonly length: number } | null = null;
 
-/** The bytes are in a buffer of their own. */
+/** Encodes the body of a delayed publish into a new buffer. */
 export function encodeBody(body: DelayBody): Buffer {
   scratch.rewind(0);
   writeLogin(scratch, body.login);
@@ -60,7 +69,7 @@ export function encodeBody(body: DelayBody): Buffer {
   return scratch.take();
 }
 
-/** The length of `encodeBody`, without copying a payload. */
+/** Returns the number of bytes that `encodeBody` would produce, without copying any payload. */
 export function bodyLengthOf(body: DelayBody): number {
   let length = loginLengthOf(body.login);
   scratch.rewind(0);
@@ -94,7 +103,10 @@ function writeAfterLogin(body: DelayBody, writeBlob: (bytes: Uint8Array) => void
   }
 }
 
-/** The messages are views of `bytes`, and their expiry counts from `nowMs`. Throws `FatalError` `store_corrupt`. */
+/**
+ * Decodes the body of a delayed publish. The messages are views into `bytes`, and their expiry is counted
+ * from `nowMs`. Throws `FatalError` `store_corrupt`.
+ */
 export function decodeBody(bytes: Uint8Array, nowMs: number): DelayBody {
   const reader = new ByteReader(bytes, "store_corrupt");
   const login = readLogin(reader);
@@ -110,7 +122,7 @@ export function decodeBody(bytes: Uint8Array, nowMs: number): DelayBody {
   return { login, clientId, publisher, autoCreate, expirySeconds, messages };
 }
 
-/** Reads only the beginning of a body. */
+/** Returns the publisher's identity from the start of an encoded body, without decoding the rest. */
 export function loginIn(body: Uint8Array): Login {
   return readLogin(new ByteReader(body, "store_corrupt"));
 }
@@ -148,7 +160,7 @@ export function encodeDelay(writer: ByteWriter, record: DelayRecord): void {
   writer.varint(lastDateMs);
 }
 
-/** The body is a view of `value`. */
+/** Decodes the record of a delayed publish. The returned `body` is a view into `value`, not a copy. */
 export function decodeDelay(value: Uint8Array): DelayRecord {
   const [version = 0] = value;
   const isDated = version === RECORD_VERSION_DATED;

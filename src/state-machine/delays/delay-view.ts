@@ -1,24 +1,35 @@
-/** A delayed publish that waits, as the protocol servers see it. */
+/** Defines the read-only view of a pending delayed publish that the protocol servers use. */
 import type { AccessRules } from "../../base/access/rules.js";
 import type { Schedule } from "./commands.js";
 
-/** The publisher may not write the topic; the topic is missing, and may not be made by a publish. */
+/**
+ * The reasons why a delayed publish would be dropped: the publisher may not write to the topic, or the topic
+ * does not exist and may not be auto-created.
+ */
 export const STOP_REASONS = ["not_authorized", "topic_not_found"] as const;
 export type StopReason = (typeof STOP_REASONS)[number];
 
 export interface DelayedView {
-  /** Grows in the order of arrival, which decides between equal due times. */
+  /**
+   * The id of the delayed publish. Ids increase in order of arrival, and break ties between equal due times.
+   */
   readonly number: number;
-  /** By the log's time; 0 once it was published, replaced or cancelled. For a schedule, its next occurrence. */
+  /**
+   * The log time at which the publish, or a schedule's next occurrence, is due. It is 0 once the publish was
+   * published, replaced or cancelled.
+   */
   readonly dueMs: number;
   readonly topic: string;
   readonly key: string;
-  /** "" without a login. */
+  /** The publisher's user name, or "" for an anonymous client. */
   readonly user: string;
-  /** Its messages: several for a batch. */
+  /** The number of messages, which is more than one for a batch. */
   readonly count: number;
   readonly payloadBytes: number;
   readonly schedule?: Schedule | undefined;
-  /** Why it would be dropped if it were due now; `null` if it would be published, or has ended. */
+  /**
+   * Returns why the publish would be dropped if it were due now, or `null` if it would succeed or is no
+   * longer pending.
+   */
   stopReason(access: AccessRules, hasTopic: boolean): StopReason | null;
 }

@@ -1,4 +1,4 @@
-/** The delayed publishes that wait: by topic and key, and by due time. */
+/** Holds the pending delayed publishes, indexed by topic and key, and by due time. */
 
 import type { AccessRules } from "../../base/access/rules.js";
 import { ownedCopy, packed, unpacked } from "../../base/codec/owned-copy.js";
@@ -25,7 +25,10 @@ import type { DelayedView, StopReason } from "./delay-view.js";
 const DELAY_PREFIX = "d/";
 const NEXT_NUMBER_KEY = recordKey("d", 0);
 
-/** A replacement may pass the quota by this factor, so that a renewal with a longer payload is not refused. */
+/**
+ * The factor by which replacing a delayed publish may exceed the quota, so that a renewal with a longer
+ * payload is not rejected.
+ */
 const REPLACEMENT_ALLOWANCE = 1.125;
 
 export interface DelayQuota {
@@ -33,14 +36,20 @@ export interface DelayQuota {
   readonly bytesMax: number;
 }
 
-/** Begins the key of a will that waits for room. A publisher's key cannot have a tab. */
+/**
+ * The key prefix for a will message that is stored as a delayed publish until there is capacity to publish
+ * it. Publishers' keys cannot contain a tab, so they never collide with it.
+ */
 const WILL_PREFIX = "will\t";
 
 export function willKeyOf(clientId: string): string {
   return WILL_PREFIX + clientId;
 }
 
-/** A long login that begins the bodies of neighbouring publishes. One transaction can make a thousand copies of it. */
+/**
+ * A long encoded client identity that consecutive delayed publishes share in memory. One transaction could
+ * otherwise create a thousand copies of it.
+ */
 interface SharedLogin {
   readonly bytes: Buffer;
   holders: number;
@@ -55,13 +64,13 @@ export class Waiting implements DelayedView {
   readonly count: number;
   readonly payloadBytes: number;
   readonly retains: boolean;
-  /** A checkpoint has its record. */
+  /** Whether a checkpoint has written the record of this delayed publish. */
   isStored = false;
   sharedLogin: SharedLogin | null = null;
-  /** Without `sharedLogin`. */
+  /** The encoded body, without the identity prefix if `sharedLogin` holds that. */
   #body: string | Uint8Array;
 
-  /** Keeps a copy of `record.body`, whose content is `body`. */
+  /** Stores a copy of `record.body`. The third argument must be the decoded form of that body. */
   constructor(number: number, record: DelayRecord, { login, messages }: DelayBody) {
     this.number = number;
     this.dueMs = record.dueMs;
@@ -74,7 +83,9 @@ export class Waiting implements DelayedView {
     this.#body = kept(record.body);
   }
 
-  /** A small body, and one with a shared login, is copied at each call. */
+  /**
+   * The complete encoded body. Each access makes a copy if the body is small or shares its identity prefix.
+   */
   get body(): Uint8Array {
     const own = typeof this.#body === "string" ? unpacked(this.#body) : this.#body;
     return this.sharedLogin === null ? own : Buffer.concat([this.sharedLogin.bytes, own]);
@@ -84,18 +95,21 @@ export class Waiting implements DelayedView {
     return this.#body.length + (this.sharedLogin?.bytes.byteLength ?? 0);
   }
 
-  /** See `DelayRecord`. */
+  /** Whether this is a one-time publish that is due at a date, rather than after a duration. */
   get isDated(): boolean {
     return this instanceof Dated;
   }
 
-  /** The body must begin with the login. */
+  /**
+   * Replaces the body's identity prefix with a reference to a shared copy. The body must start with those
+   * same bytes.
+   */
   share(login: SharedLogin): void {
     this.#body = kept(this.body.subarray(login.bytes.byteLength));
     this.sharedLogin = login;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of this delayed publish, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return delayCost(this, this.bodyBytes, this.retains);
   }
@@ -107,7 +121,10 @@ export class Waiting implements DelayedView {
     return hasTopic || autoCreate ? null : "topic_not_found";
   }
 
-  /** Lets go of the body, because the heap of due times may hold this object for long. */
+  /**
+   * Marks the publish as no longer pending and frees its body, because the heap of due times may reference
+   * this object for a long time.
+   */
   end(): void {
     this.dueMs = 0;
     this.#body = "";
@@ -115,21 +132,30 @@ export class Waiting implements DelayedView {
   }
 }
 
-/** A class instead of a field, which would cost every delay memory. */
+/**
+ * A one-time publish that is due at a date. It is a subclass because a flag field would cost memory in every
+ * delayed publish.
+ */
 class Dated extends Waiting {}
 
 function kept(bytes: Uint8Array): string | Uint8Array {
   return bytes.byteLength > INLINE_BYTES_MAX ? ownedCopy(bytes) : packed(bytes);
 }
 
-/** A class of its own, so that a single delay pays for none of these fields. */
+/**
+ * A delayed publish that repeats on a schedule. It is a subclass so that one-time publishes use no memory for
+ * these fields.
+ */
 export class Repeating extends Waiting {
   readonly schedule: Schedule;
-  /** Its start lies behind it, so `dueMs` follows an occurrence. */
+  /** Whether the schedule has had its first occurrence, so that `dueMs` is no longer its start time. */
   hasOccurred: boolean;
-  /** The date of the last occurrence of a schedule that follows the calendar, or 0. Since behaviour 9. */
+  /**
+   * The date of the last occurrence if the schedule is tied to calendar dates, otherwise 0. Added in cluster
+   * version 9.
+   */
   lastDateMs: number;
-  /** The next checkpoint will write its record. */
+  /** Whether the schedule's record is already queued for the next checkpoint. */
   isChanged = false;
 
   constructor(number: number, record: DelayRecord, body: DelayBody, schedule: Schedule) {
@@ -147,22 +173,26 @@ function waitingOf(number: number, record: DelayRecord, body: DelayBody): Waitin
     : new Repeating(number, record, body, schedule);
 }
 
-/** The waiting publishes of one topic, by key. The table's own memory counts to the user of the first. */
+/**
+ * The pending delayed publishes of one topic, by key. The map's own memory is charged to the user of the
+ * first publish.
+ */
 class OfTopic extends Map<string, Waiting> {
   user = "";
 }
 
 export class Delays {
   /**
-   * Counted by this process as messages become due. `unauthorized`: the publisher had lost its right. `refused`: the topic could not
-   * be made, or retained messages were at their ceiling. `expired`: an occurrence was later than its expiry.
+   * This process's counts of due messages, by outcome. `unauthorized`: the publisher had lost its permission.
+   * `refused`: the topic could not be created, or the limit on retained messages was reached. `expired`: an
+   * occurrence was late by more than its expiry interval.
    */
   readonly tally = { published: 0, unauthorized: 0, refused: 0, expired: 0 };
   readonly quota: DelayQuota;
-  /** By number. */
+  /** The repeating publishes, keyed by their `number`. */
   readonly schedules = new Map<number, Repeating>();
   readonly dueSchedules = new DueTimes<Repeating>();
-  /** The wills among the publishes, by key. */
+  /** The pending delayed publishes that are will messages, by key. */
   readonly wills = new Map<string, Waiting>();
   readonly #holdings: Holdings;
   readonly #topics: Pick<Topics, "expect">;
@@ -187,7 +217,7 @@ export class Delays {
     this.quota = quota;
   }
 
-  /** The messages that wait and their stored bytes, as they count against the quota. */
+  /** The number of pending delayed messages. This and `bytes`, their stored size, count against the quota. */
   get messages(): number {
     return this.#messages;
   }
@@ -201,7 +231,7 @@ export class Delays {
     return this.#bytes;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of all delayed publishes, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#memoryBytes - this.#sharedBytes;
   }
@@ -210,7 +240,11 @@ export class Delays {
     return this.#outsideBytes - this.#sharedBytes;
   }
 
-  /** Each record has its own copy of a shared login, and a schedule keeps its body beside a retained message that it may have to make again. */
+  /**
+   * The bytes of memory that are reserved but not in use. Each stored record has its own copy of an identity
+   * that is shared in memory, and a schedule may have to create its retained message again while keeping its
+   * own body.
+   */
   get reservedBytes(): number {
     return this.#sharedBytes + this.#awaitedBytes;
   }
@@ -227,27 +261,29 @@ export class Delays {
     return this.#byTopic.has(topic);
   }
 
-  /** In no particular order. */
+  /** Returns a topic's pending delayed publishes, in no particular order. */
   ofTopic(topic: string): Iterable<Waiting> {
     return this.#byTopic.get(topic)?.values() ?? [];
   }
 
-  /** In no particular order. The state may change while this is walked. */
+  /**
+   * Yields all pending delayed publishes, in no particular order. The state may change during the iteration.
+   */
   *all(): Iterable<Waiting> {
     for (const ofTopic of this.#byTopic.values()) yield* ofTopic.values();
   }
 
-  /** Of the publishes that do not repeat; 0 when none waits. */
+  /** Returns the earliest due time of the one-time publishes, or 0 if none is pending. */
   nextDueMs(): number {
     return this.#due.nextMs();
   }
 
-  /** The first publish that is due at `nowMs`, which the caller must remove. */
+  /** Returns the earliest one-time publish that is due at `nowMs`. The caller must then `remove` it. */
   takeDue(nowMs: number): Waiting | undefined {
     return this.#due.take(nowMs);
   }
 
-  /** Whether the quota has room for so many more messages and bytes. */
+  /** Returns whether the quota allows this many additional messages and bytes. */
   hasRoom(messages: number, bytes: number, isReplacement: boolean): boolean {
     const factor = isReplacement ? REPLACEMENT_ALLOWANCE : 1;
     const { messagesMax, bytesMax } = this.quota;
@@ -255,8 +291,9 @@ export class Delays {
   }
 
   /**
-   * Adds a publish in place of the one with its topic and key. The caller has looked at the quota.
-   * A schedule that `continues` the old one keeps its number, so an occurrence that is being proposed still counts.
+   * Adds a delayed publish, replacing any with the same topic and key. The caller must have checked the
+   * quota. If `continues` is true, a schedule keeps the number of the one it replaces, so that an occurrence
+   * that is already being proposed stays valid.
    */
   put(record: DelayRecord, body: DelayBody, continues = false): void {
     const replaced = this.find(record.topic, record.key);
@@ -264,7 +301,7 @@ export class Delays {
     const waiting = waitingOf(continued?.number ?? this.#nextNumber, record, body);
     if (continued === undefined) this.#nextNumber += 1;
     else {
-      // The record is overwritten instead of removed.
+      // Take over the old schedule's stored record, so that it is overwritten instead of deleted.
       waiting.isStored = continued.isStored;
       continued.isStored = false;
     }
@@ -281,7 +318,7 @@ export class Delays {
     this.#store(waiting);
   }
 
-  /** Gives each publish the due time that `dueMsOf` names, unless that is 0. */
+  /** Sets each pending publish's due time to the result of `dueMsOf`. A result of 0 leaves it unchanged. */
   retime(dueMsOf: (waiting: Waiting) => number): void {
     for (const waiting of this.all()) {
       const dueMs = dueMsOf(waiting);
@@ -311,7 +348,7 @@ export class Delays {
     else this.#due.tidy(this.#singles(), this.#size);
   }
 
-  /** About how many records `writeChanges` has to write. */
+  /** The approximate number of records that `writeChanges` has to write. */
   get changedCount(): number {
     return this.#added.length + this.#removed.length;
   }
@@ -333,7 +370,7 @@ export class Delays {
     for (const waiting of this.all()) writeWaiting(out, waiting);
   }
 
-  /** See `Loader.take`. */
+  /** Loads a record of the delayed publishes, or returns false for any other record. See `Loader.take`. */
   take({ key, value }: StateRecord): boolean {
     if (!key.startsWith(DELAY_PREFIX)) return false;
     if (key === NEXT_NUMBER_KEY) {
@@ -350,7 +387,7 @@ export class Delays {
     return true;
   }
 
-  /** After the last record. Throws `FatalError` `store_corrupt`. */
+  /** Checks consistency after the last record is loaded. Throws `FatalError` `store_corrupt`. */
   loaded(): void {
     for (const { number } of this.all())
       if (number >= this.#nextNumber) throw corrupt("a delayed publish is newer than the state");
@@ -374,7 +411,11 @@ export class Delays {
     } else this.#due.changed(waiting);
   }
 
-  /** Publishes are added and loaded in the order of their numbers, so those of one transaction follow each other. */
+  /**
+   * Saves memory by sharing a long encoded identity with the previous publish. Comparing with that one is
+   * enough: publishes are added and loaded in order of their numbers, so those of one transaction are
+   * consecutive.
+   */
   #shareLogin(waiting: Waiting, body: Uint8Array): void {
     let login = this.#lastLogin;
     if (login?.bytes.equals(body.subarray(0, login.bytes.byteLength)) !== true) {
@@ -399,7 +440,8 @@ export class Delays {
   }
 
   #tidySchedules(): void {
-    // Only the leader takes from the heap. On other nodes this look drops the times that have passed.
+    // Call `nextMs` for its side effect of dropping stale heap entries. Only the leader takes from the heap,
+    // so they would accumulate on other nodes.
     this.dueSchedules.nextMs();
     this.dueSchedules.tidy(this.schedules.values(), this.schedules.size);
   }

@@ -1,13 +1,16 @@
-/** The arithmetic of schedules, which needs no calendar. */
+/** Time calculations for schedules that need no calendar or time zone data. */
 import { limits } from "../../base/limits/limits.js";
 import type { Schedule } from "./commands.js";
 
 const DELAY_MS_MAX = limits.delayDaysMax * 86_400_000;
-/** The shortest period of a schedule, so one that is not late has missed no second time. */
+/**
+ * The delay from which an occurrence counts as late. It equals the shortest allowed interval, so a schedule
+ * that is not late cannot have missed a second occurrence.
+ */
 const LATE_MS = 1_000;
 /**
- * A last occurrence that lies further ahead than this is ignored. Otherwise one run under a clock that was a
- * year ahead would silence the schedule for a year.
+ * How far the clocks can be set back while repeated occurrences are still suppressed. Without this limit, one
+ * occurrence under a clock that was a year ahead would suspend the schedule for a year.
  */
 const REMEMBERED_MS = 3 * 3_600_000;
 
@@ -15,20 +18,29 @@ export function isLate(dueMs: number, nowMs: number): boolean {
   return nowMs - dueMs >= LATE_MS;
 }
 
-/** The due time of a cron schedule whose next time the leader has to find anew. It is no occurrence. */
+/**
+ * A sentinel due time for a cron schedule whose next time the leader must recompute. Nothing is published for
+ * it.
+ */
 export const UNTIMED = 1;
 
-/** The first of `fromMs`, `fromMs + everyMs` and so on that lies after `nowMs`. */
+/** Returns the first time in the series `fromMs`, `fromMs + everyMs`, ... that is after `nowMs`. */
 export function nextOnGrid(fromMs: number, everyMs: number, nowMs: number): number {
   return fromMs > nowMs ? fromMs : nowMs + everyMs - ((nowMs - fromMs) % everyMs);
 }
 
-/** The last of those times that is not after `nowMs`, which must not lie before `fromMs`. */
+/**
+ * Returns the last time in the series `fromMs`, `fromMs + everyMs`, ... that is not after `nowMs`. `nowMs`
+ * must be at least `fromMs`.
+ */
 export function lastOnGrid(fromMs: number, everyMs: number, nowMs: number): number {
   return nextOnGrid(fromMs, everyMs, nowMs) - everyMs;
 }
 
-/** Whether a schedule whose last occurrence was at `lastDateMs` has already been through this date. */
+/**
+ * Returns whether an occurrence at `dateMs` would be a duplicate, because the schedule already ran at
+ * `lastDateMs` before the clocks were set back.
+ */
 export function isRepeat(dateMs: number, lastDateMs: number): boolean {
   return dateMs <= lastDateMs && lastDateMs - dateMs < REMEMBERED_MS;
 }
@@ -43,14 +55,17 @@ interface Timed {
   readonly dueMs: number;
 }
 
-/** A start is a delay or a time. As a time, even the longest delay lies before 1981. */
+/**
+ * Returns whether a schedule asks to start later than now. `startMs` holds either a delay or a timestamp.
+ * They are told apart by size: read as a timestamp, even the longest delay is before 1981.
+ */
 function isPostponed({ startMs }: Schedule, dateMs: number): boolean {
   return startMs > dateMs || (startMs > 0 && startMs <= DELAY_MS_MAX);
 }
 
 /**
- * Whether a schedule takes over the next occurrence of the one that it replaces. A program may register its schedules at every start,
- * which must neither put an occurrence off, nor repeat or drop one.
+ * Returns whether a schedule inherits the next occurrence of the schedule that it replaces. A program may
+ * register its schedules at every startup, and that must not postpone, repeat or drop an occurrence.
  */
 export function continues(
   old: Timed & { readonly hasOccurred: boolean },
@@ -63,7 +78,8 @@ export function continues(
   if (before.startMs === schedule.startMs) return true;
   const isOwed = old.dueMs <= nowMs;
   if ("cron" in schedule) {
-    // The first time was found before the command was committed, so the old schedule may have published it since.
+    // The first due time was computed before the command was committed, so the old schedule may already have
+    // published that occurrence.
     if (dueMs <= nowMs) return isOwed || old.hasOccurred;
     return isOwed && !isPostponed(schedule, dateMs);
   }

@@ -1,5 +1,5 @@
 /**
- * The bytes of the commands about presence, after their code.
+ * The binary encoding of the presence commands. These fields follow the command code:
  *
  *     hold      hold topic graceMs clientId autoCreate hasInfo [info]
  *     release   hold

@@ -1,13 +1,19 @@
-/** The commands about presence, since behaviour 6. */
+/**
+ * Defines the commands for presence: retained messages that last as long as a connection. Added in cluster
+ * version 6.
+ */
 
-/** A connection of the submitting process begins to hold a presence. The first holder gives the topic its retained message. */
+/**
+ * Registers a connection of the submitting process as present on a topic. The first such connection causes
+ * the topic's retained message to be published.
+ */
 export interface HoldPresenceCommand {
   readonly kind: "hold-presence";
-  /** Unique within the process. */
+  /** The id of this registration, unique within the submitting process. */
   readonly hold: number;
   readonly topic: string;
   readonly graceMs: number;
-  /** For grants with `%c`; "" for a stream. */
+  /** The MQTT client id, for grants that contain `%c`, or "" for an SSE stream. */
   readonly clientId: string;
   readonly autoCreate: boolean;
   readonly info: string | null;
@@ -18,7 +24,7 @@ export interface ReleasePresenceCommand {
   readonly hold: number;
 }
 
-/** Turns the messages under `$clients/` on or off. */
+/** Turns the publishing of client connect and disconnect events under `$clients/` on or off. */
 export interface AnnounceClientsCommand {
   readonly kind: "announce-clients";
   readonly isOn: boolean;

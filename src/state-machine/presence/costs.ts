@@ -1,14 +1,20 @@
-/** The memory of the retained messages that the machine writes; see footprint.ts. */
+/** Estimates the memory of the retained messages for presence and client events. See footprint.ts. */
 import { clientTopicOf } from "../../base/topic-names/topic-name.js";
 import type { Alarms } from "../alarms/alarms.js";
 import { COSTS, newTopicCost } from "../footprint.js";
 import type { RetainedMessages } from "../topics/retained.js";
 import type { Topics } from "../topics/topics.js";
 
-/** With its place in the tree of names, but without the texts that it quotes. */
+/**
+ * The fixed memory cost of a presence or client event message, in bytes. It includes the entry in the topic
+ * tree, but not the variable strings in the payload.
+ */
 export const MESSAGE_COST = COSTS.retained + COSTS.leaf + COSTS.branch + 200;
 
-/** 0 if the message only takes the place of an earlier one. */
+/**
+ * Returns the bytes of memory needed to publish a client's status under `$clients/`, or 0 if the message only
+ * replaces an earlier one.
+ */
 export function announcementCost(
   {
     topics,

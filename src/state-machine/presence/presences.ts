@@ -1,5 +1,6 @@
 /**
- * The topics whose retained message lasts as long as a connection, and the connections that hold them. Since behaviour 6.
+ * Tracks presences, which are topics whose retained message lasts as long as a connection, and the
+ * connections that hold them. Added in cluster version 6. The state records are:
  *
  *     v/<number>  topic endsAtMs count (node incarnation hold graceMs)...
  *     v/0         no fields; it exists while the cluster announces its clients
@@ -22,7 +23,7 @@ import type { Session } from "../sessions/session-view.js";
 const PRESENCE_PREFIX = "v/";
 const CLIENTS_NUMBER = 0;
 
-/** One connection. `hold` is unique within its process. */
+/** A connection that keeps a presence alive. `hold` is its id, unique within its process. */
 interface Holder extends SessionOwner {
   readonly hold: number;
   readonly graceMs: number;
@@ -32,11 +33,11 @@ interface Holder extends SessionOwner {
 export class Presence {
   readonly number: number;
   readonly topic: string;
-  /** In the order of their arrival. */
+  /** The connections that keep this presence alive, in order of arrival. */
   readonly holders = new Set<Holder>();
-  /** The end of the longest grace of those that have gone. */
+  /** The log time at which the last grace period of the disconnected holders ends. */
   endsAtMs = 0;
-  /** `endsAtMs` while it has no holder, else 0. */
+  /** The log time at which the presence expires: `endsAtMs` if no connection holds it, and otherwise 0. */
   dueMs = 0;
 
   constructor(number: number, topic: string) {
@@ -45,33 +46,36 @@ export class Presence {
   }
 }
 
-/** A client that came or went during the present command. */
+/** A client connect or disconnect that happened during the current command. */
 export interface ClientEvent {
   readonly clientId: string;
   readonly user: string;
   readonly node: string;
-  /** `null` for an arrival. */
+  /** The reason for the disconnect, or `null` for a connect. */
   readonly reason: string | null;
-  /** The session does not outlive its connection. */
+  /** Whether the session is non-persistent, so that it ends with its connection. */
   readonly isPassing: boolean;
   readonly makesTopic: boolean;
 }
 
 export class Presences {
-  /** Emptied after each command, so no part of the state. */
+  /**
+   * The connects and disconnects that are yet to be published. The list is emptied after each command, so it
+   * is never stored.
+   */
   readonly clientEvents: ClientEvent[] = [];
   #announcesClients = false;
   readonly #byTopic = new Map<string, Presence>();
-  /** By node, then by `keyOf`. */
+  /** The connections that hold a presence, keyed by node and then by `keyOf(incarnation, hold)`. */
   readonly #byNode = new Map<string, Map<string, Holder>>();
   readonly #due = new DueTimes<Presence>();
-  /** By number; `null` for one that has ended. */
+  /** The presences changed since the last checkpoint, keyed by number. `null` marks a removed presence. */
   readonly #changed = new Map<number, Presence | null>();
   #holders = 0;
   #topicBytes = 0;
   readonly #stretched: (durationMs: number) => number;
 
-  /** See `State.stretched`. */
+  /** `stretched` converts a real duration to log time, which may run fast. See `State.stretched`. */
   constructor(stretched: (durationMs: number) => number) {
     this.#stretched = stretched;
   }
@@ -84,7 +88,7 @@ export class Presences {
     return this.#holders;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of all presences, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return COSTS.presence * this.size + this.#topicBytes + COSTS.holder * this.#holders;
   }
@@ -102,7 +106,10 @@ export class Presences {
     this.#changed.set(CLIENTS_NUMBER, null);
   }
 
-  /** Must be called while the session has the connection that comes (`reason` is `null`) or goes. */
+  /**
+   * Queues a client's connect event (`reason` is `null`) or disconnect event. Call it while the connection is
+   * attached to the session.
+   */
   noteClient({ clientId, login, owner, isKept }: Session, reason: string | null, makesTopic = false): void {
     if (!this.#announcesClients || owner === null) return;
     const node = nodeOf(owner.node);
@@ -121,7 +128,7 @@ export class Presences {
     return this.#due.nextMs();
   }
 
-  /** Removes and returns the first presence whose grace is over. */
+  /** Removes and returns the earliest presence whose grace period has ended. */
   takeDue(nowMs: number): Presence | undefined {
     const presence = this.#due.take(nowMs);
     if (presence === undefined) return undefined;
@@ -158,7 +165,10 @@ export class Presences {
     if (holder !== undefined) this.#release(holder, nowMs);
   }
 
-  /** Releases all holders of a node, or of all nodes. Returns whether there were any. */
+  /**
+   * Releases the presences held by a node's connections, or by all connections if `node` is `null`. Returns
+   * whether there were any.
+   */
   releaseAll(node: string | null, nowMs: number): boolean {
     const before = this.#holders;
     for (const [name, holders] of this.#byNode) {
@@ -182,7 +192,7 @@ export class Presences {
     for (const presence of this.all()) writePresence(out, presence);
   }
 
-  /** See `Loader.take`. */
+  /** Loads a presence record, or returns false for any other record. See `Loader.take`. */
   take({ key, value }: StateRecord): boolean {
     if (!key.startsWith(PRESENCE_PREFIX)) return false;
     const number = numberOf("v", key);
@@ -193,7 +203,7 @@ export class Presences {
     return true;
   }
 
-  /** After the last record. Throws `FatalError` `store_corrupt`. */
+  /** Checks consistency after the last record is loaded. Throws `FatalError` `store_corrupt`. */
   loaded(nextSource: number): void {
     for (const { number } of this.all())
       if (number >= nextSource) throw corrupt("a presence is newer than the state");
@@ -228,7 +238,7 @@ export class Presences {
 
   #schedule(presence: Presence): void {
     if (presence.holders.size > 0) return;
-    // A due time of 0 would mean never.
+    // Use at least 1, because a due time of 0 means "never".
     presence.dueMs = Math.max(1, presence.endsAtMs);
     this.#due.changed(presence);
     this.#due.tidy(this.all(), this.size);

@@ -1,30 +1,40 @@
 /**
- * Gathers records one after the other in one buffer: a checkpoint of many small records costs one allocation, not one each.
+ * Collects encoded state records in one buffer, so that a checkpoint of many small records needs only one
+ * allocation.
  */
 import { ByteWriter } from "../../base/codec/byte-writer.js";
 
-/** One key of the state; `null` deletes it. The same shape as the state store's changes. */
+/**
+ * A change to one key of the stored state, where a `null` value deletes the key. It has the same shape as the
+ * state store's changes.
+ */
 export interface StateChange {
   readonly key: string;
   readonly value: Uint8Array | null;
 }
 
 const CAPACITY_HINT = 16 * 1024;
-/** Copying this many bytes takes about as long as encoding a small record. */
+/**
+ * The number of bytes that count as one extra record towards a batch's limit. Copying them takes about as
+ * long as encoding a small record.
+ */
 const BYTES_OF_A_RECORD = 1024;
 
 export class RecordBatch {
-  /** Where the next record's value is written, before `put` gives it its key. */
+  /** The writer for the next record's value. Call `put` afterwards to give the record its key. */
   readonly writer = new ByteWriter(CAPACITY_HINT);
   readonly #chunkBytes: number;
   readonly #onChunk: (changes: readonly StateChange[]) => void;
   #keys: string[] = [];
-  /** Where each record begins; -1 for a deletion. */
+  /** The buffer offset at which each record starts, or -1 for a deletion. */
   #starts: number[] = [];
   #written = 0;
-  /** Writers of many records stop at this number, and keep the rest for another batch. */
+  /**
+   * The number of records at which the batch is full. Writers with many records stop there and keep the rest
+   * for the next batch.
+   */
   recordsMax = Number.POSITIVE_INFINITY;
-  /** No store will get these records, so writers of many may leave them out. */
+  /** Whether the records will be discarded instead of stored, so that writers may skip encoding them. */
   isDropped = false;
 
   /** `onChunk` receives the collected records whenever they reach `chunkBytes`. */
@@ -36,7 +46,7 @@ export class RecordBatch {
     this.#onChunk = onChunk;
   }
 
-  /** Large records fill the batch sooner. */
+  /** Whether the batch has reached `recordsMax`. A large record counts as several. */
   get isFull(): boolean {
     return this.#keys.length + this.#written / BYTES_OF_A_RECORD >= this.recordsMax;
   }
@@ -65,7 +75,7 @@ export class RecordBatch {
     this.#starts.push(-1);
   }
 
-  /** Everything gathered, in order; the batch is empty again. */
+  /** Returns all collected changes in order, and empties the batch. */
   take(): readonly StateChange[] {
     const bytes = this.writer.take();
     const starts = this.#starts;

@@ -1,53 +1,91 @@
 /**
- * The state as records of an embedded store: short keys by number, names inside the values, a version on each value so
- * that records of several releases may lie side by side.
+ * Defines how the state is stored as key-value records. Keys are short and numbered, and names are inside the
+ * values. Each value starts with a format version, so that records from several releases can coexist. The
+ * metadata record is:
  *
- *     m          appliedIndex timeMs nextPosition nextTopicId nextIdempotencyNumber streamTag nextSessionNumber nextSource [count [former tag, through]...] [behaviour] [lagMs]
+ *     m          appliedIndex timeMs nextPosition nextTopicId nextIdempotencyNumber streamTag
+ *                nextSessionNumber nextSource [count [former tag, through]...] [behaviour] [lagMs]
  *
- * Each feature describes its own records. Version 1 had no sessions; it is still read.
- * A record is written in the oldest version that can represent it, so that the same state is always the same bytes.
+ * Each feature documents its own records. Format version 1, which had no sessions, can still be read. A
+ * record is written in the oldest version that can represent it, so that equal states always have equal
+ * bytes.
  */
 import { DAMAGE_REMEDY } from "../../../common/errors.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { FatalError } from "../../base/errors.js";
 
-/** One record; the same shape as the state store's entries. */
+/** One key-value record of the stored state. It has the same shape as the state store's entries. */
 export interface StateRecord {
   readonly key: string;
   readonly value: Uint8Array;
 }
 
-/** Version that this code writes. */
+/** The default format version for writing records. */
 export const RECORD_VERSION = 2;
-/** Version of progress whose passes have `gone` positions. */
+/**
+ * The record format version for session progress that lists retained messages removed during their delivery
+ * (`gone`).
+ */
 export const RECORD_VERSION_GONE = 3;
-/** Version of the progress of a session with an in-flight table, since behaviour 3. */
+/** The record format version for session progress with an in-flight table. Added in cluster version 3. */
 export const RECORD_VERSION_INFLIGHT = 4;
-/** Version of a session with a login, and of progress with narrowed passes, since behaviour 4. */
+/**
+ * The record format version for a session with a client identity, and for progress in which a revocation
+ * restricted a delivery of retained messages. Added in cluster version 4.
+ */
 export const RECORD_VERSION_ACCESS = 5;
-/** Version of progress with a pass that has a past, since behaviour 7. */
+/**
+ * The record format version for session progress with an unfinished replay of history. Added in cluster
+ * version 7.
+ */
 export const RECORD_VERSION_PAST = 7;
-/** Version of a member of a share that has a window, since behaviour 6. */
+/**
+ * The record format version for a shared subscription member with a flow control window. Added in cluster
+ * version 6.
+ */
 export const RECORD_VERSION_WINDOW = 6;
-/** Version of the first record of a stream that had other tags. */
+/** The format version of the metadata record if it lists former stream tags. */
 const RECORD_VERSION_RENEWED = 3;
-/** Version of the first record since behaviour 2: releases that do not know it read nothing further. */
+/**
+ * The format version of the metadata record from cluster version 2. Releases that do not support it stop
+ * loading the state.
+ */
 const RECORD_VERSION_BEHAVIOUR = 4;
-/** Version of the first record while the log's time lags, since behaviour 7. */
+/**
+ * The format version of the metadata record while log time lags behind the wall clock. Added in cluster
+ * version 7.
+ */
 export const RECORD_VERSION_LAG = 5;
-/** Version of an origin whose last envelope was late, since behaviour 7. */
+/**
+ * The record format version for a proposing node whose last batch missed its deadline. Added in cluster
+ * version 7.
+ */
 export const RECORD_VERSION_LATE = 3;
-/** Version of topics that were made by name, which counts since behaviour 2. */
+/**
+ * The record format version for a topic that was created explicitly rather than by a publish. The difference
+ * matters from cluster version 2.
+ */
 export const RECORD_VERSION_NAMED = 3;
-/** Version of a topic, a retained message or an idempotency key that has a user, since behaviour 7. */
+/**
+ * The record format version for a topic, retained message or idempotency key that is charged to a user. Added
+ * in cluster version 7.
+ */
 export const RECORD_VERSION_USERS = 7;
-/** Version of a consumer whose jobs are in pages, since behaviour 7. */
+/**
+ * The record format version for a consumer whose jobs are stored in separate page records. Added in cluster
+ * version 7.
+ */
 export const RECORD_VERSION_PAGED = 8;
 
 export const META_KEY = "m";
 
-/** Kinds of numbered records: topics, retained messages, idempotency keys, sessions, their progress, shares with their members and chunks, ended topics, the hashes of their names, delayed publishes, consumers, presences, retention rules, alarms. */
+/**
+ * The key prefixes of numbered records: presences (v), consumers (c), delayed publishes (d), topics (t),
+ * removed empty topics (e) and the hashes of their names (f), retained messages (r), idempotency keys (i),
+ * sessions (s) and their progress (p), shared subscriptions (g) with their members (m) and backlog chunks
+ * (q), retention rules (k) and alarms (w).
+ */
 export type NumberedKind =
   | "v"
   | "c"
@@ -65,14 +103,19 @@ export type NumberedKind =
   | "k"
   | "w";
 
-/** Wide enough for 36^8 (about 2.8 * 10^12) numbers, so that keys sort as their numbers do. */
+/**
+ * The number of base-36 digits in a record key, enough for about 2.8 * 10^12 numbers. The fixed width makes
+ * keys sort in numeric order.
+ */
 const NUMBER_WIDTH = 8;
 
 export function recordKey(kind: NumberedKind, number: number): string {
   return `${kind}/${number.toString(36).padStart(NUMBER_WIDTH, "0")}`;
 }
 
-/** The number in a key that `recordKey` made. Throws `FatalError` `store_corrupt` for any other. */
+/**
+ * Parses the number from a key that `recordKey` built. Throws `FatalError` `store_corrupt` for any other key.
+ */
 export function numberOf(kind: NumberedKind, key: string): number {
   const number = Number.parseInt(key.slice(2), 36);
   if (!Number.isSafeInteger(number) || key !== recordKey(kind, number))
@@ -84,7 +127,10 @@ export function corrupt(what: string): FatalError {
   return new FatalError("store_corrupt", `the state store is damaged: ${what}; ${DAMAGE_REMEDY}`);
 }
 
-/** A reader past the version, `newest` at most. Throws `FatalError` `store_version` for a newer one, `store_corrupt` for none. */
+/**
+ * Checks a record's format version, and returns a reader positioned after it. Throws `FatalError`
+ * `store_version` if the version is above `newest`, or `store_corrupt` if it is missing.
+ */
 export function openRecord(value: Uint8Array, newest = RECORD_VERSION): ByteReader {
   const reader = new ByteReader(value, "store_corrupt");
   const version = reader.byte();
@@ -98,24 +144,33 @@ export function openRecord(value: Uint8Array, newest = RECORD_VERSION): ByteRead
   return reader;
 }
 
-/** Version 1 predates sessions. */
+/** Returns whether a record has format version 1, which predates sessions. */
 export function isFirstVersion(value: Uint8Array): boolean {
   return value[0] === 1;
 }
 
-/** Like `openRecord`, for a kind that went from version `newestWithout` straight to `RECORD_VERSION_USERS`. */
+/**
+ * Works like `openRecord`, for record types whose format version jumped from `newestWithout` directly to
+ * `RECORD_VERSION_USERS`.
+ */
 export function openUsersRecord(value: Uint8Array, newestWithout = RECORD_VERSION): ByteReader {
   return openRecord(value, (value[0] ?? 0) < RECORD_VERSION_USERS ? newestWithout : RECORD_VERSION_USERS);
 }
 
-/** The tag that the stream had before a node started from an older copy of its directory. */
+/**
+ * A tag that identified the message stream before a node was started from an older copy of its data
+ * directory.
+ */
 export interface FormerTag {
   readonly tag: string;
-  /** The newest position in that copy. Messages above it that were read under this tag are lost. */
+  /**
+   * The newest stream position in the restored copy. Later messages that clients read under this tag are
+   * lost.
+   */
   readonly through: number;
 }
 
-/** The tag under which the message at a position was published. */
+/** Returns the stream tag that was in effect when the message at this position was published. */
 export function tagAt(
   { streamTag, formerTags }: Pick<Meta, "streamTag" | "formerTags">,
   position: number,
@@ -123,7 +178,7 @@ export function tagAt(
   return formerTags.find(({ through }) => position <= through)?.tag ?? streamTag;
 }
 
-/** Older tags are forgotten. */
+/** The maximum number of former stream tags to keep. The oldest are dropped first. */
 export const FORMER_TAGS_MAX = 64;
 
 /** The state's counters and identity, stored under `META_KEY`. */
@@ -133,11 +188,13 @@ export interface Meta {
   readonly nextPosition: number;
   readonly nextTopicId: number;
   readonly nextIdempotencyNumber: number;
-  /** "" before genesis. */
+  /**
+   * The tag that identifies this message stream in event ids, or "" until the `genesis` command is applied.
+   */
   readonly streamTag: string;
   readonly nextSessionNumber: number;
   readonly nextSource: number;
-  /** Oldest first. */
+  /** The tags that identified the message stream before restores, oldest first. */
   readonly formerTags: readonly FormerTag[];
   readonly behaviour: number;
   readonly lagMs?: number | undefined;

@@ -1,5 +1,5 @@
 /**
- * The bytes of a reply, after its code.
+ * The binary encoding of the reply command. These fields follow the command code:
  *
  *     reply     topic message
  */

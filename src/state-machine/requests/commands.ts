@@ -1,7 +1,10 @@
-/** The command that answers a request. The request itself is an ordinary publish. */
+/** Defines the reply command of request-reply. The request itself is an ordinary publish. */
 import type { OutgoingMessage } from "../topics/commands.js";
 
-/** Takes a message to the processes that wait for it. It changes no state, so a second or a late one is harmless. */
+/**
+ * Delivers a reply to the processes that are waiting for it. It changes no state, so a duplicate or late
+ * reply is harmless.
+ */
 export interface ReplyCommand {
   readonly kind: "reply";
   /** The request's Response Topic; see `isReplyTopic`. */

@@ -1,5 +1,5 @@
 /**
- * The bytes of the commands of retention rules, after their code.
+ * The binary encoding of the retention commands. These fields follow the command code:
  *
  *     set       filter flags [ageMs] [bytes] [last]
  *     remove    filter

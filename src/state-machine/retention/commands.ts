@@ -1,21 +1,27 @@
-/** The commands of retention rules. */
+/** Defines the commands that manage retention rules. */
 
 export const WHEN_FULL = ["drop", "refuse"] as const;
 
-/** How the topics that match a filter keep their messages. A limit that is left out does not apply. */
+/** The retention limits for the topics that match a filter. An omitted limit does not apply. */
 export interface RetentionRule {
   readonly filter: string;
-  /** Infinity means forever. Unlike a missing age, it makes each removal by the budget an early one. */
+  /**
+   * The maximum age of a message, or `Infinity` to keep messages forever. With `Infinity`, unlike with no
+   * age, every removal by the byte budget counts as premature.
+   */
   readonly ageMs?: number | undefined;
-  /** The budget: bytes on disk for all its topics together, beside the node's limit. */
+  /**
+   * The rule's budget: the maximum bytes on disk for all matching topics together, separate from the node's
+   * own limit.
+   */
   readonly bytes?: number | undefined;
-  /** Messages of each topic. */
+  /** The number of most recent messages to keep in each topic. */
   readonly last?: number | undefined;
   /** Whether a full budget drops its oldest messages or refuses new ones. */
   readonly whenFull: (typeof WHEN_FULL)[number];
 }
 
-/** Adds a rule, or replaces the whole rule of that filter. */
+/** Adds a retention rule, or entirely replaces the rule with the same filter. */
 export interface SetRetentionCommand {
   readonly kind: "set-retention";
   readonly rule: RetentionRule;
@@ -26,16 +32,22 @@ export interface RemoveRetentionCommand {
   readonly filter: string;
 }
 
-/** How full the budget of a refusing rule is. */
+/** The disk usage of a retention rule that rejects publishes when its byte budget is full. */
 export interface BudgetUse {
   readonly filter: string;
-  /** The leader's last measurement, plus an estimate for each later message. */
+  /** The bytes in use: the leader's last measurement, plus an estimate for each message published since. */
   readonly usedBytes: number;
-  /** The sum of all estimates so far. It tells how much has come since a measurement began. */
+  /**
+   * The running total of the estimated sizes of all published messages. It shows how much was added after a
+   * measurement began.
+   */
   readonly addedBytes: number;
 }
 
-/** The leader's measurements. The machine cannot know sizes on disk, which differ between members. */
+/**
+ * Reports the disk usage of retention budgets, as measured by the leader. The state machine cannot compute
+ * sizes on disk, because they differ between members.
+ */
 export interface MeasureBudgetsCommand {
   readonly kind: "measure-budgets";
   readonly uses: readonly BudgetUse[];

@@ -1,5 +1,6 @@
 /**
- * The retention rules, and how full the budgets of the refusing ones are. Each member applies the rules to its own disk.
+ * Holds the retention rules, and the budget usage of the rules that reject publishes when full. Each member
+ * applies the rules to its own disk. The state record is:
  *
  *     k/NUMBER   the rule as in codec.ts, usedBytes addedBytes
  */
@@ -20,7 +21,7 @@ import { RuleSet } from "./rule-set.js";
 interface Entry {
   readonly number: number;
   readonly rule: RetentionRule;
-  /** See `BudgetUse`. */
+  /** The estimated disk usage of the rule's topics. See `BudgetUse` for this and `addedBytes`. */
   usedBytes: number;
   addedBytes: number;
 }
@@ -30,10 +31,10 @@ export function ruleCost(filter: string): number {
 }
 
 export class RetentionRules {
-  /** See footprint.ts. */
+  /** The estimated memory use of all retention rules, in bytes. See footprint.ts. */
   memoryBytes = 0;
   readonly #byFilter = new Map<string, Entry>();
-  /** By number; `null` for a removed rule. */
+  /** The rules changed since the last checkpoint, keyed by number. `null` marks a removed rule. */
   readonly #changed = new Map<number, Entry | null>();
   #current: RuleSet | null = null;
   #refusing = 0;
@@ -42,12 +43,18 @@ export class RetentionRules {
     return this.#byFilter.size;
   }
 
-  /** Without a refusing rule, a publish need not look at the rules. */
+  /**
+   * Whether any rule rejects publishes when its budget is full. If none does, a publish need not look up its
+   * rule.
+   */
   get mayRefuse(): boolean {
     return this.#refusing > 0;
   }
 
-  /** Another object after each change of a rule. The other rules stay the same objects. */
+  /**
+   * An immutable snapshot of the rules. Each change produces a new set, in which unchanged rules keep their
+   * object identity.
+   */
   get current(): RuleSet {
     this.#current ??= new RuleSet(Array.from(this.#byFilter.values(), ({ rule }) => rule));
     return this.#current;
@@ -57,14 +64,17 @@ export class RetentionRules {
     return this.#byFilter.get(filter)?.rule;
   }
 
-  /** Of the refusing rules. */
+  /** Returns the budget usage of each rule that rejects publishes when full. */
   uses(): BudgetUse[] {
     return [...this.#byFilter.values()]
       .filter(({ rule }) => rule.whenFull === "refuse")
       .map(({ rule: { filter }, usedBytes, addedBytes }) => ({ filter, usedBytes, addedBytes }));
   }
 
-  /** The size of the next message plays no part, or a small message would overtake a large one that was refused. */
+  /**
+   * Returns whether a rule currently rejects publishes because its budget is full. The size of the next
+   * message is ignored, so that a small message cannot overtake a large one that was rejected.
+   */
   isRefusing({ filter, whenFull, bytes = 0 }: RetentionRule): boolean {
     return whenFull === "refuse" && (this.#byFilter.get(filter)?.usedBytes ?? 0) >= bytes;
   }
@@ -93,7 +103,10 @@ export class RetentionRules {
     this.#changed.set(entry.number, entry);
   }
 
-  /** Passes over the measurement of a rule that has been removed since. */
+  /**
+   * Updates a rule's budget usage from the leader's measurement. The measurement is ignored if the rule has
+   * since been removed.
+   */
   measured({ filter, usedBytes, addedBytes }: BudgetUse): void {
     const entry = this.#byFilter.get(filter);
     if (entry?.rule.whenFull !== "refuse" || addedBytes > entry.addedBytes) return;
@@ -113,7 +126,7 @@ export class RetentionRules {
     for (const entry of this.#byFilter.values()) writeEntry(out, entry);
   }
 
-  /** See `Loader.take`. */
+  /** Loads the record of a retention rule, or returns false for any other record. See `Loader.take`. */
   take({ key, value }: StateRecord): boolean {
     if (!key.startsWith("k/")) return false;
     const reader = openRecord(value);

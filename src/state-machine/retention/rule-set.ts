@@ -1,17 +1,29 @@
-/** Finds the rule that holds for a topic. A set never changes, so a round of retention can work on one from start to end. */
+/**
+ * Finds the retention rule that applies to a topic. A rule set is immutable, so a retention run can use the
+ * same set from start to end.
+ */
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { RetentionRule } from "./commands.js";
 
-/** The outcome of a search. All topics with the same outcome share the object. */
+/**
+ * The cached result of looking up a topic's retention rule. All topics with the same result share one
+ * instance.
+ */
 export interface RuleMatch {
-  /** Stands for the set, which an idle topic must not keep in memory. */
+  /**
+   * Identifies the `RuleSet` that produced this result. It is a symbol, so that an idle topic does not keep
+   * an old set in memory.
+   */
   readonly set: symbol;
   readonly rule: RetentionRule | undefined;
 }
 
 export interface RuledTopic {
   readonly name: string;
-  /** Saves a search for each publish and each round of retention. It is no part of the state. */
+  /**
+   * The topic's cached retention rule, which saves a lookup for each publish and each retention run. It is
+   * not replicated.
+   */
   ruleMatch?: RuleMatch | null;
 }
 
@@ -21,7 +33,7 @@ interface Ranked extends RuleMatch {
 }
 
 export class RuleSet {
-  /** In the order of their filters. */
+  /** All rules, sorted by filter. */
   readonly all: readonly RetentionRule[];
   readonly #trie = new TopicTrie<Ranked>();
   readonly #none: RuleMatch = { set: Symbol(), rule: undefined };
@@ -32,7 +44,7 @@ export class RuleSet {
       this.#trie.add(rule.filter, { set: this.#none.set, rule, rank: rankOf(rule.filter) });
   }
 
-  /** The most specific first. */
+  /** Returns the rules that match a topic name, most specific first. */
   matching(name: string): RetentionRule[] {
     return this.#search(name).map(({ rule }) => rule);
   }
@@ -49,8 +61,8 @@ export class RuleSet {
 }
 
 /**
- * Sorts the more specific filter first. The first level that differs decides: a name comes before `+`, and `+` before `#`. Two
- * filters that match the same topic never have the same rank.
+ * Returns a sort key that puts more specific filters first. The first level that differs decides: a literal
+ * name comes before `+`, and `+` before `#`. Two filters that match the same topic never have the same key.
  */
 function rankOf(filter: string): string {
   return filter

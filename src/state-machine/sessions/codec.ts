@@ -1,5 +1,6 @@
 /**
- * The bytes of the commands about sessions and nodes, after their code. A flag says whether a field in brackets is there.
+ * The binary encoding of the session and node commands. These fields follow the command code, and a flag
+ * indicates whether a field in brackets is present:
  *
  *     open         flags clientId expirySeconds [will] [login] [arrivedMs] [seenMs]   (access/codec.ts)
  *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
@@ -8,14 +9,15 @@
  *     subscribe    session epoch count (flags filter [share] [subscriptionId])... [pastAfter]
  *     unsubscribe  session epoch count (filter share)...
  *     release      session epoch packetId
- *     progress     count (flags session epoch [source] [through] [sentThrough] [count received...] [count done...] [inflight]
+ *     progress     count (flags session epoch [source] [through] [sentThrough] [count received...] [count
+ *                  done...] [inflight]
  *                  [window] [count begun...])...
  *     inflight     through count exchange...   (open-exchange.ts)
  *     node-up      mqtt
  *     node-down    node incarnation
  *     admit-edge   name
  *
- * The decoder checks every count against the bytes that are left.
+ * The decoder checks every count against the remaining bytes.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -50,7 +52,7 @@ import type {
 } from "./commands.js";
 import { readExchange, writeExchange } from "./open-exchange.js";
 
-/** Flags of an open. */
+/** The flag bits of an encoded `open-session` command. */
 const OPEN_CLEAN_START = 0x01;
 const OPEN_WILL = 0x02;
 const OPEN_LOGIN = 0x04;
@@ -59,22 +61,24 @@ const OPEN_ARRIVAL = 0x10;
 const OPEN_SEEN = 0x20;
 const OPEN_BITS = 0x3f;
 
-/** Flags of a will are those of a message and this one. */
+/** The flag bit for a will delay. An encoded will message otherwise uses the same flags as any message. */
 const WILL_DELAY = 0x40;
 
-/** Flags of a close. */
+/** The flag bits of an encoded `close-session` command. */
 const CLOSE_WITH_WILL = 0x01;
 const CLOSE_EXPIRY = 0x02;
 const CLOSE_REASON = 0x04;
 const CLOSE_BITS = 0x07;
 
-/** The flag of a displace. */
+/** The flag bit for the `forget` field of a `displace-session` command. */
 const DISPLACE_FORGET = 0x01;
 
-/** The flag of a subscribe, in its code. */
+/** The flag bit in the `subscribe` command code that marks a subscription that replays history. */
 const SUBSCRIBE_PAST = 0x80;
 
-/** Flags of a subscription: its QoS in the low two bits, Retain Handling in two others. */
+/**
+ * The flag bits of an encoded subscription. Bits 0 and 1 hold the QoS, and bits 4 and 5 hold Retain Handling.
+ */
 const SUBSCRIPTION_QOS_MASK = 0x03;
 const SUBSCRIPTION_NO_LOCAL = 0x04;
 const SUBSCRIPTION_RETAIN_AS_PUBLISHED = 0x08;
@@ -82,7 +86,7 @@ const SUBSCRIPTION_RETAIN_HANDLING_SHIFT = 4;
 const SUBSCRIPTION_SHARE = 0x40;
 const SUBSCRIPTION_ID = 0x80;
 
-/** Flags of the progress of one session. */
+/** The flag bits that indicate which fields are present in one session's encoded progress. */
 const PROGRESS_SOURCE = 0x01;
 const PROGRESS_THROUGH = 0x02;
 const PROGRESS_SENT_THROUGH = 0x04;
@@ -92,7 +96,7 @@ const PROGRESS_INFLIGHT = 0x20;
 const PROGRESS_WINDOW = 0x40;
 const PROGRESS_BEGUN = 0x80;
 
-/** The smallest encoded size of each item. */
+/** The minimum encoded size of each kind of list item, used to validate counts during decoding. */
 const SUBSCRIPTION_BYTES_MIN = 2;
 const FILTER_BYTES_MIN = 2;
 const ENTRY_BYTES_MIN = 3;

@@ -1,4 +1,7 @@
-/** Changes of the access rules, and their effect on sessions, connected or away, at the same position of the stream. */
+/**
+ * Applies changes to the access rules. A change takes effect on all sessions, connected or offline, at the
+ * same stream position.
+ */
 
 import { addsRule, problemOfChange } from "../../../base/access/check.js";
 import { type AccessChange, adminGroupOf } from "../../../base/access/model.js";
@@ -37,13 +40,14 @@ export function applyChangeAccess(
   const sessions = [...state.sessions.all()].filter(({ login }) =>
     state.access.touchedSince(state.access.revision - 1, login),
   );
-  // Every session is narrowed before the first will is published.
+  // Restrict every session to its new permissions before disconnecting any, because a disconnect may publish
+  // a will message.
   const revoked = sessions.filter((session) => !mayStayConnected(state, session) && session.owner !== null);
   for (const session of revoked) displace(state, session, "revoked", effects);
   loseConnections(state, revoked, effects);
   for (const session of sessions) {
     const { by, user } = session.login;
-    // A later user of the same name inherits nothing.
+    // End the sessions of removed users, so that a new user with the same name cannot inherit them.
     if (by === "password" && !session.isOver && state.access.user(user) === undefined)
       endSession(state, session, effects);
   }
@@ -65,9 +69,10 @@ function deletePinsOf(state: State, users: ReadonlySet<string>, effects: EffectL
       applyDelete(state, { kind: "delete-topic", topic }, effects);
 }
 
-/** Narrows the session, and says whether its connection may stay. */
+/** Restricts the session to its current permissions, and returns whether its connection may stay open. */
 function mayStayConnected(state: State, session: SessionState): boolean {
-  // A session from before the first user keeps its backlog until a user resumes it.
+  // Do not restrict a session that was created before access control was turned on. It keeps its backlog
+  // until a user resumes it.
   const hasLost = session.login.by !== "open" && fitToRights(state, session);
   return !hasLost && state.access.admits(session.login);
 }

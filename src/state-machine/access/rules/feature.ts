@@ -1,4 +1,7 @@
-/** Users, grants, limits, issuers and logouts. src/base/access/ says what they allow. */
+/**
+ * Declares the access control feature: users, grants, limits, token issuers and logouts. src/base/access/
+ * derives permissions from them.
+ */
 
 import { addsRule } from "../../../base/access/check.js";
 import type { AccessRules } from "../../../base/access/rules.js";
@@ -21,7 +24,8 @@ export const ACCESS = {
       right: isAdmin,
       growth: {
         disk: ({ changes }) => (changes.some(addsRule) ? "takes" : "none"),
-        // An operator may need a user or a grant in order to delete.
+        // Count new rules as temporary growth, which is accepted for longer when memory is low. An operator
+        // may need a new user or grant in order to delete data.
         check: (_, { changes }, needs) =>
           needs.grow("passing", COSTS.accessRule * changes.filter(addsRule).length),
       },

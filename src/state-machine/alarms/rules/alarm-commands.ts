@@ -1,4 +1,4 @@
-/** Changing alarm rules, and publishing their alarms. */
+/** Applies the commands that change alarm rules, and publishes alarm messages. */
 
 import { filterMatches, isStoredName } from "../../../base/topic-names/topic-name.js";
 import { ALARMS_SINCE } from "../../behaviour.js";
@@ -20,7 +20,10 @@ import type {
 import { ALARM_LIMITS } from "../commands.js";
 import { isSameSettings, problemOfAlarm } from "../criteria.js";
 
-/** Bounds the pause of one envelope; the other alarms wait for the next. */
+/**
+ * The maximum number of alarm messages published per log entry, which bounds how long the entry blocks the
+ * event loop. The rest wait for the next entry.
+ */
 const SENT_PER_ENVELOPE_MAX = 256;
 const ENCODER = new TextEncoder();
 
@@ -47,7 +50,10 @@ export function withRule<Command extends { readonly name: string }>(
   };
 }
 
-/** Readings for an earlier revision do nothing: whoever changed the rule sends its own. */
+/**
+ * Adds a page of existing topics to an alarm rule. Pages for an earlier revision of the rule are ignored,
+ * because the node that changed the rule submits new ones.
+ */
 export function applyWatch(
   { alarms, topics, timeMs }: State,
   rule: AlarmRule,
@@ -58,7 +64,8 @@ export function applyWatch(
   const { filter } = rule.settings;
   for (const reading of command.readings) {
     const topic = topics.byName(reading.topic);
-    // A rule for one topic also tells if that never has a message.
+    // Accept a nonexistent topic if the filter names exactly that topic, so that the rule can report a topic
+    // that never receives a message.
     if (
       topic === undefined
         ? reading.topic !== filter || !isStoredName(filter)
@@ -96,7 +103,11 @@ export function applyForget(
   return DONE;
 }
 
-/** Runs after the commands, so that a message in this envelope still comes in time. A full disk refuses messages, which is no silence. */
+/**
+ * Raises the alarms that are due and publishes queued alarm messages. It runs after a batch's commands, so
+ * that a message in the same batch can still prevent an alarm. Time with a full disk does not count as
+ * silence, because messages are rejected then.
+ */
 export function sendAlarms(state: State, effects: EffectList): void {
   const { alarms } = state;
   if (effects.lacksRoom) alarms.noteOutage();
@@ -112,7 +123,8 @@ export function sendAlarms(state: State, effects: EffectList): void {
 
 function send(state: State, { topic: name, user }: Unsent, text: string, effects: EffectList): void {
   const { topics } = state;
-  // Made here, because no command may make such a topic. It may pass the ceiling of topics, since an alarm must not get lost.
+  // Create the alarm topic directly, because no command may create topics under `$alarms/`. Ignore the topic
+  // limit, since an alarm must not be lost.
   const present = topics.byName(name);
   const topic = present ?? createTopic(state, name, NO_RETENTION, user);
   if (present === undefined) effects.topicCreated(topic.ref);
@@ -137,7 +149,8 @@ function send(state: State, { topic: name, user }: Unsent, text: string, effects
       effects,
     );
   if (isRaising(text) && publish(true).kind === "published") return;
-  // The alarm is cleared, or retained messages are at their ceiling.
+  // The alarm was cleared, or the limit on retained messages is reached. Remove any old retained message and
+  // publish without the retain flag.
   state.retained.delete(topic.id);
   publish(false);
 }

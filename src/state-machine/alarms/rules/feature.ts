@@ -1,4 +1,4 @@
-/** Alarms. */
+/** Declares the alarms feature: its commands, timers and metrics. */
 
 import { ALARMS_SINCE, RESTARTED_SILENCES_SINCE } from "../../behaviour.js";
 import { DONE, UPGRADE_PENDING } from "../../effects.js";
@@ -52,7 +52,7 @@ export const ALARMS = {
     "watch-topics": {
       ...MANAGED,
       codec: WATCH_TOPICS_CODEC,
-      // Setting the rule has asked for the memory of these topics.
+      // No memory check is needed, because `set-alarm` already reserved memory for these topics.
       growth: { ...NO_GROWTH, disk: () => "takes" },
       apply: withRule(applyWatch),
     },

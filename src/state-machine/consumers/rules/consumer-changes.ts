@@ -1,4 +1,4 @@
-/** What changes elsewhere in the state mean for consumers. */
+/** Updates consumers after changes elsewhere in the state, such as new access rules or a restore. */
 
 import type { State } from "../../state.js";
 import type { ConsumerState } from "../consumer-state.js";
@@ -6,10 +6,16 @@ import type { ConsumerState } from "../consumer-state.js";
 const COPIED =
   "pushes are paused, because the data was restored from a copy: resume the consumer if it should call its address";
 
-/** Takes the place of a removed user. No user can have this name, so it has no rights, and a later user of the old name inherits nothing. */
+/**
+ * The placeholder for a consumer's user after that user is removed. It is not a valid user name, so it has no
+ * permissions, and a new user with the old name inherits nothing.
+ */
 const REMOVED = "@removed";
 
-/** Runs right after the rules have changed. `removed` are the users that the change took away. */
+/**
+ * Updates the permissions of all consumers directly after the access rules change. `removed` holds the users
+ * that the change deleted.
+ */
 export function fitConsumers(state: State, removed: ReadonlySet<string>): void {
   const { consumers, access, timeMs } = state;
   for (const consumer of consumers.all()) {
@@ -27,7 +33,10 @@ export function fitConsumers(state: State, removed: ReadonlySet<string>): void {
   }
 }
 
-/** A later user of the same name must not inherit the right to pull. */
+/**
+ * Removes deleted users from a consumer's `workers`, so that a new user with the same name does not inherit
+ * the permission to pull.
+ */
 function dropWorkers(state: State, consumer: ConsumerState, removed: ReadonlySet<string>): void {
   const { settings } = consumer;
   if (!settings.workers?.some((name) => removed.has(name))) return;
@@ -36,11 +45,14 @@ function dropWorkers(state: State, consumer: ConsumerState, removed: ReadonlySet
   consumer.revision = state.takeSource();
 }
 
-/** A copy of the data must not call the addresses that the original calls. `changed` hears of each consumer. */
+/**
+ * Pauses all push consumers, so that a cluster restored from a copy does not call the same endpoints as the
+ * original. `changed` is called for each consumer.
+ */
 export function pausePushes({ consumers, timeMs }: State, changed: (consumer: ConsumerState) => void): void {
   for (const consumer of consumers.all()) {
     changed(consumer);
-    // A new node may have the id and the incarnation of an old one.
+    // Drop the waiting pull requests, because a new node may have the same id and incarnation as an old one.
     consumer.pulls = [];
     if (!consumer.isPushed) continue;
     consumer.disown();

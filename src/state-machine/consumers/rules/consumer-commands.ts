@@ -1,4 +1,4 @@
-/** Applies the commands about consumers. */
+/** Applies the commands that manage consumers and their jobs. */
 
 import { limits } from "../../../base/limits/limits.js";
 import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
@@ -42,7 +42,10 @@ const PUSHED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_pu
 const NOT_RETAINED =
   "a message that came in was stored without its retain flag, because retained messages are at their limit: clear some";
 
-/** The rules of a command about a consumer that exists. `origin` is the process that submitted the command. */
+/**
+ * The definition of a command that acts on an existing consumer. `origin` is the process that submitted the
+ * command.
+ */
 interface ConsumerRules<Kind extends OfConsumer> extends Omit<CommandRules<Kind>, "apply"> {
   readonly apply: (
     state: State,
@@ -53,7 +56,10 @@ interface ConsumerRules<Kind extends OfConsumer> extends Omit<CommandRules<Kind>
   ) => CommandResult;
 }
 
-/** Finds the command's consumer first, and afterwards deletes a topic of dead letters that was kept only for it. */
+/**
+ * Wraps a command's `apply` so that it receives the consumer that the command names. Afterwards, the wrapper
+ * completes a deferred deletion of the dead-letter topic if the topic is no longer needed.
+ */
 export function withConsumer<Kind extends Exclude<ConsumerCommand, PutConsumerCommand>>(
   rules: ConsumerRules<Kind>,
 ): CommandRules<Kind> {
@@ -103,7 +109,7 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   }
   if (settings.destination !== consumer.settings.destination) consumer.endFailing();
   if (settings.destination !== consumer.settings.destination || isPaused === true) consumer.link = null;
-  // New filters may match later messages of the backlog.
+  // Extend the backlog to the newest message, because new filters may match later messages.
   if (consumer.backlog !== null) consumer.newest = head;
   consumers.configure(consumer, settings);
   consumer.fitToRights(state.access);
@@ -163,7 +169,10 @@ export function applyAck(
   return { kind: "acked", stale };
 }
 
-/** A fill that was read for other settings or from another cursor does nothing, so a repeat adds no job twice. */
+/**
+ * Adds a page of backlog jobs to a consumer. A page that was read with other settings or from another cursor
+ * is rejected, so a repeated command adds no job twice.
+ */
 export function applyFill(
   { head, timeMs, topics }: State,
   consumer: ConsumerState,
@@ -174,12 +183,15 @@ export function applyFill(
   if (revision !== consumer.revision || range?.after !== after || consumer.room === 0) return CHANGED;
   if (through <= after || through > head || (command.asOf ?? consumer.nextNumber) !== consumer.nextNumber)
     return CHANGED;
-  // A topic may have been deleted since the leader read it.
+  // Skip the jobs of topics that were deleted after the leader read them.
   consumer.fill({ ...command, jobs: command.jobs.filter(({ topicId }) => topics.byId(topicId)) }, timeMs);
   return DONE;
 }
 
-/** Each fill replaces its bookmark, so a repeat adds no job twice. */
+/**
+ * Refills per-topic job queues from their bookmarks. Each refill replaces its bookmark, so a repeated command
+ * adds no job twice.
+ */
 export function applyFillLanes(
   { timeMs, topics }: State,
   consumer: ConsumerState,
@@ -196,7 +208,10 @@ export function applyFillLanes(
   return DONE;
 }
 
-/** The dead letter is published and the job leaves the table in one step, so there is exactly one. */
+/**
+ * Publishes a failed job's dead letter and removes the job in one step, so that each failed job has exactly
+ * one dead letter.
+ */
 export function applyBury(
   state: State,
   consumer: ConsumerState,
@@ -240,7 +255,10 @@ export function applyBury(
   return DONE;
 }
 
-/** A message that can never be stored is counted and succeeds, so that it does not hold up the later ones. */
+/**
+ * Stores a message that a bridge received. A message that can never be stored is counted as refused but
+ * returns success, so that it does not block later messages.
+ */
 export function applyReceive(
   state: State,
   consumer: ConsumerState,
@@ -248,14 +266,15 @@ export function applyReceive(
   origin: SessionOwner,
   effects: EffectList,
 ): CommandResult {
-  // A deposed leader's messages would come after the newer ones that its successor has stored.
+  // Reject messages from a former leader, which would be stored after the newer messages from its successor.
   if (!isSameOwner(consumer.owner, origin)) return CHANGED;
   const refuse = (problem: string): CommandResult => {
     consumer.counts.refused += 1;
     consumer.note(refusalOf(command.topic, problem).toWellFormed(), state.timeMs);
     return DONE;
   };
-  // A pause does not fail it: if the pause ended before the next message, that one would be stored first.
+  // Deliberately do not check `isPaused`. If a pause rejected this message and then ended, the next message
+  // would be stored before it.
   if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
   let result = applyPublish(state, publishOf(command), effects);
@@ -308,11 +327,12 @@ export function applyReport(
   if (!isSameOwner(consumer.owner, origin)) return CHANGED;
   const { endpoint, reason, revision } = command;
   if (endpoint === "refused") consumer.counts.refused += 1;
-  // The answer may be that of an address which has been replaced since.
+  // Ignore a report for an older revision, because it may describe an endpoint that has since been replaced.
   else if (revision !== consumer.revision) return CHANGED;
   if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
   if (endpoint === "refused" || endpoint === "note") return DONE;
-  // No message is to blame for the time in which the endpoint could not be reached. A bridge's link may have ended on a message.
+  // Reset the failure timer, because an unreachable endpoint is not the fault of any message. A bridge that
+  // was connected is the exception, since a message may have caused the disconnect.
   if (endpoint === "down" && consumer.link === null) consumer.failingSinceMs = 0;
   const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
   consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;

@@ -1,4 +1,7 @@
-/** Consumers with their jobs and dead letters, whether they are pulled, pushed or bridged. */
+/**
+ * Declares the consumers feature: pull consumers, push consumers and bridges, with their jobs and dead
+ * letters.
+ */
 
 import type { Login } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";

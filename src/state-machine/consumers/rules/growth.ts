@@ -1,4 +1,7 @@
-/** What a consumer, a dead letter, and a message that a bridge receives will store. */
+/**
+ * Estimates, for admission control, the resources needed by a consumer, a dead letter, and a message that a
+ * bridge receives.
+ */
 import type { GrowthRules } from "../../feature.js";
 import { newTopicCost } from "../../footprint.js";
 import { JITTER_BYTES } from "../../needs.js";
@@ -12,7 +15,8 @@ export const PUT_CONSUMER_GROWTH: GrowthRules<PutConsumerCommand> = {
   check({ consumers }, command, needs) {
     const present = consumers.byName(command.name);
     const bytes = consumerCost(command) - (present === undefined ? 0 : consumerCost(present));
-    // Another address may be the way to get rid of the jobs that fill the memory.
+    // Be lenient with updates when memory is low, because changing the endpoint may be the way to drain the
+    // jobs that fill the memory.
     if (present === undefined || bytes > JITTER_BYTES)
       needs.grow(present === undefined ? "lasting" : "passing", bytes);
   },
@@ -24,7 +28,8 @@ export const BURY_GROWTH: GrowthRules<BuryCommand> = {
     const topic = consumers.byNumber(consumer)?.deadTopic;
     if (topic === undefined || letter === null) return;
     const messages = [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 } as const];
-    // No node's own limit on topics keeps a job from dying.
+    // Do not count the dead-letter topic against a node's own topic limit, which must not prevent a dead
+    // letter.
     needs.writes.push({ topic, autoCreate: false, messages, isOwed: true });
     if (topics.byName(topic) === undefined) needs.grow("passing", newTopicCost(topic));
   },

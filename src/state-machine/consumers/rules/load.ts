@@ -1,4 +1,7 @@
-/** Loads consumers, once their jobs and the access rules have been read too. */
+/**
+ * Loads consumers from state records. They are registered only after their jobs and the access rules have
+ * been read.
+ */
 import type { Loader, Loading } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
 import { corrupt } from "../../records/records.js";

@@ -1,4 +1,4 @@
-/** What an operator does to a consumer's failed jobs and dead letters. */
+/** Applies an operator's requests to redrive or discard a consumer's failed jobs and dead letters. */
 import { limits } from "../../../base/limits/limits.js";
 import { type CommandResult, DONE } from "../../effects.js";
 import type { State } from "../../state.js";

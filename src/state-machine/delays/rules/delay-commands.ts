@@ -1,4 +1,6 @@
-/** Accepting and cancelling delayed publishes, and publishing them when they are due. */
+/**
+ * Applies the commands that add and cancel delayed publishes, and publishes the messages when they are due.
+ */
 
 import {
   CORRECTIONS_SINCE,
@@ -21,7 +23,10 @@ import { Repeating, type Waiting } from "../delays.js";
 import { continues, isLate, isSameRule, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { type ActedDelay, bodyOf, checkDelay, firstAnswerTo } from "./growth.js";
 
-/** Bounds the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
+/**
+ * The maximum number of due messages published per log entry, which bounds how long the entry blocks the
+ * event loop. The rest wait for the next entry. A batch publish is never split.
+ */
 const DUE_MESSAGES_PER_ENVELOPE_MAX = 2_048;
 
 type Delayed = Extract<CommandResult, { kind: "delayed" }>;
@@ -59,7 +64,7 @@ function delay(state: State, command: ActedDelay): CommandResult {
   return result;
 }
 
-/** For a delay that `refusalOfRoom` has passed. */
+/** Stores a delayed publish. The caller must already have checked the limits with `refusalOfRoom`. */
 export function storeDelay(state: State, command: ActedDelay): Delayed {
   const body = bodyOf(command);
   const { topic, key, messages, schedule } = command;
@@ -86,13 +91,15 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
   const { offsetMs } = state.calendar;
   if (schedule !== undefined && delayMs === 0 && atMs > 0) {
     if ("everyMs" in schedule) return nextOnGrid(atMs, schedule.everyMs, state.dateMs) - offsetMs;
-    // A first time that has passed on the way to the commit stays, since the commit's time is none of the expression's.
+    // Keep the first due time even if it passed before the commit, because the commit time does not match the
+    // cron expression.
     if (state.behaviour >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
   }
   const endsMs = state.timeMs + state.stretched(delayMs);
-  // The node's clock may be far ahead of a cluster that has restarted with an earlier time.
+  // With a delay, treat `atMs` only as a small correction. The node's clock may be far ahead of a cluster
+  // that restarted with an earlier time.
   const isCorrection = delayMs > 0 && state.behaviour >= DEADLINES_SINCE;
-  // A due time of 0 would mean never.
+  // Return at least 1, because a due time of 0 means "never".
   return Math.max(
     1,
     endsMs,
@@ -108,7 +115,7 @@ export function applyCancelDelay(state: State, { topic, key }: CancelDelayComman
   return DONE;
 }
 
-/** Publishes what is due, by due time and then in the order of arrival. */
+/** Publishes the one-time delayed messages that are due, ordered by due time and then by arrival. */
 export function publishDue(state: State, effects: EffectList, throughMs = state.timeMs): void {
   const { delays } = state;
   let messages = 0;
@@ -131,8 +138,9 @@ export function publishOnce(state: State, waiting: Waiting, effects: EffectList)
 }
 
 /**
- * The login is judged by its grants, as that of a session that is away. It need not be admitted any more: a logout, an expired
- * token or a new password must not cancel tomorrow's message.
+ * Publishes the messages of a delayed publish and returns the outcome. As for an offline session, the
+ * publisher's permissions are checked but its credentials are not: a logout, an expired token or a new
+ * password must not cancel tomorrow's message.
  */
 export function publishWaiting(
   state: State,
@@ -168,7 +176,10 @@ export function publishWaiting(
   return applyPublish(state, command, effects).kind === "published" ? "published" : "refused";
 }
 
-/** Drops the waiting messages of removed users, or they would be published with the rights of a later user of the same name. */
+/**
+ * Drops the pending delayed messages of removed users. They would otherwise be published with the permissions
+ * of a new user with the same name.
+ */
 export function dropDelaysOf({ delays }: State, users: ReadonlySet<string>): void {
   if (users.size === 0) return;
   for (const waiting of delays.all()) {

@@ -1,4 +1,4 @@
-/** Delayed publishes, and schedules, which are those that repeat. */
+/** Declares the feature for delayed publishes and schedules (delayed publishes that repeat). */
 import { limits } from "../../../base/limits/limits.js";
 import { DELAYS_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
@@ -16,7 +16,10 @@ interface DelayQueries {
     Delays,
     "messages" | "bytes" | "reservedBytes" | "topics" | "hasTopic" | "nextNumber" | "tally"
   >;
-  /** The delayed publishes that wait, of one topic or of all, in no particular order. Entries may be applied during the walk. */
+  /**
+   * Returns the pending delayed publishes of one topic or of all topics, in no particular order. Log entries
+   * may be applied during the iteration.
+   */
   delayed(topic?: string | null): Iterable<DelayedView>;
   readonly schedules: SchedulesView;
 }

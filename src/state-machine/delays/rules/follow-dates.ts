@@ -1,31 +1,40 @@
-/** What waits for a date moves with a correction of the dates. What waits for a duration stays. */
+/**
+ * Reschedules delayed publishes after a clock correction. A publish that is due at a date follows the
+ * corrected clock, and one that is due after a duration is unaffected.
+ */
 import type { State } from "../../state.js";
 import { Repeating, type Waiting } from "../delays.js";
 import { nextOnGrid, UNTIMED } from "../schedule-times.js";
 
-/** A schedule keeps its next date if the clocks are set back by less than this. */
+/** The smallest backward clock correction after which a schedule's next date is recomputed. */
 const RETIMED_FROM_MS = 60_000;
 
-/** The dates have just moved by `stepMs`: forward is positive. */
+/**
+ * Reschedules the publishes that are due at a date, after the clock was corrected by `stepMs`. A positive
+ * step is forward.
+ */
 export function followDates(state: State, stepMs: number): void {
   state.delays.retime((waiting) =>
     waitsForDate(state, waiting, stepMs) ? dueMsAfter(state, waiting, stepMs) : 0,
   );
 }
 
-/** Whether the publish is due at a date, and not after a duration. The dates have just moved by `stepMs`. */
+/**
+ * Returns whether a publish is due at a date, rather than after a duration. `stepMs` is a clock correction
+ * that was just made and that the due time does not reflect yet.
+ */
 export function waitsForDate({ calendar }: State, waiting: Waiting, stepMs = 0): boolean {
   if (!(waiting instanceof Repeating)) return waiting.isDated;
   const { schedule, dueMs } = waiting;
   if ("cron" in schedule) return dueMs !== UNTIMED;
-  // The times of a period lie on the grid of its start if that was given as a date.
+  // An interval schedule was started at a date if its due date is a whole number of intervals from `startMs`.
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 
 function dueMsAfter({ timeMs, dateMs }: State, waiting: Waiting, stepMs: number): number {
   const dueMs = Math.max(UNTIMED + 1, waiting.dueMs - stepMs);
   if (!(waiting instanceof Repeating) || stepMs > -RETIMED_FROM_MS || dueMs <= timeMs) return dueMs;
-  // Its next time was found under the wrong clock, and could be a year away.
+  // Recompute the schedule's next time, which was computed with the wrong clock and could be a year away.
   const { schedule } = waiting;
   const { startMs } = schedule;
   if (startMs > dateMs && !waiting.hasOccurred) return dueMs;

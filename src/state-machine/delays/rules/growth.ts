@@ -1,4 +1,7 @@
-/** What a delayed publish will store: its body now, and later its messages. */
+/**
+ * Estimates, for admission control, the resources that a delayed publish needs: its stored body now, and its
+ * messages later.
+ */
 import { OPEN_LOGIN } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Actor } from "../../access/commands.js";
@@ -26,7 +29,10 @@ const DAY_MS = 86_400_000;
 
 export const DELAY_GROWTH: GrowthRules<DelayCommand> = { disk: () => "takes", check: checkDelay };
 
-/** The memory of its topics and retained messages was booked with the schedules. */
+/**
+ * The resources needed to publish the occurrences of schedules. Only disk space is counted, because memory
+ * for their topics and retained messages was reserved when the schedules were created.
+ */
 export const RECUR_GROWTH: GrowthRules<RecurCommand> = {
   disk: () => "takes",
   check({ delays }, { occurrences }, needs) {
@@ -39,7 +45,9 @@ export function bodyOf(command: ActedDelay): DelayBody {
   return { login: actor?.login ?? OPEN_LOGIN, clientId, publisher, autoCreate, expirySeconds, messages };
 }
 
-/** The record of the command's Idempotency-Key, if that was seen before. */
+/**
+ * Returns the stored result for the command's idempotency key, or `undefined` if the key is absent or new.
+ */
 export function firstAnswerTo(
   state: State,
   { topic, idempotency }: DelayCommand,
@@ -67,7 +75,8 @@ export function checkDelay(state: State, command: ActedDelay, needs: Needs): voi
   const replaced = delays.find(topic, key);
   const count = messages.length - (replaced?.count ?? 0);
   const more = bodyBytes - (replaced?.bodyBytes ?? 0);
-  // A renewal of about the same size passes on a full node, or the alarm that it holds back would go off.
+  // Allow a replacement of about the same size even on a full node. Clients renew a delayed message as a
+  // watchdog, so a rejection would trigger a false alarm.
   const isWork = replaced !== undefined && more <= JITTER_BYTES;
   const bytes =
     memoryOf(command, bodyBytes, replaced) + (delays.hasTopic(topic) ? 0 : delayedTopicCost(topic));
@@ -81,7 +90,8 @@ export function checkDelay(state: State, command: ActedDelay, needs: Needs): voi
 
 function refusalOfTime({ timeMs, dateMs }: State, { delayMs, atMs }: DelayCommand): Failed | null {
   const nowMs = delayMs > 0 ? timeMs : dateMs;
-  // In whole days, because a node adds a little to the longest delay.
+  // Compare whole days, because a node's clock correction can push the longest allowed delay slightly over
+  // the limit.
   return Math.floor(Math.max(delayMs, atMs - nowMs) / DAY_MS) > limits.delayDaysMax ? TOO_FAR : null;
 }
 
@@ -97,7 +107,10 @@ function memoryOf(command: DelayCommand, bodyBytes: number, replaced: Waiting | 
   );
 }
 
-/** A large body counts twice, and so does the retained message that a schedule keeps beside its own; see `chargedBytesOf`. */
+/**
+ * Returns the extra bytes charged for copies of a body. A large body is counted twice, and so is the retained
+ * message that exists alongside a schedule's own body. See `chargedBytesOf`.
+ */
 function copiesOf(bodyBytes: number, isKeptBeside: boolean): number {
   return bodyBytes * (Number(bodyBytes > INLINE_BYTES_MAX) + 2 * Number(isKeptBeside));
 }

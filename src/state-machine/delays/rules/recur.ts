@@ -1,4 +1,4 @@
-/** Publishing the occurrences of schedules, which the leader proposes (schedules/schedule-keeper.ts). */
+/** Publishes the occurrences of schedules. The leader proposes them in schedules/schedule-keeper.ts. */
 import { LAST_OCCURRENCE_SINCE, LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
@@ -9,12 +9,15 @@ import { isLate, isRepeat, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-t
 import { publishDue, publishWaiting } from "./delay-commands.js";
 import { waitsForDate } from "./follow-dates.js";
 
-/** Once a command has published so much of single delays, it begins with no more. This bounds its pause. */
+/**
+ * The amount of one-time delayed messages after which a `recur` command stops publishing more. It bounds how
+ * long the command blocks the event loop.
+ */
 const DELAYS_PER_COMMAND = { messages: 1_024, bytes: 1024 * 1024 } as const;
 
 interface Owed {
   readonly waiting: Repeating;
-  /** The last of its times that has passed. */
+  /** The most recent scheduled time that has already passed. */
   readonly lastMs: number;
   readonly followingMs: number;
 }
@@ -23,7 +26,10 @@ export function behaviourOfRecur({ delaysThroughMs }: RecurCommand): number {
   return delaysThroughMs === undefined ? SCHEDULES_SINCE : LATE_OCCURRENCES_SINCE;
 }
 
-/** Goes by the last missed times, so that a valve which one schedule opens and another closes ends as it would have without an outage. */
+/**
+ * Publishes the due occurrences of schedules, ordered by each schedule's last missed time. If one schedule
+ * opens a valve and another closes it, the valve thus ends in the same state as without an outage.
+ */
 export function applyRecur(state: State, command: RecurCommand, effects: EffectList): CommandResult {
   if (state.behaviour < behaviourOfRecur(command)) return UPGRADE_PENDING;
   const { delays } = state;
@@ -43,7 +49,7 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
   for (const { waiting, lastMs, followingMs } of all) {
     if (isOrdered && !publishDelays(lastMs)) return DONE;
     if (waiting.dueMs === UNTIMED) delays.moveOn(waiting, followingMs);
-    // A command may name a schedule twice.
+    // Check that the schedule is still due, because a command may list it twice.
     if (waiting.dueMs > state.timeMs || exceedsBudget(state, waiting)) continue;
     occur(state, waiting, lastMs, effects);
     delays.moveOn(waiting, followingMs);
@@ -52,11 +58,15 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
   return DONE;
 }
 
-/** Publishes one occurrence, unless it has expired or comes again because the clocks were set back. */
+/**
+ * Publishes one occurrence of a schedule, unless it has expired or is a duplicate caused by setting the
+ * clocks back.
+ */
 function occur(state: State, waiting: Repeating, dueMs: number, effects: EffectList): void {
   const { behaviour, calendar, delays } = state;
   const { schedule } = waiting;
-  // A period without a start of its own lies on a grid of dates only by coincidence.
+  // Exclude interval schedules without an explicit start, for which `waitsForDate` is true only by
+  // coincidence.
   const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
   if (behaviour >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
     const dateMs = Math.max(1, dueMs + calendar.offsetMs);
@@ -71,7 +81,8 @@ function owed({ delays, timeMs }: State, { number, dueMs, nextMs, lastMs = dueMs
   const waiting = delays.schedules.get(number);
   if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) return null;
   const { schedule } = waiting;
-  // A proposal that waited until its next time had passed would make a second late message. The leader proposes anew.
+  // Ignore the proposal if its next time has passed too, because that would produce a second late message.
+  // The leader will propose again.
   if ("cron" in schedule)
     return nextMs > timeMs ? { waiting, lastMs: Math.min(lastMs, timeMs), followingMs: nextMs } : null;
   const { everyMs } = schedule;
@@ -89,8 +100,9 @@ function hasExpired(waiting: Repeating, dueMs: number, nowMs: number): boolean {
 }
 
 /**
- * Whether the single delays wait for the leader's next command. After an outage the machine would else publish them before the
- * occurrences that were due earlier, whose times only the leader can find.
+ * Returns whether overdue one-time publishes must wait for the leader's next `recur` command. After an
+ * outage, they would otherwise be published before earlier occurrences of schedules, whose times only the
+ * leader can compute.
  */
 export function holdsDelays({ behaviour, delays, timeMs }: State): boolean {
   if (behaviour < LATE_OCCURRENCES_SINCE || delays.schedules.size === 0) return false;
@@ -98,18 +110,26 @@ export function holdsDelays({ behaviour, delays, timeMs }: State): boolean {
   return dueMs !== 0 && isLate(dueMs, timeMs);
 }
 
-/** A single delay passes a full budget, but a schedule would overrun it without end. */
+/**
+ * Returns whether a full retention budget blocks a schedule. One-time delayed publishes may exceed a budget,
+ * but a schedule would exceed it without limit.
+ */
 function exceedsBudget({ retention }: State, { topic }: Repeating): boolean {
   const rule = retention.mayRefuse ? retention.current.matching(topic)[0] : undefined;
   return rule !== undefined && retention.isRefusing(rule);
 }
 
-/** The schedules, as the leader needs them. Their order of due times decides no result, so taking from it changes no state. */
+/**
+ * The leader's access to the schedules. The queue of due times affects no replicated result, so taking from
+ * it does not change the state.
+ */
 export interface SchedulesView {
   byNumber(number: number): Repeating | undefined;
-  /** Of those that were not taken; 0 for none. */
+  /**
+   * Returns the earliest due time among the schedules that `takeDue` has not returned, or 0 if there is none.
+   */
   nextDueMs(): number;
-  /** Gives each due time at least once. */
+  /** Removes and returns a schedule that is due. Each occurrence is returned at least once. */
   takeDue(nowMs: number): Repeating | undefined;
   putBack(schedule: Repeating): void;
   exceedsBudget(schedule: Repeating): boolean;

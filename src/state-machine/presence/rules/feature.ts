@@ -1,4 +1,4 @@
-/** Presences, and the announcements of clients. */
+/** Declares the presence feature, which also publishes client connect and disconnect events. */
 
 import { PRESENCE_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";

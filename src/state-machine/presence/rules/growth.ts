@@ -1,4 +1,7 @@
-/** What a hold on a presence, and the announcements of clients, will store. */
+/**
+ * Estimates, for admission control, the resources needed by a presence and by client connect and disconnect
+ * events.
+ */
 import type { GrowthRules } from "../../feature.js";
 import { COSTS, newTopicCost, textCost } from "../../footprint.js";
 import { demandTopic } from "../../topics/rules/growth.js";
@@ -16,10 +19,11 @@ export const HOLD_GROWTH: GrowthRules<HoldPresenceCommand> = {
     needs.writes.push({ topic: name, autoCreate, messages: [], isOwed: true });
     const quotedBytes = Buffer.byteLength(JSON.stringify([actor?.login?.user, info]));
     needs.causedBytes += quotedBytes;
-    // A large body counts twice; see `chargedBytesOf`.
+    // Count the payload twice, as for any large message body. See `chargedBytesOf`.
     needs.grow("session", MESSAGE_COST + 2 * quotedBytes);
     if (topic !== undefined) return;
-    // As a retained will: the topic outlasts the connection.
+    // Count a new topic as permanent growth, as for a retained will message, because the topic outlives the
+    // connection.
     needs.grow("lasting", newTopicCost(name));
     if (autoCreate) demandTopic(state, name, needs);
   },

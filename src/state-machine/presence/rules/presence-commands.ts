@@ -1,4 +1,7 @@
-/** Presence, and the announcements of clients: retained messages that the machine publishes when connections come and go. */
+/**
+ * Applies the commands for presence and client events. Both are retained messages that the state machine
+ * publishes when clients connect and disconnect.
+ */
 
 import { limits } from "../../../base/limits/limits.js";
 import { CLIENTS_PREFIX, clientTopicOf } from "../../../base/topic-names/topic-name.js";
@@ -15,26 +18,32 @@ import { createTopic, topicsFit } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
 import type { AnnounceClientsCommand, HoldPresenceCommand, ReleasePresenceCommand } from "../commands.js";
 
-/** Bounds the pause of one envelope; further presences that are due wait for the next. */
+/**
+ * The maximum number of presences that expire per log entry, which bounds how long the entry blocks the event
+ * loop. The rest wait for the next entry.
+ */
 const DUE_PER_ENVELOPE_MAX = 4_096;
 const NO_PAYLOAD = new Uint8Array(0);
 const ENCODER = new TextEncoder();
 
-/** A repeat does nothing, so a node may send a hold again whenever it is unsure. */
+/**
+ * Registers a connection as present on a topic. The command is idempotent, so a node may resubmit it whenever
+ * it is unsure of the outcome.
+ */
 export function applyHold(
   state: State,
   command: HoldPresenceCommand & { readonly actor?: Actor },
   effects: EffectList,
   envelope: Envelope,
 ): CommandResult {
-  // So that the end of this process is noticed, even if its `node-up` has not been applied.
+  // Register the process, so that its failure is detected even if its `node-up` command has not been applied.
   const { owner } = nodeOf(state, envelope.origin, envelope.incarnation, effects);
   const { presences, timeMs } = state;
   const { topic, hold, graceMs, info, autoCreate } = command;
   if (state.behaviour < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (presences.has(owner, hold)) return DONE;
   const present = presences.byTopic(topic);
-  // Its message may have been deleted by hand since the first holder came.
+  // Publish the retained message for a new presence, or again if someone has deleted it in the meantime.
   if (present === undefined || !state.retained.has(state.topics.byName(topic)?.id ?? 0, timeMs)) {
     const user = command.actor?.login?.user ?? "";
     const result = retain(state, topic, { user, since: state.dateMs, info }, effects, { autoCreate, user });
@@ -55,7 +64,10 @@ export function applyReleasePresence(
   return DONE;
 }
 
-/** Publishes the empty message of each presence whose grace is over. That needs no right: a presence must not outlive its connections. */
+/**
+ * Clears the retained message of each presence whose grace period has ended. No permission is checked,
+ * because a presence must not outlive its connections.
+ */
 export function endDuePresences(state: State, effects: EffectList): void {
   for (let i = 0; i < DUE_PER_ENVELOPE_MAX; i += 1) {
     const presence = state.presences.takeDue(state.timeMs);
@@ -64,19 +76,25 @@ export function endDuePresences(state: State, effects: EffectList): void {
   }
 }
 
-/** Turning it on announces the clients that are connected. Turning it off removes the retained messages, which would go stale. */
+/**
+ * Turns client events under `$clients/` on or off. Turning them on publishes an event for each connected
+ * client. Turning them off removes the retained messages, which would become stale.
+ */
 export function applyAnnounceClients(state: State, { isOn }: AnnounceClientsCommand): CommandResult {
   const { presences, sessions, retained } = state;
   if (state.behaviour < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (isOn === presences.announcesClients) return DONE;
   presences.announcesClients = isOn;
   if (isOn) for (const session of sessions.page(0, sessions.size)) presences.noteClient(session, null, true);
-  // At the beginning of time nothing has expired.
+  // Pass time 0, so that expired messages are matched too.
   else for (const { topic } of retained.matching([`${CLIENTS_PREFIX}#`], 0)) retained.delete(topic.id);
   return DONE;
 }
 
-/** Runs after each command, when no session is half changed. An event that finds no room is left out. */
+/**
+ * Publishes the queued connect and disconnect events. It runs after each command, when all sessions are
+ * consistent. An event that would exceed a limit is dropped.
+ */
 export function announceClients(state: State, effects: EffectList): void {
   const { timeMs, dateMs: time, topics } = state;
   for (const { clientId, user, node, reason, isPassing, makesTopic } of state.presences.clientEvents.splice(
@@ -87,10 +105,12 @@ export function announceClients(state: State, effects: EffectList): void {
       effects.topicCreated(
         createTopic(state, topic, NO_RETENTION, chargedUser(state, { onBehalfOf: user })).ref,
       );
-    // Many clients draw a new id for each connection, and those would stay for ever.
+    // Let the disconnect event of a non-persistent session expire. Many clients generate a new id for each
+    // connection, and their events would accumulate forever.
     const expiresAtMs = reason !== null && isPassing ? timeMs + limits.goneClientMs : 0;
     const value = { clientId, connected: reason === null, user, node, time, reason };
-    // At the ceiling of retained messages only the empty one fits, and the last one must not stay when it is wrong.
+    // If the limit on retained messages rejects the event, clear the previous event, which is now wrong. An
+    // empty message is always within the limit.
     if (retain(state, topic, value, effects, { expiresAtMs, user }).kind === "failed")
       retain(state, topic, null, effects);
   }

@@ -1,4 +1,7 @@
-/** Replies to requests. They have no state: the log only carries them from the responder's process to the caller's. */
+/**
+ * Declares the request-reply feature. It has no state: the log only carries each reply from the responder's
+ * process to the requester's.
+ */
 import { REQUESTS_SINCE } from "../../behaviour.js";
 import { type CommandResult, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { type Feature, NO_GROWTH } from "../../feature.js";
@@ -7,7 +10,10 @@ import type { Charged } from "../../topics/rules/charged-user.js";
 import { REPLY_CODEC } from "../codec.js";
 import type { ReplyCommand } from "../commands.js";
 
-/** A responder expects the result of a publish. A reply has no position of its own, so it gets that of the newest message. */
+/**
+ * Emits a reply as an effect, and returns a publish result because the responder expects one. A reply has no
+ * stream position, so the result uses that of the newest message.
+ */
 export function applyReply(
   state: State,
   command: ReplyCommand & Charged,
@@ -35,10 +41,11 @@ export const REQUESTS = {
     reply: {
       since: () => REQUESTS_SINCE,
       codec: REPLY_CODEC,
-      // Only a reader of the request knows the topic, so it takes the place of a grant.
+      // A reply needs no permission, because only a client that could read the request knows the reply topic.
       right: () => true,
       growth: { ...NO_GROWTH, disk: () => "takes" },
-      // A late reply undoes nothing, and one of QoS 0 would not come again.
+      // Submit a reply even after a stall. A late reply is harmless, and a client would not resend one with
+      // QoS 0.
       outlivesStall: () => true,
       outlivesDeadline: () => false,
       apply: applyReply,

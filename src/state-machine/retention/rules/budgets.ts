@@ -1,11 +1,17 @@
-/** Counts messages against the budgets of refusing rules, and finds the writes that bring more to a full one. */
+/**
+ * Enforces the byte budgets of retention rules that reject publishes when full: it charges messages to a
+ * budget, and detects writes to a full one.
+ */
 import type { OutgoingMessage } from "../../command.js";
 import { bodyBytes } from "../../effects.js";
 import type { TopicWrite } from "../../needs.js";
 import type { State } from "../../state.js";
 import type { Topic } from "../../topics/topics.js";
 
-/** About what the store adds to a publish that is written alone, and to each message. They decide results, like a ceiling. */
+/**
+ * The approximate storage overhead of a publish that is written alone. Each message adds `MESSAGE_BYTES`.
+ * Both values affect replicated results, so they must be the same on all nodes.
+ */
 const PUBLISH_BYTES = 96;
 const MESSAGE_BYTES = 8;
 
@@ -24,7 +30,8 @@ export function exceedsBudget(state: State, write: TopicWrite): boolean {
   const topic = topics.byName(write.topic);
   const rule = topic === undefined ? retention.current.matching(write.topic)[0] : retention.current.of(topic);
   if (first === undefined || rule === undefined || !retention.isRefusing(rule)) return false;
-  // An empty retained message is the only way to delete the stored one.
+  // Allow an empty retained message despite the full budget, because it is the only way to delete the stored
+  // retained message.
   const clears =
     write.delay === undefined && second === undefined && first.retain && first.payload.byteLength === 0;
   return !(clears && topic !== undefined && retained.has(topic.id, timeMs));

@@ -1,4 +1,4 @@
-/** Retention rules. */
+/** Declares the retention rules feature and its commands. */
 
 import { RETENTION_RULES_SINCE } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
@@ -19,7 +19,8 @@ export const RETENTION = {
       right: isAdmin,
       growth: {
         ...FREES_DISK,
-        // Not "lasting", because a rule that empties topics is a way out of a full memory.
+        // Count a new rule as temporary growth, which is accepted for longer when memory is low. A rule that
+        // empties topics is a way to free memory.
         check({ retention }, { rule: { filter } }, needs) {
           if (retention.get(filter) === undefined) needs.grow("passing", ruleCost(filter));
         },

@@ -1,4 +1,4 @@
-/** Setting and removing retention rules. */
+/** Applies the commands that set and remove retention rules. */
 import { limits } from "../../../base/limits/limits.js";
 import {
   ALARMS_PREFIX,
@@ -23,7 +23,7 @@ export function sinceOfSet({ rule }: SetRetentionCommand): number {
   return rule.filter.startsWith(ALARMS_PREFIX) ? ALARMS_SINCE : RETENTION_RULES_SINCE;
 }
 
-/** The result that the change would have. */
+/** Validates a change to the retention rules, and returns the result that applying it would have. */
 export function checkChange(
   {
     behaviour,
