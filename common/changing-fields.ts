@@ -1,21 +1,26 @@
-/** Which fields of a topic's payloads a reader wants to see first. Pure. */
+/**
+ * Pure functions that rank the fields of a topic's payloads, so that the most interesting are shown first.
+ */
 
-/** Values by path, as they were written. */
+/** The field values of one payload, keyed by path. Each value is its original JSON text. */
 export type Fields = ReadonlyMap<string, string>;
 
-/** Matches a path whose last word is one of these. */
+/** Returns a pattern that matches field paths whose last word is one of `words` (separated by `|`). */
 const endingIn = (words: string): RegExp => new RegExp(`(?:^|[._"])(?:${words})(?:"\\])?$`, "i");
 
-/** These differ in every message, and measure nothing. */
+/** Matches id, timestamp and counter fields, which change in every message but are not measurements. */
 const STAMP = endingIn("id|ts|at|time|timestamp|seq|last_?seen|elapsed|uptime(?:sec)?");
-/** The quality of a radio link jitters, also while the device has nothing new to say. */
+/** Matches radio link quality fields, which fluctuate even when the device's readings do not change. */
 const RADIO = endingIn("link_?quality|lqi|rssi|snr");
 const FIRMWARE = /^update\.(?:state|\w+_version)$/;
 const SUPPLY = endingIn("battery(?:_low|_level)?|voltage");
-/** Zigbee2MQTT sorts its fields by name, which puts these behind `current` and `humidity`. */
+/**
+ * Matches a device's primary readings. They get a higher rank because Zigbee2MQTT sorts fields by name, which
+ * would put them after `current` and `humidity`.
+ */
 const MAIN = endingIn("temperature|(?<!color_)temp|power|state|contact|occupancy|value");
 
-/** The paths that have more than one value in these payloads. */
+/** Returns the field paths that have more than one distinct value across `payloads`. */
 export function changingPaths(payloads: readonly Fields[]): Set<string> {
   const seen = new Map<string, string>();
   const changing = new Set<string>();
@@ -35,7 +40,10 @@ function rankOf(path: string, changes: boolean): number {
   return (changes ? 0 : 3) + (MAIN.test(path) ? 0 : 1);
 }
 
-/** Readings that change come first, then flat ones, and then what a device says about itself. */
+/**
+ * Sorts field paths for display: changing readings first, then constant readings, then device metadata such
+ * as link quality and timestamps.
+ */
 export function byInterest(paths: Iterable<string>, changing: ReadonlySet<string>): string[] {
   return Array.from(paths, (path) => ({ path, rank: rankOf(path, changing.has(path)) }))
     .sort((one, other) => one.rank - other.rank)

@@ -1,6 +1,6 @@
 /**
- * Port: the file operations under the log, the snapshots and the message segments, so that a test can fail, tear or freeze
- * any one of them. node-disk.ts implements it.
+ * The interface for the file operations of the Raft log, the snapshots and the message segments. It lets
+ * tests make any operation fail, complete partially or hang. node-disk.ts has the real implementation.
  */
 import { systemCode } from "./errors.js";
 
@@ -10,7 +10,7 @@ export interface DiskFile {
   write(parts: readonly Uint8Array[], position: number): Promise<number>;
   /** Reads into `target` from `position`. Returns the bytes read, which may be fewer than the file has: see `readFully`. */
   read(target: Uint8Array, position: number): Promise<number>;
-  /** A blocking `read`, because the consensus engine asks for entries in the middle of a step. */
+  /** A blocking version of `read`. It is needed because the Raft engine reads log entries synchronously. */
   readSync(target: Uint8Array, position: number): number;
   /** Resolves when everything written is on the disk. */
   sync(): Promise<void>;
@@ -20,40 +20,53 @@ export interface DiskFile {
 }
 
 /**
- * `read` opens an existing file read-only; all other modes also write. `create` needs a free name, `replace` empties a file that
- * exists, `update` keeps its contents. With `update-durable` each write is on the disk when it resolves (O_DSYNC).
+ * How a file is opened. All modes except `read` allow writing.
+ *
+ * - `read`: opens an existing file read-only.
+ * - `create`: creates the file, and fails if it exists.
+ * - `replace`: creates the file, or truncates it if it exists.
+ * - `update`: opens an existing file and keeps its contents.
+ * - `update-durable`: like `update`, but each write is on disk when it resolves (O_DSYNC).
  */
 export type DiskMode = "read" | "create" | "replace" | "update" | "update-durable";
 
 export interface Disk {
   open(path: string, mode: DiskMode): Promise<DiskFile>;
-  /** Names in a directory, in no particular order. */
+  /** Returns the names of a directory's entries, in no particular order. */
   list(directory: string): Promise<readonly string[]>;
-  /** Creates a directory and its parents, durably. An existing directory is no error. */
+  /** Durably creates a directory and its parents. Succeeds if the directory already exists. */
   makeDirectory(path: string): Promise<void>;
   /** Removes an empty directory. */
   removeDirectory(path: string): Promise<void>;
-  /** Removes a directory with its contents; a missing one is no error. */
+  /** Removes a directory and its contents. Succeeds if the directory does not exist. */
   removeTree(path: string): Promise<void>;
-  /** Replaces `to` if it is there. Durable after `syncDirectory`. */
+  /** Renames a file, replacing `to` if it exists. The rename is durable only after `syncDirectory`. */
   rename(from: string, to: string): Promise<void>;
   unlink(path: string): Promise<void>;
-  /** A second name for the same file. Rejects with EXDEV, EPERM and the like where the disk cannot. */
+  /**
+   * Creates a hard link. Rejects with EXDEV, EPERM or a similar code if the file system cannot link the
+   * paths.
+   */
   link(from: string, to: string): Promise<void>;
   /** Makes the creations, renames and removals in a directory durable. */
   syncDirectory(path: string): Promise<void>;
-  /** The same text for two paths if and only if they name the same file. */
+  /** Returns a file identifier, which is equal for two paths if and only if they refer to the same file. */
   identity(path: string): Promise<string>;
-  /** Resolves after about `ms` milliseconds in which background work leaves the disk to others. */
+  /** Sleeps for about `ms` milliseconds. Background jobs call it to leave disk bandwidth to other work. */
   idle(ms: number): Promise<void>;
-  /** Two random 32-bit numbers that no file of this disk was salted with before. */
+  /** Returns a salt for a new file: two random 32-bit numbers that no earlier file on this disk has used. */
   salt(): readonly [number, number];
 }
 
-/** Called by a background reader with the bytes that it has read. Resolves when it may go on, and rejects when it must stop. */
+/**
+ * A throttle that a background reader calls with the number of bytes that it has read. Resolves when the
+ * reader may continue, and rejects when the reader must stop.
+ */
 export type Pace = (bytes: number) => Promise<void>;
 
-/** Writes all of `parts`, however many calls it takes. A call that writes nothing is an error. */
+/**
+ * Writes all of `parts` at `position`, continuing after short writes. Throws if a write makes no progress.
+ */
 export async function writeFully(
   file: DiskFile,
   parts: readonly Uint8Array[],
@@ -69,7 +82,7 @@ export async function writeFully(
   }
 }
 
-/** `parts` without their first `bytes` bytes. */
+/** Returns `parts` without the first `bytes` bytes. */
 function withoutFirst(parts: readonly Uint8Array[], bytes: number): readonly Uint8Array[] {
   let skip = bytes;
   for (let i = 0; i < parts.length; i += 1) {
@@ -81,7 +94,7 @@ function withoutFirst(parts: readonly Uint8Array[], bytes: number): readonly Uin
   return [];
 }
 
-/** A blocking `readFully`. */
+/** A blocking version of `readFully`: fills `target` from `position` and returns the number of bytes read. */
 export function readFullySync(file: DiskFile, target: Uint8Array, position: number): number {
   let got = 0;
   while (got < target.byteLength) {
@@ -118,10 +131,13 @@ export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
   }
 }
 
-/** An append to the log waits for every sync of its disk, so a large file is synced in steps of this size. */
+/**
+ * The number of bytes of a large file to write between syncs. An append to the Raft log waits for any other
+ * sync on the same disk, so each sync must be short.
+ */
 export const SYNC_STEP_BYTES = 2 * 1024 * 1024;
 
-/** Makes `bytes` the durable contents of a file. */
+/** Replaces the contents of a file with `bytes`, and syncs them to disk. */
 export async function writeWhole(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   const file = await disk.open(path, "replace");
   try {
@@ -155,12 +171,12 @@ export function unlessMissing<T>(call: Promise<T>): Promise<T | null> {
   });
 }
 
-/** Zeros are written in pieces of this size (measured: the best for preparing segments). */
+/** The buffer that `zeroFill` writes repeatedly. This size measured best for preallocating segments. */
 const ZERO_CHUNK = Buffer.alloc(1024 * 1024);
 
 /**
- * Writes zeros from `from` to `to`. `afterChunk` runs after each MiB (a background filler syncs there, so that a mass of
- * unwritten pages never stands in front of an append) and stops the filling by giving false.
+ * Writes zeros to the byte range from `from` to `to`. `afterChunk` runs after each MiB, and can return false
+ * to stop. Background callers sync there, so that a log append never waits behind many dirty pages.
  */
 export async function zeroFill(
   file: DiskFile,

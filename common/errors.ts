@@ -1,11 +1,11 @@
-/** Helpers for thrown values, the error that stops a node, and the remedy that every report of damaged data ends with. */
+/** Helpers that classify thrown values, and `FatalError`, which stops a node. */
 
-/** The thrown value as an `Error`; any other value becomes the message of a new one. */
+/** Returns the thrown value if it is an `Error`, or else a new `Error` with the value as its message. */
 export function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
-/** The error's code ("EIO", "ENOSPC", ...); "" when it has none. */
+/** Returns the error's `code` ("EIO", "ENOSPC", ...), or "" if it has none. */
 export function systemCode(error: unknown): string {
   if (!(error instanceof Error) || !("code" in error)) return "";
   return typeof error.code === "string" ? error.code : "";
@@ -15,18 +15,24 @@ export function isDiskFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(systemCode(error));
 }
 
-/** Whether the system cannot give stored bytes back. File systems with checksums of their own use the last two codes. */
+/**
+ * Returns whether a system error means that stored data is missing or unreadable. File systems with their own
+ * checksums report corruption as EBADMSG or EUCLEAN.
+ */
 export function isUnreadable(error: unknown): boolean {
   return ["EIO", "ENOENT", "EBADMSG", "EUCLEAN"].includes(systemCode(error));
 }
 
-/** Whether a read failed because of the stored bytes, and not for a passing reason such as a lack of descriptors. */
+/**
+ * Returns whether a read failed because the stored data is corrupt or unreadable, as opposed to a transient
+ * cause such as running out of file descriptors.
+ */
 export function isDamage(error: unknown): boolean {
   if (isUnreadable(error) || systemCode(error).endsWith("_corrupt")) return true;
   return systemCode(error) === "disk_failed" && isUnreadable(asError(error).cause);
 }
 
-/** Resolves with `null` when the read meets damage. */
+/** Resolves with the result of `read`, or with `null` if it fails because of corrupt or unreadable data. */
 export function unlessDamaged<T>(read: Promise<T>): Promise<T | null> {
   return read.catch((error: unknown) => {
     if (isDamage(error)) return null;
@@ -34,11 +40,17 @@ export function unlessDamaged<T>(read: Promise<T>): Promise<T | null> {
   });
 }
 
-/** A member must not return from a backup: the copy lacks votes and entries that the member acknowledged and that its peers rely on. */
+/**
+ * The advice that ends every error message about damaged data. A cluster member must not be restored from a
+ * backup, which lacks votes and entries that the member has acknowledged and that its peers rely on.
+ */
 export const DAMAGE_REMEDY =
   "in a cluster, remove the member and join again with a new --node-id and an empty --data-dir; for a single node, restore a backup";
 
-/** The node cannot go on or cannot start (port taken, directory locked, log corrupt): exit code 1 and one line. */
+/**
+ * An error that prevents the node from starting or continuing, such as a port in use, a locked directory or a
+ * corrupt log. The process prints one line and exits with code 1.
+ */
 export class FatalError extends Error {
   readonly code: string;
 
@@ -49,12 +61,18 @@ export class FatalError extends Error {
   }
 }
 
-/** Stays on in production: stopping is safer than serving wrong data. Throws `FatalError` with code `invariant`. */
+/**
+ * Throws `FatalError` with code `invariant` if `condition` is false. The check is also active in production,
+ * because stopping is safer than serving wrong data.
+ */
 export function assertInvariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw invariantError(message);
 }
 
-/** For checks that run for every entry: `assertInvariant` would build the message even when the check passes. */
+/**
+ * Creates the error for a violated invariant. Use it in hot paths instead of `assertInvariant`, whose message
+ * argument is built even when the check passes.
+ */
 export function invariantError(message: string): FatalError {
   return new FatalError("invariant", message);
 }

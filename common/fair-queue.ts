@@ -1,18 +1,24 @@
-/** Work that waits its turn. Users alternate, so a flood from one of them delays another by a single turn. */
+/**
+ * Queues that serve users in round-robin order, so that a flood from one user delays another user by only one
+ * item.
+ */
 
 interface Place<Item> {
-  /** `null` once it has left. */
+  /** The queued item, or `null` after it was taken or removed. */
   item: Item | null;
   next: Place<Item> | null;
 }
 
-/** A queue for each user. The users take turns. */
+/** A set of FIFO queues, one for each user, that are served in round-robin order. */
 export class RoundRobin<Item> {
   size = 0;
-  /** In the order of their next turns. Linked, because taking the first of a long array or set takes time for all the others. */
+  /**
+   * The queue of each user, in the order in which the users will be served. The queues are linked lists,
+   * because removing the first element of a long array or set takes linear time.
+   */
   readonly #queues = new Map<string, { first: Place<Item> | null; last: Place<Item> }>();
 
-  /** The result takes the item out of its queue. */
+  /** Appends an item to the user's queue. Returns a function that removes the item again. */
   add(user: string, item: Item): () => void {
     const place: Place<Item> = { item, next: null };
     const queue = this.#queues.get(user);
@@ -26,7 +32,10 @@ export class RoundRobin<Item> {
     return this.#queues.has(user);
   }
 
-  /** The oldest item of the first user that `mayGo`. That user then comes last. */
+  /**
+   * Removes and returns the oldest item of the first user that `mayGo` accepts, and moves that user to the
+   * end of the rotation. Returns `null` if there is no such item.
+   */
   take(mayGo?: (user: string) => boolean): Item | null {
     for (const [user, queue] of this.#queues) {
       if (mayGo?.(user) === false) continue;
@@ -48,7 +57,7 @@ export class RoundRobin<Item> {
   }
 }
 
-/** Limits the tasks that are under way at one time. */
+/** Limits the number or total cost of concurrent tasks, and starts waiting tasks round-robin by user. */
 export class FairQueue {
   readonly #waiting = new RoundRobin<() => void>();
   readonly #userCostMax: number;
@@ -56,7 +65,10 @@ export class FairQueue {
   readonly #running = new Map<string, number>();
   #freeCost: number;
 
-  /** Tasks start while the costs of the running ones add up to less than `costMax`, and those of their user to less than `userCostMax`. */
+  /**
+   * A task starts only while the total cost of all running tasks is below `costMax`, and the cost of its
+   * user's running tasks is below `userCostMax`.
+   */
   constructor(costMax: number, userCostMax = Number.POSITIVE_INFINITY) {
     this.#freeCost = costMax;
     this.#userCostMax = userCostMax;
@@ -72,7 +84,9 @@ export class FairQueue {
     });
   }
 
-  /** `task` must not reject. The result withdraws it, unless it has started. */
+  /**
+   * Queues `task`, which must not reject. Returns a function that cancels the task if it has not started yet.
+   */
   add(user: string, task: () => Promise<unknown>, cost = 1): () => void {
     const withdraw = this.#waiting.add(user, () => {
       this.#charge(user, cost);

@@ -1,22 +1,39 @@
-/** The fields of a JSON payload by their paths, and the numbers among them. Pure. */
+/** Pure functions that flatten a JSON payload into fields by path, and read field values as numbers. */
 
 export const JSON_TOKEN = /"(?:[^"\\]|\\.)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g;
 
-/** A longer payload is neither compared nor charted, because that would hold up the page at each message. */
+/**
+ * The maximum length of a payload whose fields are compared or charted. Analysing longer payloads would block
+ * the dashboard at each message.
+ */
 export const ANALYSED_CHARACTERS_MAX = 256 * 1024;
-/** Each path repeats those of its parents, so a small payload can have gigabytes of them. */
+/**
+ * The maximum total length of all field paths of one payload. Each path repeats its parent's path, so a small
+ * payload could otherwise produce gigabytes of paths.
+ */
 const PATH_CHARACTERS_MAX = 4 * 1024 * 1024;
 
-/** The path of a payload that is a single value. A key of this name is written `["(value)"]`. */
+/**
+ * The pseudo-path of a payload that is a single value. A real key with this name is written `["(value)"]`.
+ */
 export const WHOLE = "(value)";
 
 const PLAIN_KEY = /^[\p{L}\p{N}_$@-]+$/u;
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
-/** With three digits after it, a comma may also separate thousands. */
+/**
+ * Matches a number with a decimal comma, such as `21,5`. It excludes `1,234`, where the comma could be a
+ * thousands separator.
+ */
 const DECIMAL_COMMA = /^[+-]?(?:\d+,(?:\d\d?|\d{4,})|0,\d+)$/;
-/** Not `\p{L}`, which grows with each version of Unicode: all nodes must read the same number, because alarms depend on it. */
+/**
+ * The character ranges that count as letters in a unit. `\p{L}` is avoided because it grows with each Unicode
+ * version: alarms depend on the parsed number, so all nodes must get the same result.
+ */
 const LETTER = String.raw`A-Za-z\xb5\xba\xc0-\u1fff\u2100-\u214f\u3040-\ud7a3`;
-/** Without a space only the usual units count, because `1A` or `0xFF` may be hexadecimal. */
+/**
+ * Matches a number followed by a unit, such as `21.5 °C`. Without a space, only common units are accepted,
+ * because `1A` or `0xFF` may be hexadecimal.
+ */
 const WITH_UNIT = new RegExp(
   String.raw`^([+-]?\d[\d.,]{0,30})(?: [${LETTER}%°][${LETTER}%°²³/]{0,7}|[%°][${LETTER}]{0,2}|[mk]?(?:V|Wh?|Hz)|mA|[hk]?Pa|lx|pp[mb]|dBm?|(?<=\.\d+)[ACF])$`,
 );
@@ -34,10 +51,10 @@ export function isJson(text: string): boolean {
   }
 }
 
-/** An object or array that is being read. */
+/** A JSON object or array that encloses the token being read. */
 interface Parent {
   readonly path: string;
-  /** The place of the next item of an array; `null` in an object. */
+  /** The index of the next array element, or `null` if this is an object. */
   index: number | null;
   key: string | null;
 }
@@ -51,8 +68,9 @@ function pathIn(parent: Parent | undefined): string {
 }
 
 /**
- * The values of a JSON object or array by path (`power.phases[0]`), each as it was written: parsing would round numbers
- * above 2^53. `null` for any other text, and for one that is too large.
+ * Returns the values in a JSON object or array, keyed by path (`power.phases[0]`). Values keep their original
+ * text, because parsing would round numbers above 2^53. Returns `null` if `text` is not a JSON object or
+ * array, or is too large.
  */
 export function fieldsOf(
   text: string,
@@ -81,7 +99,10 @@ export function fieldsOf(
   return fields;
 }
 
-/** The number that a value stands for, also within quotes, with a unit or with a decimal comma; 1 or 0 for a state such as `ON` or `false`. */
+/**
+ * Parses a field value as a number, allowing quotes, a unit and a decimal comma. States such as `ON` or
+ * `false` become 1 or 0. Returns `null` if the value is not numeric.
+ */
 export function numberOf(value: string): number | null {
   const bare = value.trim().replace(/^"(.*)"$/s, "$1");
   const written = WITH_UNIT.exec(bare)?.[1] ?? bare;
@@ -90,7 +111,7 @@ export function numberOf(value: string): number | null {
   return number !== undefined && Number.isFinite(number) ? number : null;
 }
 
-/** The values of a payload that a chart can show, by path and as they were written. */
+/** Returns the payload's fields that can be charted as numbers, as a map from path to original text. */
 export function numericFieldsOf(text: string): ReadonlyMap<string, string> {
   if (text.length > ANALYSED_CHARACTERS_MAX) return new Map();
   const fields = fieldsOf(text) ?? [[WHOLE, text.trim()] as const];

@@ -1,4 +1,7 @@
-/** Numbers, sizes and spans of time as people read them, and text that is safe for a terminal or a shell. Pure. */
+/**
+ * Pure functions that format numbers, sizes and durations for people, and escape text for terminals and
+ * shells.
+ */
 
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
 const STEPS = [
@@ -8,7 +11,10 @@ const STEPS = [
   ["s", 1_000],
 ] as const;
 
-/** Made on first use: loading the locale data takes a tenth of a short command's time. */
+/**
+ * The number formatter. It is created lazily, because loading locale data takes a tenth of a short CLI
+ * command's run time.
+ */
 let numberFormat: Intl.NumberFormat | undefined;
 
 export function formatNumber(value: number): string {
@@ -16,43 +22,58 @@ export function formatNumber(value: number): string {
   return numberFormat.format(value);
 }
 
-/** 1200 and "topic" as "1,200 topics". */
+/** Formats a count with its noun, for example 1200 and "topic" as "1,200 topics". */
 export function formatCount(count: number, noun: string): string {
   return `${formatNumber(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** 1536 as "1.5 KiB". */
+/** Formats a size in binary units, for example 1536 as "1.5 KiB". */
 export function formatBytes(bytes: number): string {
   const step = bytes < 1 ? 0 : Math.min(Math.floor(Math.log2(bytes) / 10), UNITS.length - 1);
   return `${formatNumber(bytes / 1024 ** step)} ${UNITS[step]}`;
 }
 
-/** 90000 as "1.5 min"; below a second as milliseconds. */
+/** Formats a duration, for example 90000 as "1.5 min". Durations below a second are shown in milliseconds. */
 export function formatSpan(ms: number): string {
   const [unit, size] = STEPS.find(([, step]) => Math.abs(ms) >= step) ?? ["ms", 1];
   return `${formatNumber(ms / size)} ${unit}`;
 }
 
-/** Characters that command a terminal, break a line or turn the text around them; not the line feed and the tab. */
+/**
+ * Matches characters that are unsafe to print on a terminal: control characters other than line feed and tab,
+ * bidirectional controls, and line and paragraph separators.
+ */
 const UNSAFE = /[^\P{Cc}\t\n]|[\p{Bidi_Control}\p{Zl}\p{Zp}]/gu;
 
-/** Writes the unsafe characters as `\uXXXX`. JSON keeps its meaning, since it has them only within strings. */
+/**
+ * Replaces characters that are unsafe on a terminal with `\uXXXX`. JSON text keeps its meaning, because it
+ * contains these characters only inside strings.
+ */
 export function escaped(text: string): string {
   return text.replace(UNSAFE, (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
-/** zsh expands a leading `=`, and fish a leading `%`. */
+/**
+ * Matches a shell word that needs no quotes. It must not start with `=`, which zsh expands, or with `%`,
+ * which fish expands.
+ */
 const BARE_WORD = /^[\w@+:,./-][\w@%+=:,./-]*$/;
-/** fish reads `\'` and `\\` within single quotes too. A pasted control character acts as a key, also within quotes. */
+/**
+ * Matches characters that single quotes do not protect in every shell. fish interprets `\'` and `\\` inside
+ * single quotes, and a pasted control character acts as a key press.
+ */
 const UNQUOTABLE = new RegExp(`['\\\\\\t]|${UNSAFE.source}`, "gu");
 
-/** One word that bash, zsh and fish all read as this text, quoted where that is needed. */
+/** Quotes `text`, if necessary, so that bash, zsh and fish all read it as one literal word. */
 export function quoted(text: string): string {
   if (BARE_WORD.test(text)) return text;
   return `'${text.replace(UNQUOTABLE, (one) => `'${"'\\".includes(one) ? `\\${one}` : spelledOut(one)}'`)}'`;
 }
 
-/** A character as shell code in plain ASCII. fish has `"$(...)"` from 3.4 on; an older one refuses the line. */
+/**
+ * Returns an ASCII-only shell expression that produces `character` with `printf`. fish supports the
+ * `"$(...)"` syntax since 3.4; older versions reject the command line.
+ */
 export function spelledOut(character: string): string {
   const bytes = [...new TextEncoder().encode(character)];
   return `"$(printf '${bytes.map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("")}')"`;

@@ -1,11 +1,17 @@
-/** What this thread is working on, so that the report of a stall can name it. Nothing is decided by these notes. */
+/**
+ * Records what this thread is working on, so that the report of an event loop stall can name the cause. The
+ * records are only used for diagnostics.
+ */
 
 const running = new Set<{ readonly job: string }>();
 const noted = new Set<string>();
 const NO_PIECE = { job: "", ms: 0 };
 let longest = NO_PIECE;
 
-/** For a job that spans turns of the event loop. Returns `work` itself, whose rejection the caller has to handle. */
+/**
+ * Records `job` as running until `work` settles, for reports of event loop stalls. Returns `work` itself, so
+ * the caller must handle its rejection.
+ */
 export function asJob<Result>(job: string, work: Promise<Result>): Promise<Result> {
   const note = { job };
   const end = (): boolean => running.delete(note);
@@ -19,13 +25,19 @@ export function beginPiece(): number {
   return performance.now();
 }
 
-/** For a piece of work that has just ended. `startMs` is from `beginPiece`. */
+/**
+ * Records the duration of a synchronous piece of work that has just ended, for reports of event loop stalls.
+ * `startMs` is the result of `beginPiece`.
+ */
 export function notePiece(job: string, startMs: number): void {
   const ms = performance.now() - startMs;
   if (ms > longest.ms) longest = { job, ms };
 }
 
-/** The jobs that were under way at some time since the last call, and the longest piece. */
+/**
+ * Returns the jobs that ran since the previous call and the longest synchronous piece of work, and resets
+ * both records.
+ */
 export function takeNotes(): { readonly jobs: readonly string[]; readonly longest: typeof longest } {
   const notes = { jobs: [...noted], longest };
   longest = NO_PIECE;

@@ -1,25 +1,36 @@
-/** What nodes tell each other about the time. */
+/** The types of the clock information that nodes exchange. */
 
-/** The log's time at a node, and how much downtime may be missing from its date. */
+/**
+ * A node's reading of log time, the cluster-wide clock that the leader writes into log entries. `lagMs` is
+ * the amount of downtime that may be missing from the corresponding date.
+ */
 export interface LogTime {
   readonly timeMs: number;
   readonly lagMs: number;
-  /** The date minus the log's time, as the node has applied it. Missing means 0. */
+  /**
+   * The offset that converts log time to a date (date minus log time), as applied by the node. Defaults to 0.
+   */
   readonly offsetMs?: number | undefined;
 }
 
-/** The log's time at a member. It is out of date once another node has led a later Raft term than `term`. */
+/**
+ * A member's log time with the Raft term that it belongs to. The reading is stale once another node has been
+ * leader in a term after `term`.
+ */
 export interface TermTime extends LogTime {
   readonly term: number;
 }
 
-/** The leader's time, as a follower or an edge receives it. */
+/** The leader's log time, as received by a follower or an edge. */
 export interface LeaderTime extends TermTime {
-  /** The longest that it can have been in transit. */
+  /** An upper bound on how long the reading was in transit from the leader, in milliseconds. */
   readonly ageMs: number;
 }
 
-/** The true time lies between these two, unless a majority's clocks are wrong. They differ when a voter is silent. */
+/**
+ * An interval that contains the true time, unless a majority of the voters have wrong clocks. The bounds
+ * differ when a voter does not respond.
+ */
 export interface TimeBounds {
   readonly earliestMs: number;
   readonly latestMs: number;
@@ -27,14 +38,21 @@ export interface TimeBounds {
 
 /** The result of asking the voters for their clocks. */
 export interface ClockPoll extends TimeBounds {
-  /** The longest round trip. The bounds may be too early by this much. */
+  /**
+   * The longest round-trip time of the poll, in milliseconds. The time bounds may be too early by this much.
+   */
   readonly ageMs: number;
-  /** See `RaftCore.followedTerm`. */
+  /**
+   * The latest Raft term in which the polling node has seen another node as leader (`RaftCore.followedTerm`).
+   */
   readonly term: number;
-  /** The log's time that a majority has not passed; `null` unless a majority has reported that time. */
+  /**
+   * An upper bound on the log time of a majority of the voters, or `null` if no majority reported its log
+   * time.
+   */
   readonly runningMs: number | null;
-  /** The asking node is the only voter. */
+  /** Whether the polling node is the only voter. */
   readonly isAlone: boolean;
-  /** A voter runs a release that does not tell the log's time. */
+  /** Whether any voter runs an older release that does not report its log time. */
   readonly hasOlderVoter: boolean;
 }

@@ -1,5 +1,6 @@
 /**
- * The real disk, over node:fs. Callback calls instead of FileHandle: an append is one hop to the thread pool and back.
+ * Implements `Disk` with node:fs. It uses the callback API instead of `FileHandle`, so that an append takes a
+ * single round trip to the thread pool.
  */
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
@@ -7,11 +8,11 @@ import { dirname, resolve } from "node:path";
 import type { Disk, DiskFile, DiskMode } from "./disk.js";
 import { systemCode } from "./errors.js";
 
-/** Only the node's own user reads its data. */
+/** The permissions of data files. Only the operating system user that runs the node may access them. */
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
 
-/** The most buffers that one writev takes (IOV_MAX on Linux). */
+/** The maximum number of buffers in one `writev` call (IOV_MAX on Linux). */
 const PARTS_MAX = 1024;
 
 const { O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR, O_TRUNC } = fs.constants;
@@ -23,7 +24,7 @@ const FLAGS: Readonly<Record<DiskMode, number>> = {
   "update-durable": O_RDWR | O_DSYNC,
 };
 
-/** `fs.fdatasync` and friends as promises, without a FileHandle. */
+/** Wraps a callback-style call, such as `fs.fdatasync`, in a promise. */
 function settle(run: (done: (error: NodeJS.ErrnoException | null) => void) => void): Promise<void> {
   return new Promise((resolveCall, reject) => {
     run((error) => (error === null ? resolveCall() : reject(error)));
@@ -84,7 +85,10 @@ class NodeFile implements DiskFile {
   }
 }
 
-/** On macOS O_DSYNC leaves a write in the drive's cache. libuv's fdatasync is F_FULLFSYNC there, which flushes that cache. */
+/**
+ * A file that syncs after every write, for macOS, where O_DSYNC leaves the data in the drive's cache. There
+ * libuv implements `fdatasync` with F_FULLFSYNC, which flushes that cache.
+ */
 class FlushingFile extends NodeFile {
   override async write(parts: readonly Uint8Array[], position: number): Promise<number> {
     const written = await super.write(parts, position);
@@ -97,16 +101,19 @@ function fileOf(fd: number, mode: DiskMode): DiskFile {
   return mode === "update-durable" && process.platform === "darwin" ? new FlushingFile(fd) : new NodeFile(fd);
 }
 
-/** The remedy for a file system that lacks a feature which the node needs. */
+/** The advice shown when the file system lacks a feature that the node needs. */
 export const LOCAL_DISK_REMEDY =
   "choose a --data-dir on a local disk (in WSL under ~, not /mnt/c; in a container a named volume)";
 
-/** Whether an error says that the file system has no such call, rather than that the call failed. */
+/** Returns whether an error means that the file system does not support the operation. */
 export function isUnsupported(error: unknown): boolean {
   return ["EINVAL", "ENOTSUP", "EOPNOTSUPP", "ENOSYS"].includes(systemCode(error));
 }
 
-/** Makes the names in a directory durable; false where the file system cannot, as some shared folders. */
+/**
+ * Syncs a directory, making its entries durable. Returns false if the file system does not support this, as
+ * with some shared folders.
+ */
 export async function trySyncDirectory(path: string): Promise<boolean> {
   const handle = await fs.promises.open(path, O_RDONLY);
   try {
@@ -120,14 +127,17 @@ export async function trySyncDirectory(path: string): Promise<boolean> {
   }
 }
 
-/** Ignores a file system that cannot sync directories: the node warns of it once, at its start. */
+/**
+ * Syncs a directory, or does nothing if the file system cannot. The node warns about that once, at startup.
+ */
 async function syncDirectory(path: string): Promise<void> {
   await trySyncDirectory(path);
 }
 
 /**
- * Creates a directory and syncs every directory that got a new name in it. Node's `recursive` never returns where a parent exists and the
- * system still answers ENOENT, as in /proc or in a working directory that was deleted.
+ * Creates a directory and its missing parents, and syncs each directory that gained an entry. Node's
+ * `recursive` option is avoided because it never returns if `mkdir` reports ENOENT although the parent
+ * exists, as in /proc or in a deleted working directory.
  */
 async function makeDirectory(path: string, mayLackParent = true): Promise<void> {
   const parent = dirname(resolve(path));
@@ -138,7 +148,7 @@ async function makeDirectory(path: string, mayLackParent = true): Promise<void> 
       await makeDirectory(parent);
       return await makeDirectory(path, false);
     }
-    // Some systems refuse a directory that exists with EROFS or EPERM.
+    // Check whether the directory already exists, since some systems then report EROFS or EPERM, not EEXIST.
     if ((await fs.promises.stat(path).catch(() => null))?.isDirectory()) return;
     throw error;
   }

@@ -1,9 +1,12 @@
-/** Knows a raster image by its first bytes. A declared type is not trusted, and SVG, which can hold a script, is never one. Pure. */
+/**
+ * Pure functions that detect raster images by their magic bytes. The declared content type is not trusted,
+ * and SVG is excluded because it can contain scripts.
+ */
 
 export const RASTER_FORMATS = ["jpeg", "png", "gif", "webp", "avif", "bmp"] as const;
 export type RasterFormat = (typeof RASTER_FORMATS)[number];
 
-/** In hex. */
+/** The magic bytes of each image format, as patterns over the hex-encoded start of the payload. */
 const SIGNATURES: Readonly<Record<RasterFormat, RegExp>> = {
   jpeg: /^ffd8ff/,
   png: /^89504e470d0a1a0a/,
@@ -13,13 +16,16 @@ const SIGNATURES: Readonly<Record<RasterFormat, RegExp>> = {
   bmp: /^424d.{8}0{8}.{10}0{6}/,
 };
 const SIGNATURE_BYTES = 18;
-/** Some cameras send their picture as text. The group has the signature. */
+/**
+ * Matches the start of a base64 payload or data URL, which some cameras send instead of binary. The capture
+ * group contains the encoded magic bytes.
+ */
 const BASE64 = /^(?:data:image\/[a-z]{3,4};base64,)?([A-Za-z0-9+/]{24})/;
 const START_BYTES = 48;
 
 export interface Raster {
   readonly format: RasterFormat;
-  /** Where the base64 begins, if the payload is text. */
+  /** The offset at which the base64 data begins in the payload, or `null` if the payload is binary. */
   readonly base64At: number | null;
 }
 

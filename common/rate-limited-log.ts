@@ -1,4 +1,7 @@
-/** A rate-limited log for frequent events: the first of a kind is logged at once, then one line a period with a count. */
+/**
+ * A rate-limited log for frequent events. The first event of each kind is logged immediately, and repeats are
+ * summarized in one line per period, with a count.
+ */
 
 interface WarningLog {
   warn(facts: object, text: string): void;
@@ -8,12 +11,17 @@ interface Timers {
   after(delayMs: number, task: () => void): unknown;
 }
 
-/** Further kinds share one line for each text. */
+/**
+ * The maximum number of event kinds that are tracked separately. Further kinds are grouped by message text.
+ */
 const KINDS_MAX = 1_000;
 
-/** A kind that was logged within the last period. */
+/** The state of a kind of event that was logged within the last period. */
 interface Kind {
-  /** Events since the last line; `facts` are the latest event's. */
+  /**
+   * The number of events suppressed since the last log line. `facts` holds the log fields of the latest
+   * event.
+   */
   more: number;
   facts: object;
   readonly text: string;
@@ -25,14 +33,17 @@ export class RateLimitedLog {
   readonly #periodMs: number;
   readonly #kinds = new Map<string, Kind>();
 
-  /** `periodMs` is the time between two lines of a kind. */
+  /** `periodMs` is the minimum interval between two log lines for the same kind of event. */
   constructor(logger: WarningLog, clock: Timers, periodMs = 60_000) {
     this.#logger = logger;
     this.#clock = clock;
     this.#periodMs = periodMs;
   }
 
-  /** Logs now, or counts the event as `more` in the next line of its kind. */
+  /**
+   * Logs a warning, unless this `kind` was logged within the last period. In that case the event is counted
+   * in the `more` field of the next summary line.
+   */
   warn(kind: string, facts: object, text: string): void {
     const isApart = this.#kinds.has(kind) || this.#kinds.size < KINDS_MAX;
     const key = isApart ? kind : text;

@@ -1,4 +1,4 @@
-/** A periodic timer that pauses while its task has nothing to do, so that a node at rest seldom wakes. */
+/** A periodic timer that pauses while its task has nothing to do, so that an idle node rarely wakes up. */
 
 export interface RestingTimerOptions {
   readonly clock: {
@@ -6,13 +6,19 @@ export interface RestingTimerOptions {
     every(periodMs: number, task: () => void): () => void;
   };
   readonly periodMs: number;
-  /** `periods` is 1, or the length of the rest that has just run out. */
+  /**
+   * The function to run. `periods` is normally 1; after a pause has elapsed, it is the pause's length in
+   * periods.
+   */
   readonly task: (periods: number) => void;
-  /** Asked after each run: how long the next may wait unless `wake` is called. May be 0 or infinite. */
+  /**
+   * Returns how long the timer may pause before the next run, unless `wake` is called. It is called after
+   * each run, and may return 0 or `Infinity`.
+   */
   readonly restMs: () => number;
 }
 
-/** Starts when it is made. */
+/** A periodic timer that can pause while idle. It starts as soon as it is constructed. */
 export class RestingTimer {
   readonly #options: RestingTimerOptions;
   #state: "periodic" | "resting" | "stopped" = "resting";
@@ -23,7 +29,9 @@ export class RestingTimer {
     this.wake();
   }
 
-  /** The task runs within one period. Returns whether this ended a rest. */
+  /**
+   * Resumes a paused timer, so that the task runs within one period. Returns whether the timer was paused.
+   */
   wake(): boolean {
     if (this.#state !== "resting") return false;
     this.#cancel();

@@ -1,17 +1,30 @@
 /**
- * Shares a thread between its clients and all long work. That work has one budget in each turn of the event loop, and waits for it in
- * one queue. A long loop says `if (scheduler.isDue()) await scheduler.nextTurn()` at each step.
+ * A cooperative scheduler that keeps long-running work from delaying clients. All such work shares one time
+ * budget per event loop turn, and waits for it in one queue. A long loop calls
+ * `if (scheduler.isDue()) await scheduler.nextTurn()` at each step.
  */
 import { RoundRobin } from "./fair-queue.js";
 
-/** A message needs about five turns to be stored and delivered, and long work may delay each. */
+/**
+ * The minimum time budget for long-running work per event loop turn. It is small because a message needs
+ * about five turns to be stored and delivered, and each can be delayed by this much.
+ */
 const BUDGET_MS_MIN = 1;
-/** In a flood the turns are long. The budget grows with them, or checkpoints and retention would fall behind for good. */
+/**
+ * The time budget for long-running work, as a fraction of the previous event loop turn. Turns get long under
+ * heavy load, so with a fixed budget checkpoints and retention would never catch up.
+ */
 const BUDGET_SHARE = 0.25;
 const BUDGET_MS_MAX = 10;
-/** Tasks that are usually short run at once until they have taken this much of a turn. */
+/**
+ * The total time per event loop turn for which `Scheduler.run` executes tasks immediately. Further tasks are
+ * queued.
+ */
 const AT_ONCE_MS_MAX = 5;
-/** The budget on a clock that stands still during work, as the simulator's does. */
+/**
+ * The number of steps that exhausts a turn's budget if the clock does not advance during work, as in the
+ * simulator.
+ */
 const STEPS_MAX = 2_000;
 
 export interface SchedulerClock {
@@ -20,49 +33,59 @@ export interface SchedulerClock {
 }
 
 /**
- * A kind of work, or a user. Kinds take turns, and the users together are one kind, within which they take turns again. So a crowd of
- * logins cannot starve checkpoints or deliveries.
+ * The key by which queued work is scheduled fairly: a kind of work, or a user. Kinds are served round-robin.
+ * All users together count as one kind, and are served round-robin within it, so many users cannot starve
+ * checkpoints or deliveries.
  */
 export type WorkOwner = string | { readonly user: string };
 
 interface Waiting {
   readonly run: () => void;
-  /** It only resolves a promise, and the work begins after that. */
+  /** Whether `run` only resolves a promise, so that the actual work happens in a later microtask. */
   readonly isAsync: boolean;
 }
 
 export class Scheduler {
   readonly #clock: SchedulerClock;
-  /** `"user"` stands for the next of `#ofUsers`. */
+  /** The queued work, by kind. The entry `"user"` is a placeholder for the next task in `#ofUsers`. */
   readonly #waiting = new RoundRobin<Waiting | "user">();
   readonly #ofUsers = new RoundRobin<Waiting>();
-  /** When this turn's budget began to run; `null` until long work asks for it. */
+  /**
+   * The monotonic time at which this event loop turn's budget started, or `null` if no work has used it yet.
+   */
   #startMs: number | null = null;
   #budgetMs = BUDGET_MS_MIN;
   #steps = 0;
   #atOnceMs = 0;
-  /** The time of the last step. */
+  /** The monotonic time at which the scheduler last ran queued work or started a budget. */
   #steppedMs = 0;
 
   constructor(clock: SchedulerClock) {
     this.#clock = clock;
   }
 
-  /** Whether this turn's budget is spent. It costs one reading of the clock. */
+  /**
+   * Returns whether this event loop turn's budget is spent, so that the caller should yield. It costs one
+   * clock read.
+   */
   isDue(): boolean {
     const nowMs = this.#clock.monotonicMs();
     const spentMs = nowMs - (this.#startMs ?? this.#begin(nowMs, BUDGET_MS_MIN));
     return spentMs >= this.#budgetMs || (spentMs === 0 && ++this.#steps > STEPS_MAX);
   }
 
-  /** Resolves when the clients have been served, and the work that waited before has had its turn. */
+  /**
+   * Yields to the event loop. Resolves after pending client I/O and the work queued ahead of the caller have
+   * run.
+   */
   nextTurn(owner: WorkOwner = "upkeep"): Promise<void> {
     return new Promise((run) => this.#add(owner, { run, isAsync: true }));
   }
 
   /**
-   * For a task that a client waits for, and that is costly only in a crowd. It does not wait behind long work: a subscriber's retained
-   * message could be replaced meanwhile. It runs as with `later` if this turn has had many such tasks, or its owner has others waiting.
+   * Runs a short task that a client is waiting for, normally at once. It bypasses long-running work, because
+   * a subscriber's retained message could be replaced during the wait. To smooth out bursts, the task is
+   * queued as with `later` if this turn has already run many such tasks, or if its owner has queued tasks.
    */
   run(task: () => void, owner: WorkOwner = "upkeep"): void {
     const isBehind = typeof owner === "string" ? this.#waiting.has(owner) : this.#ofUsers.has(owner.user);
@@ -76,12 +99,17 @@ export class Scheduler {
     this.#atOnceMs += this.#clock.monotonicMs() - startMs;
   }
 
-  /** Runs `task` when it would get a `nextTurn`. */
+  /**
+   * Queues `task` to run within the budget of a later event loop turn. This is the callback form of
+   * `nextTurn`.
+   */
   later(task: () => void, owner: WorkOwner = "upkeep"): void {
     this.#add(owner, { run: task, isAsync: false });
   }
 
-  /** Counts time for work that a task has only set off. */
+  /**
+   * Deducts `ms` from this turn's budget, to account for work that a task has triggered but not run itself.
+   */
   charge(ms: number): void {
     this.#budgetMs -= ms;
     this.#atOnceMs += ms;
@@ -121,13 +149,17 @@ export class Scheduler {
     this.#serve(this.#waiting.size);
   };
 
-  /** Work that comes back within a turn finds `left` used up, so a loop that always yields lets the clients in. */
+  /**
+   * Runs up to `left` queued tasks while the budget lasts. The count excludes work that is queued again
+   * during this turn, so a loop that always yields cannot block client I/O.
+   */
   #serve(left: number): void {
     for (; left > 0; left -= 1) {
       const taken = this.#waiting.take();
       const next = taken === "user" ? this.#ofUsers.take() : taken;
       next?.run();
-      // A tick that is asked for in a microtask comes after all of them, and so after the work's piece.
+      // Continue after the resumed async work has run: a `nextTick` requested from a microtask runs only
+      // after all microtasks.
       if (next?.isAsync) {
         queueMicrotask(() => process.nextTick(() => this.#serve(this.isDue() ? 0 : left - 1)));
         return;
@@ -138,7 +170,7 @@ export class Scheduler {
   }
 }
 
-/** Of this thread. */
+/** The scheduler of the current thread, driven by the real clock. */
 export const systemScheduler: Scheduler = new Scheduler({
   monotonicMs: () => performance.now(),
   soon: (task) => setImmediate(task),

@@ -1,6 +1,6 @@
 /** Binary search. The predicate must be false for a first part of the range and true for the rest. */
 
-/** The first index below `count` for which `isPast` holds; `count` when there is none. */
+/** Returns the first index below `count` for which `isPast` is true, or `count` if there is none. */
 export function lowerBound(count: number, isPast: (index: number) => boolean): number {
   let low = 0;
   let high = count;
@@ -12,12 +12,15 @@ export function lowerBound(count: number, isPast: (index: number) => boolean): n
   return low;
 }
 
-/** The index of the first item for which `isPast` holds; the length when there is none. */
+/** Returns the index of the first item for which `isPast` is true, or the array's length if there is none. */
 export function firstIndex<Item>(ordered: readonly Item[], isPast: (item: Item) => boolean): number {
   return lowerBound(ordered.length, (index) => isPast(ordered[index] as Item));
 }
 
-/** As `firstIndex`, among the items from `start` on. The steps double, so a near answer takes few comparisons in a long list. */
+/**
+ * Returns the first index from `start` on whose item satisfies `isPast`, or the array's length. It uses
+ * exponential search, so a result near `start` takes few comparisons even in a long array.
+ */
 export function firstIndexFrom<Item>(
   ordered: readonly Item[],
   start: number,

@@ -1,29 +1,36 @@
 /**
- * Every error that a client can meet, with all that HTTP, MQTT and the manual say about it. A code never changes: it labels
- * `jangada_refused_total` and appears in the log. test/reference generates docs/reference/errors.md from these rows.
+ * The table of all errors that a client can receive, with their HTTP statuses, MQTT reason codes and
+ * documentation. Error codes never change, because they label `jangada_refused_total` and appear in logs.
+ * test/reference generates docs/reference/errors.md from these rows.
  */
 
 export interface ErrorRow<ReasonName extends string = string> {
-  /** The HTTP status. 429 and 503 mean that waiting helps. */
+  /** The HTTP status. 429 and 503 mean that a later retry may succeed. */
   readonly status?: number;
-  /** MQTT 5.0 reason codes, best first, because each packet may carry only some. */
+  /**
+   * The MQTT 5.0 reason codes in order of preference. There can be several, because each packet type allows
+   * only some codes.
+   */
   readonly reasons?: readonly ReasonName[];
   /**
-   * Why an MQTT publisher is disconnected, so that it sends its message again. Any acknowledgement is final (MQTT-4.4.0-2).
-   * - "unanswerable": neither success nor failure would be true.
-   * - "transient": a retry may succeed at once, here or on another node.
-   * - "recoverable": a retry may succeed later. This disconnects only 3.1.1, which has no negative acknowledgement.
+   * If set, an MQTT publisher is disconnected so that it resends its message, which it would not do after any
+   * acknowledgement (MQTT-4.4.0-2). The value gives the reason:
+   *
+   * - "unanswerable": the node can report neither success nor failure with certainty.
+   * - "transient": an immediate retry may succeed, on this node or another.
+   * - "recoverable": a later retry may succeed. Only MQTT 3.1 and 3.1.1 clients are disconnected, because
+   *   those versions have no negative acknowledgement.
    */
   readonly resend?: "unanswerable" | "transient" | "recoverable";
-  /** An MQTT 5.0 client is referred to another node, if there is one (4.11). */
+  /** Whether an MQTT 5.0 client is redirected to another node, if one is available (MQTT 5.0, 4.11). */
   readonly redirects?: true;
-  /** The cause and the remedy, as the client or the log gets them by default. */
+  /** The default error message for the client or the log. It states the cause and the remedy. */
   readonly text?: string;
-  /** What the manual says after `text`, in Markdown. Links start from docs/. */
+  /** Additional Markdown that the error reference shows after `text`. Links are relative to docs/. */
   readonly manual?: string;
 }
 
-/** Refusals of a request, over any protocol. */
+/** The errors with which a request can be rejected over any protocol, keyed by error code. */
 export const REQUEST_ERRORS = {
   invalid_topic: {
     status: 400,
@@ -195,7 +202,7 @@ export const REQUEST_ERRORS = {
     status: 404,
     text: "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
   },
-  // Not 408, which browsers repeat, nor 504, at which proxies repeat the request or take the node for dead.
+  // This error uses status 424. Browsers retry a 408, and on a 504 proxies retry or mark the node as down.
   no_reply: {
     status: 424,
     text: "no reply came in time, and the request is not delivered any more, though it may have been; check that a responder is subscribed and answers to the Response Topic, name its own topic in ?reply=, or allow a longer ?timeout=",
@@ -380,7 +387,10 @@ export const REQUEST_ERRORS = {
   },
 } as const satisfies Record<string, ErrorRow>;
 
-/** Refusals that only MQTT has. The code that refuses gives the text. */
+/**
+ * The errors that occur only over MQTT. They have no default message: the code that raises an error supplies
+ * it.
+ */
 export const MQTT_ERRORS = {
   payload_format_invalid: {
     reasons: ["PayloadFormatInvalid"],
@@ -454,7 +464,7 @@ export const MQTT_ERRORS = {
   },
 } as const satisfies Record<string, ErrorRow>;
 
-/** Why a connection ended before it reached its protocol server. */
+/** The TLS and PROXY protocol errors, which close a connection before it reaches the MQTT or HTTP server. */
 export const TRANSPORT_ERRORS = {
   tls_expected: {
     text: "plain text on a TLS port: the client needs https://, wss:// or mqtts:// (mosquitto_pub: --cafile)",
@@ -490,12 +500,15 @@ export const TRANSPORT_ERRORS = {
 
 export type ErrorCode = keyof typeof REQUEST_ERRORS;
 
-/** The default text of each code. */
+/** The default message of each error code. */
 export const ERROR_CODES = Object.fromEntries(
   Object.entries(REQUEST_ERRORS).map(([code, { text }]) => [code, text]),
 ) as Readonly<Record<ErrorCode, string>>;
 
-/** An expected failure with a stable code. `detail` is for people; `retryAfterSeconds` is set where waiting helps. */
+/**
+ * An expected failure with a stable error code and a human-readable message. `retryAfterSeconds` is set if a
+ * later retry may succeed.
+ */
 export class JangadaError extends Error {
   readonly code: ErrorCode;
   readonly retryAfterSeconds: number | undefined;
@@ -514,7 +527,10 @@ export class JangadaError extends Error {
 
 export const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
-/** A bad flag, variable or configuration value: exit code 2 and one line. */
+/**
+ * An invalid flag, environment variable or configuration value. The process prints one line and exits with
+ * code 2.
+ */
 export class ConfigError extends Error {
   constructor(message: string) {
     super(message);
@@ -524,14 +540,20 @@ export class ConfigError extends Error {
 
 export { assertInvariant, FatalError } from "../../common/errors.js";
 
-/** The detail of `memory_full` for a connection, a stream or a filter that only this node would hold. */
+/**
+ * The `memory_full` message for rejecting a connection, stream or subscription that would use memory only on
+ * this node.
+ */
 export const NO_MEMORY_FOR_CLIENTS =
   "this node has no memory for more clients or subscriptions: use another node, delete topics or sessions over HTTP, or give it more memory";
 
-/** The reason that a paused member gives for serving no clients. */
+/** The error message with which a member rejects clients while its replication is paused by a full disk. */
 export const PAUSED =
   "this member's disk is full and it is behind the cluster: use another member, and delete topics or shorten their retention there";
 
-/** The detail of `login_failed` for a login that was right once, from a protocol server or from the state machine. */
+/**
+ * The `login_failed` message for credentials that were valid but no longer are. Both the protocol servers and
+ * the state machine use it.
+ */
 export const LOGIN_ENDED =
   "the login has ended or the user is blocked: log in again, or ask an administrator";

@@ -1,4 +1,4 @@
-/** Finds the codec of a command by the bytes that lead it. */
+/** A lookup table from a command's leading type code to its codec. */
 
 import type { CommandCodec } from "../base/codec/command-codec.js";
 import { assertInvariant } from "../base/errors.js";
@@ -6,10 +6,16 @@ import { ACTOR, SAME_ACTOR } from "./format.js";
 
 type Coded = Pick<CommandCodec<unknown>, "code" | "flagBits">;
 
-/** By the first byte: a codec, or a list of them by the second byte. */
+/**
+ * Codecs indexed by the first byte of a command's type code. For two-byte codes, the entry is an array
+ * indexed by the second byte.
+ */
 export type CodeTable<Codec> = readonly (Codec | (Codec | undefined)[] | undefined)[];
 
-/** Throws if the same bytes would lead two commands, or a command and an actor, because the log would then be misread. */
+/**
+ * Builds the table that maps type codes to codecs. Throws if two commands share a code or use a reserved one,
+ * such as an actor marker, because the log would then be misread.
+ */
 export function codeTable<Codec extends Coded>(codecs: readonly Codec[]): CodeTable<Codec> {
   return Array.from({ length: 256 }, (_, first) => {
     const led = codecs.filter(({ code, flagBits = 0 }) => (first & ~flagBits) === code[0]);

@@ -1,11 +1,14 @@
-/** The date, the deadline and the other marks of an envelope that is encoded already. */
+/**
+ * Functions that patch the time, deadline and flags in the header of an already encoded envelope (a batch of
+ * commands).
+ */
 import type { LogTime } from "../../common/log-time.js";
 import { ADMISSION_SINCE } from "../state-machine/behaviour.js";
 import * as format from "./format.js";
 
 /**
- * Returns the envelope with the leader's time in place of its origin's. A change is made in a copy, because
- * the bytes may be in the log already.
+ * Returns the encoded envelope with the leader's time instead of the proposer's. Changes are made to a copy,
+ * because the original bytes may already be in the log.
  */
 export function dated(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Array {
   const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
@@ -20,7 +23,10 @@ export function dated(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Arr
   return copy;
 }
 
-/** A copy of the envelope that says `Envelope.lacksRoom`. The group must have adopted behaviour 8. */
+/**
+ * Returns a copy of the encoded envelope with the `Envelope.lacksRoom` flag set, by which the leader reports
+ * a lack of capacity. Requires cluster version 8.
+ */
 export function withoutRoom(payload: Uint8Array): Uint8Array {
   const copy = new Uint8Array(payload);
   copy[0] = Math.max(payload[0] ?? 0, format.versionOf(ADMISSION_SINCE));
@@ -28,13 +34,19 @@ export function withoutRoom(payload: Uint8Array): Uint8Array {
   return copy;
 }
 
-/** A copy of the envelope that is late at any time, if it has a deadline. */
+/**
+ * Returns a copy of the encoded envelope whose deadline is zero, and so has always expired. An envelope
+ * without a deadline is returned unchanged.
+ */
 export function overdue(payload: Uint8Array): Uint8Array {
   if (((payload[format.FLAGS_AT] ?? 0) & format.HAS_DEADLINE) === 0) return payload;
   return new Uint8Array(payload).fill(0, format.DEADLINE_AT, format.LAG_AT);
 }
 
-/** A copy of the envelope that says `Deadline.hasOutlivedLeader`, if it has a deadline. */
+/**
+ * Returns a copy of the encoded envelope with the `Deadline.hasOutlivedLeader` flag set. An envelope without
+ * a deadline is returned unchanged.
+ */
 export function outlived(payload: Uint8Array): Uint8Array {
   const flags = payload[format.FLAGS_AT] ?? 0;
   if ((flags & (format.HAS_DEADLINE | format.OUTLIVED_LEADER)) !== format.HAS_DEADLINE) return payload;

@@ -1,6 +1,6 @@
 /**
- * Bytes to commands. The input is not trusted, although a member wrote it: any byte string gives an envelope or one clear
- * error, in linear time.
+ * Decodes envelopes of commands. The input is treated as untrusted even though a member wrote it: any input
+ * yields either an envelope or a clear error, in linear time.
  */
 
 import { ByteReader } from "../base/codec/byte-reader.js";
@@ -12,7 +12,7 @@ import { COMMAND_RULES, PUBLISH } from "../state-machine/features.js";
 import { codeTable } from "./code-table.js";
 import * as format from "./format.js";
 
-/** The shortest command is one byte: this bounds the count. */
+/** The size of the shortest encoded command. It is used to reject an impossible command count. */
 const COMMAND_BYTES_MIN = 1;
 
 const CODES = codeTable(COMMAND_RULES.map(({ codec }) => codec));

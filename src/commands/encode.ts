@@ -1,6 +1,6 @@
 /**
- * Commands to bytes. Each is encoded when it is added, so that its payload may be used again at once; the envelope's
- * sequence and time are filled in when it is finished.
+ * Encodes commands into envelopes. Each command is encoded when it is added, so the caller can reuse its
+ * payload buffer immediately. The sequence number and time are filled in at the end.
  */
 
 import { ByteWriter } from "../base/codec/byte-writer.js";
@@ -13,12 +13,15 @@ import * as format from "./format.js";
 
 const DEFAULT_CAPACITY_HINT = 64 * 1024;
 
-/** Encodes one envelope at a time: `begin`, `add` as often as wanted, `finish`, and again. */
+/**
+ * A reusable encoder for envelopes (batches of commands). For each envelope, call `begin`, then `add` for
+ * each command, then `finish`.
+ */
 export class EnvelopeEncoder {
   readonly #writer: ByteWriter;
   #count = 0;
   #begun = false;
-  /** The oldest behaviour that has everything in the envelope. */
+  /** The lowest cluster version that supports everything added to the envelope so far. */
   #behaviour = FIRST_BEHAVIOUR;
   readonly #soFar: { lastTopic: string | null; hasDeadline: boolean } = {
     lastTopic: null,
@@ -26,7 +29,7 @@ export class EnvelopeEncoder {
   };
   #lastActor: Actor | null = null;
 
-  /** `capacityHint`: bytes of a usual envelope. Larger ones work too. */
+  /** `capacityHint` is the initial buffer size in bytes. The buffer grows for larger envelopes. */
   constructor(capacityHint: number = DEFAULT_CAPACITY_HINT) {
     this.#writer = new ByteWriter(capacityHint);
   }
@@ -41,7 +44,10 @@ export class EnvelopeEncoder {
     return this.#writer.length;
   }
 
-  /** Starts an envelope, discarding an unfinished one. An origin has at most 128 characters. */
+  /**
+   * Starts a new envelope, discarding any unfinished one. `origin` identifies the proposer, and has at most
+   * 128 characters.
+   */
   begin(origin: string, incarnation: number, deadline?: Deadline): void {
     if (origin.length > format.ORIGIN_LENGTH_MAX) throw new FatalError("invalid_command", "origin too long");
     const writer = this.#writer;
@@ -66,9 +72,9 @@ export class EnvelopeEncoder {
   }
 
   /**
-   * Adds a command and returns the bytes so far. Payloads are copied. Throws `FatalError` `invalid_command` for a number that
-   * is out of range (a safe integer from 0 up, if nothing narrower is said) or a publish without messages; the envelope is then as it
-   * was before.
+   * Appends a command, copying its payloads, and returns the envelope's size so far. Throws `FatalError` with
+   * code `invalid_command` for a publish without messages or a number out of range (by default, not a
+   * non-negative safe integer). The envelope is then left unchanged.
    */
   add(command: Command): number {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
@@ -86,7 +92,10 @@ export class EnvelopeEncoder {
     return this.#writer.length;
   }
 
-  /** The envelope's bytes, exactly sized and never touched again. `begin` has to be called before the next `add`. */
+  /**
+   * Completes the envelope and returns it in an exact-size buffer that the caller owns. Call `begin` before
+   * the next `add`.
+   */
   finish(sequence: number, timeMs: number): Uint8Array {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
     const writer = this.#writer;
@@ -106,7 +115,7 @@ export class EnvelopeEncoder {
     this.#behaviour = Math.max(this.#behaviour, since(command));
   }
 
-  /** See `PUBLISH`. */
+  /** Encodes a publish command. This hot path uses `PUBLISH` directly instead of looking up the codec. */
   #encodePublish(command: PublishCommand): void {
     const { codec, since } = PUBLISH;
     this.#writer.byte(codec.code[0]);

@@ -1,14 +1,18 @@
 /**
- * The log's time, in which all durations are measured.
- * 1. It advances with the leader's monotonic clock. The leader writes it into every entry.
- * 2. Followers and edges copy it from the leader. Their copies never move a leader's time.
- * 3. A new leader continues from its copy, if it has that from the previous leader.
- * 4. Otherwise, and after a suspension, it dates nothing until it has polled the voters' wall clocks.
- *    It then jumps over the downtime that a majority confirms. There is no other jump, and no slewing.
- * 5. Downtime that is possible but unconfirmed is the lag. Entries carry it, and later jumps leave it out.
- * 6. The date is the log's time plus an offset, which the leader corrects to match a majority's wall clocks.
- * 7. A correction changes no duration, unless it reveals downtime that the clocks missed at a start. That
- *    counts against the durations that began before the stop (state-machine/stream/missed-downtime.ts).
+ * Maintains log time, the cluster-wide clock in which all durations are measured.
+ *
+ * 1. Log time advances with the leader's monotonic clock. The leader writes it into every entry.
+ * 2. Followers and edges copy it from the leader. Their copies never change a leader's time.
+ * 3. A new leader continues from its own copy, if it received that from the previous leader.
+ * 4. Otherwise, and after a system suspend, the leader timestamps nothing until it has polled the voters'
+ *    wall clocks. Log time then jumps over the downtime that a majority confirms. There is no other jump, and
+ *    no slewing.
+ * 5. Downtime that is possible but unconfirmed is called the lag. Entries carry it, and later jumps exclude
+ *    it.
+ * 6. The date is log time plus an offset, which the leader corrects to match a majority's wall clocks.
+ * 7. A correction changes no duration, unless it reveals downtime that the clocks missed at startup. That
+ *    downtime counts against durations that began before the shutdown
+ *    (state-machine/stream/missed-downtime.ts).
  */
 
 import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
@@ -26,61 +30,88 @@ interface AppliedState extends LogTime {
 export interface LogClockOptions {
   /** The node's system clock. */
   readonly clock: Clock;
-  /** Milliseconds since the machine was started, suspensions included; may be coarse. */
+  /**
+   * Returns the milliseconds since the system booted, including time suspended. The resolution may be coarse.
+   */
   readonly uptimeMs: () => number;
-  /** As of the last entry that was applied here; the time is 0 before the first. */
+  /** Returns the state as of the last entry that this node applied. Its time is 0 before the first entry. */
   readonly applied: () => AppliedState;
   readonly leads: () => boolean;
-  /** Whether the group has adopted the behaviour in which dates are corrected. */
+  /** Returns whether the cluster version supports correcting the offset between log time and the date. */
   readonly hasCalendar: () => boolean;
-  /** See `Calendar.setBackMs`. */
+  /** Returns how far the date was set back by earlier corrections (see `Calendar.setBackMs`). */
   readonly setBackMs: () => number;
-  /** The wall clock was set by so much: forward is positive. */
+  /** Called when the wall clock jumps. `jumpMs` is positive for a jump forward. */
   readonly onJump: (jumpMs: number) => void;
 }
 
-/** What a member tells its edges. */
+/** The log time and the bounds on the true date that a member sends to its edges. */
 export interface ClockReport extends LogTime, TimeBounds {
-  /** A monotonic time of the edge before which the report was not made. Release 1.0.0 does not send it. */
+  /**
+   * A lower bound on when the report was created, on the edge's monotonic clock. Release 1.0.0 does not send
+   * it.
+   */
   readonly notBeforeMs?: number;
 }
 
-/** The stop of the cluster after which this leader has resumed the time. */
+/** Describes the cluster outage after which this leader resumed log time. */
 interface Stop extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
-  /** The largest offset of the date that the time before the stop explains. */
+  /**
+   * The largest offset between the date and log time that is consistent with the state before the outage. Any
+   * excess is missed downtime.
+   */
   readonly offsetMs: number;
   readonly resumedMs: number;
 }
 
-/** Clocks that differ by less than this agree. */
+/** The tolerance within which two clocks are considered to agree. */
 const SLACK_MS = 1_000;
-/** A smaller difference is an error of measurement. */
+/** Time differences below this are treated as measurement error. */
 const PRECISION_MS = 40;
-/** How often this node's own clocks are compared with each other. */
+/**
+ * How often the node compares its wall clock, monotonic clock and uptime, to detect clock jumps and system
+ * suspends.
+ */
 const LOOK_MS = 1_000;
-/** A correction counts as missed downtime if it is this large and comes this soon after a start. */
+/**
+ * A date correction counts as missed downtime if it is at least `msMin`, and happens within `withinMs` of the
+ * cluster's restart.
+ */
 const MISSED_DOWNTIME = { msMin: 60_000, withinMs: 3_600_000 } as const;
-/** The start of 2025: an earlier time comes from a clock that was never set. */
+/**
+ * The earliest plausible date, the start of 2025. An earlier reading comes from a clock that was never set.
+ */
 const PLAUSIBLE_MS = 1_735_689_600_000;
 
 export class LogClock implements Clock {
   /** Called when `needsPoll` is set. It must not read this clock. */
   onNeedsPoll: (() => void) | null = null;
   readonly #options: LogClockOptions;
-  /** The log's time at `#monotonicMs`; 0 while nothing is applied. */
+  /** The log time at the monotonic time `#monotonicMs`. It is 0 until an entry has been applied. */
   #timeMs = 0;
   #monotonicMs: number;
-  /** See `TermTime`; `null` until the clock is set. */
+  /**
+   * The Raft term in which the log time was last confirmed (see `TermTime`), or `null` until the clock is
+   * set.
+   */
   #term: number | null = null;
   #needsPoll = true;
-  /** How long this machine claims to have been suspended since its time was last confirmed. */
+  /**
+   * How long the system has been suspended since log time was last confirmed, according to its own clocks.
+   */
   #suspendedMs = 0;
   /** The time of the last applied entry, and the monotonic time at which it was applied. */
   #entryMs = 0;
   #entrySeenMs = 0;
-  /** The offset of the date plus the lag, a sum that a correction does not change; `null` without a lag. */
+  /**
+   * The offset from log time to the date, plus the unconfirmed downtime (lag). A date correction leaves this
+   * sum unchanged. It is `null` if there is no lag.
+   */
   #offsetMaxMs: number | null = null;
-  /** The bounds of the true date, minus the monotonic clock. They outlast a lost majority. */
+  /**
+   * The bounds on the true date, stored as offsets from the monotonic clock, so that they stay usable after
+   * the quorum is lost.
+   */
   #wallOffsets: TimeBounds | null = null;
   #isAlone = false;
   #stop: Stop | null = null;
@@ -98,7 +129,10 @@ export class LogClock implements Clock {
     this.#advance();
   }
 
-  /** The log's time, never less than the last entry's. Before the first envelope it is the wall clock's. */
+  /**
+   * Returns the current log time, which is never before the last applied entry's time. Before the first
+   * entry, it returns the wall clock time.
+   */
   nowMs(): number {
     this.#advance();
     return Math.floor(this.#timeMs === 0 ? this.#options.clock.nowMs() : this.#timeMs);
@@ -124,33 +158,43 @@ export class LogClock implements Clock {
     return this.#options.clock.scheduler;
   }
 
-  /** False after a start, while this node knows only the time of an old entry. */
+  /**
+   * Whether the clock has been synchronized since startup. Until then, the node knows only the time of an old
+   * entry.
+   */
   get isSet(): boolean {
     return this.#term !== null;
   }
 
-  /** True from a start, an election or a jump of this node's clocks until a poll has confirmed the time. */
+  /**
+   * Whether the voters' clocks must be polled to confirm the time, as after startup, an election or a jump of
+   * this node's clocks.
+   */
   get needsPoll(): boolean {
     return this.#needsPoll;
   }
 
-  /** How far this node's wall clock is ahead of the date, milliseconds. */
+  /** How far this node's wall clock is ahead of the cluster's date, in milliseconds. */
   get wallOffsetMs(): number {
     return this.#options.clock.nowMs() - this.nowMs() - this.#offsetMs;
   }
 
-  /** The time of a new entry; `null` while a start or a suspension leaves it unknown. */
+  /**
+   * Returns the timestamp for a new log entry, or `null` while the time is unconfirmed after startup or a
+   * system suspend.
+   */
   logTime(): TermTime | null {
     const timeMs = this.nowMs();
-    // A duration that began between a suspension and the next periodic check would be cut short.
+    // Check for a system suspend now. A duration that started between a suspend and the next periodic check
+    // would expire early.
     if (this.#wallGainMs() > SLACK_MS) this.#look();
     if (this.#term === null || this.#suspendedMs > 0) return null;
     return { timeMs, lagMs: this.#lagMs, offsetMs: this.#offsetMs, term: this.#term };
   }
 
   /**
-   * The time by the voters' wall clocks, for dates that the outside world gives or checks, such as the end of a token. It needs no
-   * leader to follow a correction of those clocks.
+   * Returns the date according to the voters' wall clocks, for timestamps exchanged with other systems, such
+   * as a token's expiry. It follows corrections of those clocks even without a leader.
    */
   calendarMs(): number {
     const ownMs = this.#options.clock.nowMs();
@@ -161,18 +205,24 @@ export class LogClock implements Clock {
     return Math.abs(ownMs - agreedMs) <= SLACK_MS ? ownMs : Math.floor(agreedMs);
   }
 
-  /** Moves this node's copy as little as is needed to match the leader's time. Returns whether it was off. */
+  /**
+   * Adjusts this node's log time by the smallest amount that makes it consistent with the leader's. Returns
+   * whether the adjustment exceeded the measurement error.
+   */
   heard({ timeMs, ageMs, term, lagMs, offsetMs = 0 }: LeaderTime): boolean {
     this.#advance();
     const beforeMs = this.#timeMs;
-    // The leader has rounded its time down to a millisecond.
+    // Allow one extra millisecond, because the leader rounds its time down.
     this.#confirm(Math.min(Math.max(beforeMs, timeMs), timeMs + ageMs + 1), term);
     this.#offsetMaxMs = lagMs > 0 ? offsetMs + lagMs : null;
     this.#stop = null;
     return Math.abs(this.#timeMs - beforeMs) > PRECISION_MS;
   }
 
-  /** Takes a poll of the voters' wall clocks. Returns how far a leader's time has jumped. */
+  /**
+   * Applies the result of polling the voters' wall clocks. Returns how far log time jumped, which is 0 unless
+   * this node is the leader.
+   */
   polled(poll: ClockPoll): number {
     const hasTime = (this.logTime()?.term ?? -1) >= poll.term;
     const beforeMs = this.#timeMs;
@@ -180,7 +230,8 @@ export class LogClock implements Clock {
     this.#isAlone = poll.isAlone;
     if (!this.#options.leads()) return 0;
     if (!hasTime) this.resume(poll);
-    // A copy is behind by its time in transit, which must not add up over many elections.
+    // A new leader's copy of log time is behind by the network delay. Record that as lag, so that the error
+    // does not accumulate over many elections.
     else if (this.#needsPoll) this.#offsetMaxMs ??= poll.earliestMs - this.#timeMs;
     this.#needsPoll = false;
     const lagMs = Math.min(this.#lagMs, poll.latestMs - this.#timeMs - this.#offsetMs);
@@ -188,7 +239,10 @@ export class LogClock implements Clock {
     return beforeMs === 0 ? 0 : this.#timeMs - beforeMs;
   }
 
-  /** Sets a leader's time from the wall clocks. Clocks that have kept running can only shorten the jump. */
+  /**
+   * Sets a leader's log time from the voters' wall clocks, jumping over the downtime. If log clocks kept
+   * running meanwhile, they can shorten the jump but never lengthen it.
+   */
   resume({ earliestMs, latestMs, runningMs = null, term = 0 }: TimeBounds & Partial<ClockPoll>): void {
     this.#advance();
     const { timeMs: stoppedMs, lagMs, delays } = this.#options.applied();
@@ -196,7 +250,8 @@ export class LogClock implements Clock {
     const leastMs = Math.min(this.#timeMs, stoppedMs + this.#monotonicMs - this.#entrySeenMs);
     const keptMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
     const confirmedMs = Math.min(earliestMs - offsetMs, keptMs ?? Number.POSITIVE_INFINITY);
-    // If clocks that were set back have been corrected during the stop, the downtime cannot be measured.
+    // If wall clocks that had been set back were corrected during the outage, the downtime cannot be
+    // measured.
     const backMs = keptMs === null ? this.#options.setBackMs() : 0;
     const isCorrected = backMs > 0 && confirmedMs - leastMs >= PUT_RIGHT_SHARE * backMs - 2 * SLACK_MS;
     this.#confirm(Math.max(stoppedMs + 1, leastMs, isCorrected ? 0 : confirmedMs), term);
@@ -207,12 +262,15 @@ export class LogClock implements Clock {
       : null;
   }
 
-  /** Returns the command that makes the date match a poll that has just ended; `null` if none is needed. */
+  /**
+   * Returns the command that corrects the cluster's date to match a fresh poll of the voters' clocks, or
+   * `null` if none is needed.
+   */
   correction({ earliestMs, latestMs, ageMs }: ClockPoll): CorrectDatesCommand | null {
     if (!this.#options.leads() || !this.#options.hasCalendar()) return null;
     const dateMs = this.nowMs() + this.#offsetMs;
     const isBehind = earliestMs - dateMs > (this.#lagMs > 0 ? PRECISION_MS : SLACK_MS);
-    // A clock that was never set knows less than the log.
+    // Do not move a plausible date back to match wall clocks that were never set.
     const isUnset = latestMs < PLAUSIBLE_MS && dateMs >= PLAUSIBLE_MS;
     const isAhead = dateMs - latestMs > SLACK_MS + ageMs && !isUnset;
     if (!isBehind && !isAhead) return null;
@@ -220,7 +278,10 @@ export class LogClock implements Clock {
     return { kind: "correct-dates", offsetMs };
   }
 
-  /** Returns the downtime that a correction reveals, as when NTP sets a clock after a boot. */
+  /**
+   * Returns a command that accounts for downtime revealed by a date correction, as when NTP sets the clock
+   * after boot. Returns `null` if there is none.
+   */
   missedDowntime({ offsetMs }: CorrectDatesCommand): CountDowntimeCommand | null {
     if (this.#stop === null || this.#options.applied().behaviour < MAJORITY_TIME_SINCE) return null;
     const { stoppedMs, nextDelay, resumedMs } = this.#stop;
@@ -238,7 +299,10 @@ export class LogClock implements Clock {
     return time && { ...time, ...this.#dates() };
   }
 
-  /** Takes the report of an edge's member. An edge never leads, so the term does not matter. */
+  /**
+   * Synchronizes an edge's clock with a report from its member. The term is irrelevant, because an edge is
+   * never the leader.
+   */
   follow(report: ClockReport): void {
     const { notBeforeMs } = report;
     const ageMs = notBeforeMs === undefined ? SLACK_MS : Math.max(0, this.monotonicMs() - notBeforeMs);
@@ -254,7 +318,10 @@ export class LogClock implements Clock {
     return this.#offsetMaxMs === null ? 0 : Math.max(0, Math.floor(this.#offsetMaxMs - this.#offsetMs));
   }
 
-  /** The bounds of the true date. Until a majority has responded, the log's own date is the best guess. */
+  /**
+   * Returns the bounds on the true date. Until a majority of voters has responded, they are derived from log
+   * time.
+   */
   #dates(): TimeBounds {
     if (this.#wallOffsets !== null) return shifted(this.#wallOffsets, this.#monotonicMs);
     return shifted({ earliestMs: 0, latestMs: this.#lagMs }, this.#timeMs + this.#offsetMs);
@@ -283,12 +350,15 @@ export class LogClock implements Clock {
     if (monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look();
   }
 
-  /** How much the wall clock has gained on the monotonic clock since the last `#look`. */
+  /** Returns how much further the wall clock has advanced than the monotonic clock since the last `#look`. */
   #wallGainMs(): number {
     return this.#options.clock.nowMs() - this.#lookedWallMs - (this.#monotonicMs - this.#lookedMonotonicMs);
   }
 
-  /** Detects a step of the wall clock, and a suspension, in which both the wall clock and the uptime gain. */
+  /**
+   * Detects wall clock jumps and system suspends. After a suspend, both the wall clock and the uptime have
+   * advanced further than the monotonic clock.
+   */
   #look(): void {
     const { clock, uptimeMs, onJump } = this.#options;
     const upMs = uptimeMs();

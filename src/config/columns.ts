@@ -1,11 +1,14 @@
-/** Lays out help as two columns that fit a terminal. Pure. */
+/** Formats help text in two columns that fit a terminal. */
 
 const LINE_WIDTH = 100;
 
-/** `term` and, from column `indent` on, `text` broken into lines. A term that is too long gets a line of its own. */
+/**
+ * Formats `term` in the left column, and `text` word-wrapped from column `indent`. A term that is too long
+ * gets its own line.
+ */
 export function inColumns(term: string, text: string, indent: number): string {
   const lines: string[] = [];
-  // A default stays on one line with its label.
+  // Never break the line between "default:" and its value.
   for (const word of text.split(/(?<!default:) /)) {
     const longer = `${lines.at(-1)} ${word}`;
     if (lines.length > 0 && indent + longer.length <= LINE_WIDTH) lines[lines.length - 1] = longer;

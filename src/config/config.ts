@@ -1,4 +1,7 @@
-/** The configuration of `jangada serve`: parsed once from flags, variables and file, checked, frozen. config/settings.ts lists the settings. */
+/**
+ * Loads the configuration of `jangada serve` from flags, environment variables and a file, then validates and
+ * freezes it. config/settings.ts lists the settings.
+ */
 import { systemCode } from "../../common/errors.js";
 import { ConfigError } from "../base/errors.js";
 import { checkTogether, type PlaceOf } from "./cross-checks.js";
@@ -22,7 +25,7 @@ export interface ConfigSources {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Returns a file's bytes or text; throws the errors of `node:fs`. */
   readonly readFile: (path: string) => Uint8Array | string;
-  /** Takes a line for each setting in effect that is probably not what was meant. */
+  /** Called with a warning for each effective setting that is valid but probably a mistake. */
   readonly warn?: ((warning: string) => void) | undefined;
 }
 
@@ -37,8 +40,9 @@ export function defaultConfig(): ServeConfig {
 }
 
 /**
- * Makes the configuration: flag beats variable beats file beats default. Every value of every source is checked, also one
- * that another beats. Returns "help" when the command line asks for it. Throws `ConfigError` with one line.
+ * Loads the configuration. The order of precedence is flags, environment variables, file, defaults. All
+ * values are validated, even overridden ones. Returns "help" if the command line asks for help. Throws
+ * `ConfigError` with a one-line message.
  */
 export function loadConfig({ argv, environment, readFile, warn }: ConfigSources): ServeConfig | "help" {
   const commandLine = splitServeFlags(argv);
@@ -51,7 +55,10 @@ export function loadConfig({ argv, environment, readFile, warn }: ConfigSources)
   return configOf(defaultConfig(), [file, variables.layer, flags.layer], warn);
 }
 
-/** A later layer beats an earlier one. Throws `ConfigError` for settings that contradict one another. */
+/**
+ * Merges configuration layers over the defaults, with later layers taking precedence. Throws `ConfigError` if
+ * settings conflict.
+ */
 export function configOf(
   defaults: ServeConfig,
   layers: readonly Layer[],
@@ -73,14 +80,15 @@ export function configOf(
   });
 }
 
-/** The values that follow from other settings. */
+/** Returns the configuration values that are derived from other settings. */
 function impliedBy(given: ServeConfig, placeOf: PlaceOf): Partial<ServeConfig> {
   const isAlone = given.initialCluster.length === 0 && given.joinUrl === null;
   const explicitRetention = RETENTION_KEYS.filter((key) => placeOf(key) !== undefined);
   return {
     ...(explicitRetention.length > 0 && { explicitRetention }),
     ...(placeOf("singleNode") === undefined ? { singleNode: isAlone } : {}),
-    // The node cannot know the names by which other machines reach it.
+    // Accept any `Host` header on a non-loopback address, because the node cannot know by which names other
+    // machines reach it.
     ...(placeOf("httpHosts") === undefined && !isLoopback(given.host) ? { httpHosts: ["*"] } : {}),
   };
 }

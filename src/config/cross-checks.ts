@@ -1,4 +1,7 @@
-/** Checks settings that contradict or need one another. Each message names the remedy. */
+/**
+ * Validates settings that conflict with or depend on each other. Each error message says how to fix the
+ * problem.
+ */
 import { ConfigError } from "../base/errors.js";
 import { isLoopback } from "./hosts.js";
 import { isLoopbackPeer, isWildcard, peerSettings } from "./peer-address.js";
@@ -6,10 +9,15 @@ import type { ServeConfig, SettingKey } from "./serve-config.js";
 import { SETTINGS } from "./settings.js";
 import { formatBytes } from "./units.js";
 
-/** Where a setting was written (`flag --mqtt-port`); `undefined` when it has its default. */
+/**
+ * Returns where a setting was given, such as `flag --mqtt-port`, or `undefined` if it has its default value.
+ */
 export type PlaceOf = (key: SettingKey) => string | undefined;
 
-/** Throws errors that name the place where a setting was written. */
+/**
+ * A helper for validating the configuration. Its errors name the flag, variable or file that gave the
+ * setting.
+ */
 class Checker {
   readonly config: ServeConfig;
   readonly #placeOf: PlaceOf;
@@ -32,7 +40,7 @@ class Checker {
   }
 }
 
-/** Throws `ConfigError` with one line for the first contradiction. */
+/** Validates the settings against each other, and throws a one-line `ConfigError` for the first conflict. */
 export function checkTogether(config: ServeConfig, placeOf: PlaceOf): void {
   const checker = new Checker(config, placeOf);
   checkListeners(checker);
@@ -69,7 +77,7 @@ function checkListeners(checker: Checker): void {
 function checkTls(checker: Checker): void {
   const { tlsCert, mqttAdvertise, mqttPort, mqttsPort } = checker.config;
   for (const key of ["tlsKey", "tlsClientCa", "mqttsPort", "httpsPort"] as const) {
-    // A file that lists every default asks for no TLS.
+    // A default value does not count as requesting TLS, so that a configuration file may list every default.
     const isAsked = ![SETTINGS[key].defaultValue, 0, "off"].includes(checker.config[key]);
     checker.refuse(tlsCert === null && isAsked, key, "needs --tls-cert; `jangada certs init` makes one");
   }
@@ -103,7 +111,10 @@ function checkSizes(checker: Checker): void {
   );
 }
 
-/** Settings of the disk are left alone, so that members and edges can share a file. */
+/**
+ * Rejects settings that conflict with running as an edge. Storage settings are allowed, so that members and
+ * edges can share a configuration file.
+ */
 function checkEdge(checker: Checker): void {
   const { edgeOf, initialCluster, joinUrl, peerPort, workers } = checker.config;
   checker.refuse(
@@ -124,7 +135,10 @@ function checkEdge(checker: Checker): void {
     );
 }
 
-/** How the node comes to its cluster: alone, as a founder, or by joining. */
+/**
+ * Validates the settings that choose between running as a single node, bootstrapping a cluster and joining
+ * one.
+ */
 function checkMembership(checker: Checker): void {
   const { singleNode, initialCluster, joinUrl, isLearner, nodeId, peerPort } = checker.config;
   const founds = initialCluster.length > 0;
@@ -162,7 +176,10 @@ function checkMembership(checker: Checker): void {
   );
 }
 
-/** Peers must be able to dial the node, and a listener that other machines reach needs a secret. */
+/**
+ * Checks that peers can connect to this node, and that a peer listener reachable from other machines has a
+ * cluster secret.
+ */
 function checkPeers(checker: Checker): void {
   const { config } = checker;
   const listening = peerSettings(config);
@@ -198,7 +215,7 @@ function checkPeers(checker: Checker): void {
   );
 }
 
-/** The setting that opens the peer listener to other machines. */
+/** Returns the setting that exposes the peer listener to other machines. */
 function openKey(checker: Checker, reachable: string | undefined): SettingKey {
   if (reachable === undefined) return "peerHost";
   return checker.config.initialCluster.some(({ peer }) => peer === reachable)

@@ -1,8 +1,11 @@
-/** Text as Windows saves it: Notepad may put a byte-order mark before UTF-8, and PowerShell's `>` writes UTF-16. */
+/**
+ * Decodes text files saved on Windows, where Notepad may add a UTF-8 byte order mark and PowerShell's `>`
+ * writes UTF-16.
+ */
 
 export type Encoding = "utf-8" | "utf-16le" | "utf-16be";
 
-/** The encoding that a byte-order mark at the start names; `null` without a mark. */
+/** Returns the encoding indicated by a leading byte order mark, or `null` if there is none. */
 export function markedEncoding([first, second, third]: Uint8Array): Encoding | null {
   if (first === 0xef && second === 0xbb && third === 0xbf) return "utf-8";
   if (first === 0xff && second === 0xfe) return "utf-16le";
@@ -10,8 +13,8 @@ export function markedEncoding([first, second, third]: Uint8Array): Encoding | n
 }
 
 /**
- * The text of a YAML file, without its mark and with LF line ends. Unmarked UTF-16 shows by the zero byte of its first character, which
- * is ASCII. Bytes that do not decode become U+FFFD.
+ * Decodes a YAML file, removing any byte order mark and normalizing line endings to LF. UTF-16 without a mark
+ * is detected by the zero byte in its first character, which is ASCII. Invalid bytes become U+FFFD.
  */
 export function yamlText(bytes: Uint8Array): string {
   const unmarked = bytes[0] === 0 ? "utf-16be" : bytes[1] === 0 ? "utf-16le" : "utf-8";
@@ -22,7 +25,10 @@ export function yamlText(bytes: Uint8Array): string {
 const LF = 0x0a;
 const CR = 0x0d;
 
-/** In place: `replace` keeps a piece for each line, which fills the heap for a file of millions. */
+/**
+ * Converts line endings to LF in place, and returns the text. `String.replace` would allocate a piece per
+ * line, exhausting the heap for millions of lines.
+ */
 function withLineFeeds(bytes: Buffer): string {
   let length = 0;
   for (let at = 0; at < bytes.length; at += 1) {
@@ -39,7 +45,10 @@ const PASTED = [
   [/(?:^ *-?|:)[\u00a0\u202f]/m, "has a no-break space; replace it with a plain one"],
 ] as const;
 
-/** What a text that is not valid YAML has brought along from a web page or a chat. */
+/**
+ * Looks in invalid YAML for artifacts of pasting from a web page or chat, such as Markdown fences. Returns a
+ * message about the first one found.
+ */
 export function pastedFault(text: string): string | undefined {
   for (const [form, fault] of PASTED) {
     const at = text.search(form);

@@ -1,34 +1,43 @@
-/** Parses the command line of every command, on top of `node:util`. An error is one line and suggests the flag that was probably meant. */
+/**
+ * Parses the flags of all CLI commands, using `node:util`. Errors are one line long, and suggest the flag
+ * that was probably meant.
+ */
 import { parseArgs } from "node:util";
 import { ConfigError } from "../base/errors.js";
 import { suggestion } from "./nearest.js";
 
-/** A switch takes no value (or `=true`, `=false`); any other flag needs one. */
+/**
+ * Describes how a flag is parsed. A switch takes no value, or `=true` or `=false`. Any other flag requires a
+ * value.
+ */
 export interface FlagShape {
   readonly isSwitch: boolean;
 }
 
-/** Flags of other programs, without dashes, and the sentence that says how the same is done here. */
+/**
+ * Hints for flags that users know from other programs: the flag names without dashes, and a sentence about
+ * the equivalent here.
+ */
 export type Advice = readonly (readonly [flags: readonly string[], text: string])[];
 
-/** One flag as it was given. A switch without a value is "true". */
+/** One flag from the command line. A switch given without a value has the value "true". */
 export interface GivenFlag {
-  /** Without dashes. */
+  /** The flag's name without leading dashes. */
   readonly name: string;
   readonly value: string;
 }
 
-/** A command line, taken apart. Flags are in the order given. */
+/** A parsed command line. The flags are in their original order. */
 export interface CommandLine {
   readonly flags: readonly GivenFlag[];
   readonly positionals: readonly string[];
-  /** `--help` or `-h` was there; nothing else was checked. */
+  /** Whether `--help` or `-h` was given. If so, the other arguments were not validated. */
   readonly help: boolean;
 }
 
 /**
- * Takes `argv` (without program and command) apart. Throws `ConfigError` for a flag that `shapes` does not have and for one
- * without its value. After `--` everything is a positional.
+ * Parses `argv`, which excludes the program and command names. Throws `ConfigError` for a flag that is not in
+ * `shapes` or lacks its value. All arguments after `--` are positional.
  */
 export function parseFlags(
   argv: readonly string[],
@@ -50,7 +59,7 @@ export function parseFlags(
     const shape = token.rawName.startsWith("--") ? shapes.get(token.name) : undefined;
     if (shape !== undefined) flags.push(givenFlag(token, shape));
     else {
-      // `-retain` is a long flag that lacks a dash, not six short ones.
+      // Report `-retain` as a long flag with a missing dash, not as six short flags.
       const typed = /^-[a-z-]{3,}(?==|$)/.exec(argv[token.index] ?? "")?.[0] ?? token.rawName;
       throw unknownFlag(typed, [...shapes.keys()], advice);
     }
@@ -60,7 +69,7 @@ export function parseFlags(
 
 interface OptionToken {
   readonly name: string;
-  /** With its dashes. */
+  /** The flag's name as typed, including its dashes. */
   readonly rawName: string;
   readonly value: string | undefined;
   readonly inlineValue: boolean | undefined;

@@ -1,10 +1,10 @@
-/** The table of settings in words, for `jangada serve --help`. Pure. */
+/** Formats the table of settings for `jangada serve --help`. */
 import { inColumns } from "./columns.js";
 import type { SettingKey } from "./serve-config.js";
 import { CONFIG_FILE, SETTING_SECTIONS, SETTINGS, variableOf } from "./settings.js";
 
 interface Row {
-  /** `--mqtt-port PORT` */
+  /** The flag with its value placeholder, such as `--mqtt-port PORT`. */
   readonly flag: string;
   readonly variable: string;
   readonly defaultText: string;
@@ -34,7 +34,10 @@ const configRow: Row = {
   help: CONFIG_FILE.help,
 };
 
-/** The titles with their rows. `--config` comes first. */
+/**
+ * Returns the sections of the settings help, each with a title and one row per setting. `--config` is the
+ * first row.
+ */
 export function settingSections(): { readonly title: string; readonly rows: readonly Row[] }[] {
   return Object.entries(SETTING_SECTIONS).map(([title, settings], at) => {
     const rows = (Object.keys(settings) as SettingKey[]).map(rowOf);
@@ -44,7 +47,7 @@ export function settingSections(): { readonly title: string; readonly rows: read
 
 const FLAG_COLUMN = 33;
 
-/** The flags of `jangada serve`. */
+/** Returns the help text for the flags of `jangada serve`. */
 export function settingsHelp(): string {
   const lineOf = ({ flag, help, defaultText }: Row): string =>
     inColumns(flag, defaultText === "none" ? help : `${help} (default: ${defaultText})`, FLAG_COLUMN);

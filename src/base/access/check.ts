@@ -1,4 +1,7 @@
-/** Which names and changes are valid. The state machine decides by this, so a rule may change only with a new behaviour. */
+/**
+ * Validates user names, group names and access control changes. The state machine's results depend on these
+ * checks, so changing a check requires a new cluster version.
+ */
 import { limits } from "../limits/limits.js";
 import { isPrintable, isTopicFilter, utf8Bytes } from "../topic-names/topic-name.js";
 import { type AccessChange, ANONYMOUS, EVERYONE, LIMIT_NAMES, USERS, type User } from "./model.js";
@@ -19,12 +22,18 @@ export function isGroupName(name: string): boolean {
   return isName(name) && name.startsWith("@") && name.length > 1;
 }
 
-/** The members of these groups follow from the login alone. */
+/**
+ * Returns whether `name` is a built-in group whose membership depends only on whether a client is
+ * authenticated.
+ */
 export function isImpliedGroup(name: string): boolean {
   return name === EVERYONE || name === USERS || name === ANONYMOUS;
 }
 
-/** Why the change is not valid, for people; `null` when it is. */
+/**
+ * Validates an access control change. Returns a human-readable error message, or `null` if the change is
+ * valid.
+ */
 export function problemOfChange(change: AccessChange): string | null {
   switch (change.op) {
     case "add-user":
@@ -76,7 +85,10 @@ function quoted(text: string): string {
   return JSON.stringify(text.slice(0, limits.accessNameBytesMax));
 }
 
-/** Taking rights away never counts as growth, so that it works at every ceiling and on a full disk. */
+/**
+ * Returns whether a change counts as growing the access rules. Removing permissions never counts, so that it
+ * still works when a limit is reached or the disk is full.
+ */
 export function addsRule(change: AccessChange): boolean {
   if (change.op === "set-user") return change.blocked !== true;
   return change.op === "add-user" || change.op === "grant" || change.op === "set-issuer";

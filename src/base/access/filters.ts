@@ -1,10 +1,14 @@
-/** Arithmetic on topic filters: the topics that two have in common, and the filter that a grant stands for. */
+/** Operations on topic filters: intersection, containment, and expansion of the placeholders in grants. */
 import { filterMatches, isTopicFilter, levels } from "../topic-names/topic-name.js";
 
 const PLACEHOLDER = /%[uc%]/g;
 const NOT_A_LEVEL = /^$|[+#/]/;
 
-/** The filter of a grant for one client; `null` when a name would reach beyond its own level, or into `$SYS`. */
+/**
+ * Replaces `%u` and `%c` in a grant's filter with the user name and client id. Returns `null` if that is
+ * unsafe: a name is empty, contains `/` or a wildcard, or makes the filter invalid or start with `$` (as in
+ * `$SYS`).
+ */
 export function expand(filter: string, user: string, clientId: string): string | null {
   if (!filter.includes("%")) return filter;
   let isSafe = true;
@@ -17,7 +21,7 @@ export function expand(filter: string, user: string, clientId: string): string |
   return isSafe && isTopicFilter(expanded) && isReserved(expanded) === isReserved(filter) ? expanded : null;
 }
 
-/** The filter that matches exactly the topics that both match; `null` when there are none. */
+/** Returns the intersection of two topic filters, or `null` if no topic matches both. */
 export function overlap(a: string, b: string): string | null {
   if (isReserved(a) !== isReserved(b)) return null;
   const left = a.split("/");
@@ -40,27 +44,34 @@ export function overlap(a: string, b: string): string | null {
 /** Whether `outer` matches every topic that `inner` matches. Allocates nothing, because one SUBSCRIBE may have 100,000 filters. */
 export function covers(outer: string, inner: string): boolean {
   if (!filterMatches(outer, inner)) return false;
-  // Taken as a name, the last level of `inner` also matches a `+`, which covers less.
+  // The check above treats `inner` as a topic name, so its trailing `#` also matches a `+`. Rule that out,
+  // because `+` covers fewer topics.
   return !inner.endsWith("#") || (outer.endsWith("#") && levels(outer) <= levels(inner));
 }
 
-/** Wildcards do not match a first level that begins with `$` (MQTT-4.7.2-1). */
+/** Returns whether a filter starts with `$`. Wildcards do not match such a first level (MQTT-4.7.2-1). */
 function isReserved(filter: string): boolean {
   return filter.startsWith("$");
 }
 
-/** Whether two results of `Rights.within` are equal. */
+/** Returns whether two lists of a filter's readable parts, as returned by `Rights.within`, are equal. */
 export function areSameParts(a: readonly string[] | undefined, b: readonly string[] | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
   return a.length === b.length && a.every((part, i) => part === b[i]);
 }
 
-/** A percent sign with a letter, other than an escape such as `%C3`; and other brokers' `${username}` and `{client_id}`. */
+/**
+ * Captures text that looks like a placeholder but is not supported: a percent sign with a letter (except
+ * `%u`, `%c` and URL escapes such as `%C3`), and other brokers' `${username}` and `{client_id}`.
+ */
 const LIKE_PLACEHOLDER = /%[uc%]|%[A-F][\dA-F]|(%[a-zA-Z]|[$%]?\{[\w.]{1,40}\})/g;
 const WARNINGS_MAX = 20;
 const FILTER_SHOWN_MAX = 200;
 
-/** One line for each filter with something that looks like a placeholder and is plain text. */
+/**
+ * Returns a warning for each filter that contains an unsupported placeholder, which would be matched
+ * literally.
+ */
 export function placeholderWarnings(filters: Iterable<string>): string[] {
   const warnings = new Set<string>();
   for (const filter of filters) {

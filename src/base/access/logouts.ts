@@ -1,20 +1,26 @@
-/** The cookies that were logged out and have not expired yet. Only the state machine changes them. */
+/**
+ * Tracks session cookies that were revoked by a logout and have not expired yet. Only the state machine
+ * modifies this state.
+ */
 import { limits } from "../limits/limits.js";
 import type { Login } from "./model.js";
 
 export interface Logout {
-  /** As in `Login`. */
+  /** The identifier of the revoked cookie, as in `Login.cookie`. */
   readonly cookie: string;
-  /** The revision of the rules that this logout made. */
+  /** The revision of the access rules that this logout created. */
   readonly revision: number;
 }
 
 export interface UserLogouts {
-  /** Oldest first. */
+  /** The user's most recent logouts, oldest first. */
   readonly recent: readonly Logout[];
-  /** Stands for the logouts that had no room: every cookie from before this revision has ended. */
+  /**
+   * All of the user's cookies issued before this revision of the access rules are revoked. This covers the
+   * logouts that were evicted from `recent`.
+   */
   readonly endsBefore: number;
-  /** By then all these cookies have expired. */
+  /** The time by which all of the user's revoked cookies have expired. */
   readonly untilMs: number;
 }
 
@@ -36,7 +42,7 @@ export class Logouts {
     return this.#byUser.get(user);
   }
 
-  /** Whether the login came by a cookie that was logged out. */
+  /** Returns whether the identity was authenticated with a cookie that a logout has revoked. */
   has({ user, cookie, revision }: Pick<Login, "user" | "cookie" | "revision">): boolean {
     if (cookie === undefined) return false;
     const { recent, endsBefore } = this.#byUser.get(user) ?? NONE;
@@ -51,14 +57,14 @@ export class Logouts {
     this.set(user, { recent, endsBefore, untilMs: Math.max(before.untilMs, expiresAtMs) });
   }
 
-  /** `undefined` forgets the user. */
+  /** Replaces the logout record of a user, or deletes it if `logouts` is `undefined`. */
   set(user: string, logouts: UserLogouts | undefined): void {
     this.#size += (logouts ?? NONE).recent.length - (this.#byUser.get(user) ?? NONE).recent.length;
     if (logouts === undefined) this.#byUser.delete(user);
     else this.#byUser.set(user, logouts);
   }
 
-  /** Forgets the users whose logged-out cookies have all expired, and returns their names. */
+  /** Removes the records of users whose revoked cookies have all expired, and returns those users' names. */
   expire(nowMs: number): readonly string[] {
     const users: string[] = [];
     for (const [user, { untilMs }] of this.#byUser)

@@ -1,20 +1,32 @@
-/** The values of access control: users, grants, limits and issuers as the replicated state has them, their changes, and logins. */
+/**
+ * The data model of access control: users, grants, limits and token issuers as stored in the replicated
+ * state, the changes to them, and client identities.
+ */
 
-/** With or without a login. */
+/** The built-in group of all clients, authenticated or not. */
 export const EVERYONE = "@everyone";
-/** Without a login only, as the first `topic` lines of a mosquitto ACL file. */
+/**
+ * The built-in group of unauthenticated clients. Its grants correspond to the first `topic` lines of a
+ * mosquitto ACL file.
+ */
 export const ANONYMOUS = "@anonymous";
-/** With a login. */
+/** The built-in group of all authenticated clients. */
 export const USERS = "@users";
-/** Every right. Certificates and login services never confer it, and a token only by its issuer's `adminGroup`. */
+/**
+ * The built-in group that has every permission. Certificates and login services never confer membership, and
+ * a token does so only through its issuer's `adminGroup`.
+ */
 export const ADMINS = "@admins";
 export const BUILT_IN_GROUPS: readonly string[] = [ADMINS, ANONYMOUS, EVERYONE, USERS];
 
 export interface User {
   readonly name: string;
-  /** A hash that names its scheme (security/passwords.ts); "" for a user of tokens or certificates. */
+  /**
+   * The password hash, including its scheme (see security/passwords.ts), or "" if the user authenticates with
+   * tokens or certificates.
+   */
   readonly password: string;
-  /** With their `@`, sorted. */
+  /** The sorted names of the user's groups, each with its `@` prefix. */
   readonly groups: readonly string[];
   readonly blocked: boolean;
 }
@@ -22,16 +34,21 @@ export interface User {
 export type Right = "read" | "write";
 
 export interface AccessGrant {
-  /** A group or a user; the user need not have a record. */
+  /** The user or group that receives the grant. The user does not need a stored record. */
   readonly to: string;
   readonly right: Right;
-  /** `%u` stands for the user and `%c` for the client id; `%%` is a percent sign. */
+  /**
+   * The topic filter that the grant applies to. `%u` stands for the user name, `%c` for the client id, and
+   * `%%` for a percent sign.
+   */
   readonly filter: string;
 }
 
 export const LIMIT_NAMES = ["connections", "subscriptions", "publishesPerSecond", "bytesPerSecond"] as const;
 
-/** Ceilings of one user on each node: whole numbers, 0 where none is set. */
+/**
+ * The limits that each node applies to one user. The values are integers, and 0 means that no limit is set.
+ */
 export type UserLimits = Readonly<Record<(typeof LIMIT_NAMES)[number], number>>;
 
 export const NO_LIMITS: UserLimits = Object.freeze({
@@ -42,69 +59,102 @@ export const NO_LIMITS: UserLimits = Object.freeze({
 });
 
 export interface Issuer {
-  /** The `iss` claim of its tokens. */
+  /** The issuer's name, which equals the `iss` claim of its tokens. */
   readonly name: string;
-  /** JSON (security/issuers.ts), of which the state machine reads only `adminGroup`. */
+  /** The issuer's settings as JSON (see security/issuers.ts). The state machine reads only `adminGroup`. */
   readonly settings: string;
 }
 
-/** The group whose tokens are administrators, with its `@`; "" for none. Since behaviour 8: no earlier release stores the field. */
+/**
+ * Returns the group (with its `@` prefix) that makes the holder of an issuer's token an administrator, or ""
+ * if there is none. Releases before cluster version 8 do not store this field.
+ */
 export function adminGroupOf({ settings }: Pick<Issuer, "settings">): string {
   try {
     const { adminGroup } = JSON.parse(settings);
     return typeof adminGroup === "string" ? adminGroup : "";
   } catch {
-    // The machine has always taken any text.
+    // Tolerate invalid JSON, because the state machine has always accepted any text as an issuer's settings.
     return "";
   }
 }
 
-/** Only `add-user` can fail because of the state; the others may be repeated. */
+/**
+ * A change to the access rules. Only `add-user` can fail because of the current state; the other operations
+ * are idempotent.
+ */
 export type AccessChange =
-  /** Fails with `user_exists`. The first user of an open cluster joins `@admins`. */
+  /**
+   * Creates a user, or fails with `user_exists`. If the cluster does not require authentication yet, the user
+   * also joins `@admins`.
+   */
   | ({ readonly op: "add-user" } & User)
-  /** Makes the user if necessary, and leaves missing fields as they are. */
+  /** Creates or updates a user. Omitted fields are left unchanged. */
   | ({ readonly op: "set-user"; readonly name: string } & Partial<User>)
-  /** With the user's grants, limits and sessions. */
+  /** Removes a user, together with the user's grants, limits and sessions. */
   | { readonly op: "remove-user"; readonly name: string }
   | ({ readonly op: "grant" | "revoke" } & AccessGrant)
-  /** Limits of a group hold for each of its users. `NO_LIMITS` removes them. */
+  /**
+   * Sets the limits of a user or group. A group's limits apply to each of its users. `NO_LIMITS` removes the
+   * limits.
+   */
   | { readonly op: "set-limits"; readonly to: string; readonly limits: UserLimits }
   | ({ readonly op: "set-issuer" } & Issuer)
   | { readonly op: "remove-issuer"; readonly name: string }
-  /** The random key that signs cookies. Only the first counts. */
+  /** Sets the random key that signs cookies. It has no effect if a key is already set. */
   | { readonly op: "set-key"; readonly key: string }
-  /** A node asks a login service. Like the first issuer, that closes the cluster for good. Since behaviour 7. */
+  /**
+   * Records that a node uses a login service. Like adding the first issuer, this permanently enables
+   * authentication for the cluster. Available since cluster version 7.
+   */
   | { readonly op: "use-login-service" };
 
 /**
- * "open": the node asked for none. "local": the secret in the data directory. "service": a login service has answered, since behaviour 7.
- * The order is part of the stored format.
+ * The authentication methods. Their order is part of the stored format.
+ *
+ * - "open": the node did not require authentication.
+ * - "local": the client presented the secret from the data directory.
+ * - "service": a login service accepted the client (since cluster version 7).
  */
 export const PROOFS = ["open", "none", "password", "token", "certificate", "local", "service"] as const;
 
-/** The filters of each right, as in `AccessGrant`. */
+/**
+ * The topic filters that a login service granted to one client, by permission. The syntax is that of
+ * `AccessGrant.filter`.
+ */
 export type OwnGrants = Readonly<Record<Right, readonly string[]>>;
 export const NO_GRANTS: OwnGrants = Object.freeze({ read: [], write: [] });
 
-/** The identity that a connection or a request has proved. It holds no secret. */
+/** The authenticated identity of a connection or request. It contains no secrets. */
 export interface Login {
   readonly by: (typeof PROOFS)[number];
-  /** "" without a proof. */
+  /** The user name, or "" for an unauthenticated client. */
   readonly user: string;
-  /** Conferred by the token, the certificate or the login service, with their `@`. */
+  /** The groups conferred by the token, the certificate or the login service, each with its `@` prefix. */
   readonly groups: readonly string[];
-  /** Given by the login service. Other proofs have none. */
+  /** The grants returned by the login service. Absent for other authentication methods. */
   readonly grants?: OwnGrants;
-  /** The token's issuer; "" for other proofs. */
+  /** The token's issuer, or "" for other authentication methods. */
   readonly issuer: string;
-  /** The revision of the rules that the proof was checked against. A later password, block or issuer ends the login. */
+  /**
+   * The revision of the access rules against which the credentials were checked. A later password change,
+   * block or issuer change invalidates the identity.
+   */
   readonly revision: number;
-  /** 0 for never. The protocol servers watch it; it is not replicated. */
+  /**
+   * The time at which the identity expires, or 0 for never. The protocol servers enforce it; it is not
+   * replicated.
+   */
   readonly expiresAtMs: number;
-  /** The key that signed the token, if it came from a JWKS address. Its withdrawal ends the login. Not replicated either. */
+  /**
+   * The id of the key that signed the token, if the key came from a JWKS URL. The identity becomes invalid
+   * when the issuer withdraws that key. This field is not replicated.
+   */
   readonly keyId?: string;
-  /** Names the cookie that stands for the proof, so that a logout can end this login alone. MQTT sessions have none. */
+  /**
+   * The identifier of the cookie that the client authenticated with, so that a logout can revoke only that
+   * cookie. Absent for MQTT sessions.
+   */
   readonly cookie?: string;
 }
 
@@ -117,5 +167,8 @@ export const NO_LOGIN: Login = Object.freeze({
   expiresAtMs: 0,
 });
 export const OPEN_LOGIN: Login = Object.freeze({ ...NO_LOGIN, by: "open" });
-/** No user's name begins with `@`. */
+/**
+ * The identity of a client that presents the secret from the data directory. It cannot collide with a real
+ * user, because user names cannot start with `@`.
+ */
 export const LOCAL_LOGIN: Login = Object.freeze({ ...NO_LOGIN, by: "local", user: "@local" });

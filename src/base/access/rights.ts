@@ -1,11 +1,19 @@
-/** The rights of one login, compiled from its grants. They never change: a change of the rules makes new ones. */
+/**
+ * The permissions of one identity, compiled from its grants. They are immutable: a change to the access rules
+ * creates new objects.
+ */
 import { bridgeOf, filterMatches, isWildcard, utf8Bytes } from "../topic-names/topic-name.js";
 import { areSameParts, covers, overlap } from "./filters.js";
 import { NO_LIMITS, type UserLimits } from "./model.js";
 
-/** Up to so many filters are tried one by one, which is as quick as a look-up and keeps a device's rights small. */
+/**
+ * Up to this many filters are checked linearly, without a cache. That is as fast as a lookup, and saves
+ * memory for each device.
+ */
 const FEW_FILTERS = 4;
-/** Answers remembered by topic; forgotten all at once when there are too many. */
+/**
+ * The maximum number of per-topic permission results that are cached. The cache is cleared when it is full.
+ */
 const ANSWERS_KEPT_MAX = 1_024;
 
 interface Narrowed {
@@ -13,21 +21,30 @@ interface Narrowed {
   readonly within?: readonly string[] | undefined;
 }
 
-/** A share has to be wholly readable: a member would else be given messages that it cannot have. */
+/**
+ * Returns whether a subscription must be denied because no part of its filter is readable. A shared
+ * subscription must be fully readable, or the subscriber could be assigned messages that it may not receive.
+ */
 export function isUnreadable({ within, share }: Narrowed & { readonly share: string }): boolean {
   return within !== undefined && (within.length === 0 || share !== "");
 }
 
-/** Counts against `limits.narrowedBytesMax`. */
+/**
+ * Returns the total UTF-8 size of the subscriptions' readable parts (`within`), which is limited by
+ * `limits.narrowedBytesMax`.
+ */
 export function narrowedBytes(subscriptions: readonly Narrowed[]): number {
   let bytes = 0;
   for (const { within } of subscriptions) for (const part of within ?? []) bytes += utf8Bytes(part);
   return bytes;
 }
 
-/** The topics of one right. */
+/** The set of topics to which one permission (read or write) applies, defined by topic filters. */
 class Scope {
-  /** Sorted, so that every node narrows a subscription to the same list. */
+  /**
+   * The granted topic filters. They are sorted, so that every node computes the same list of readable parts
+   * for a subscription.
+   */
   readonly filters: readonly string[];
   #answers: Map<string, boolean> | null = null;
   #lastAllowed: string | null = null;
@@ -36,7 +53,7 @@ class Scope {
     this.filters = [...new Set(filters)].sort();
   }
 
-  /** Whether one filter covers the whole of a topic or filter. */
+  /** Returns whether a single granted filter fully covers `name`, which is a topic name or a topic filter. */
   has(name: string): boolean {
     if (name === this.#lastAllowed) return true;
     const isAllowed = this.#answers?.get(name) ?? this.#decide(name);
@@ -76,38 +93,49 @@ export class Rights {
   }
 
   /**
-   * With `clientId`, a login that may write `#` may also write that client's state as a bridge. Any other needs a grant: a client
-   * chooses its id, and could otherwise forge the state of a bridge that is down.
+   * Returns whether the client may publish to `topic`. Write permission for `#` also covers the bridge state
+   * topic of `clientId`. Other clients need an explicit grant for that topic: they choose their own id, and
+   * could otherwise forge the state of a bridge that is down.
    */
   mayWrite(topic: string, clientId = ""): boolean {
     if (this.isAdmin || this.#write.has(topic)) return true;
     return bridgeOf(topic) === clientId && this.write.includes("#");
   }
 
-  /** A topic, or the whole of a filter. */
+  /** Returns whether the client may read the given topic, or every topic that the given filter matches. */
   mayRead(filter: string): boolean {
     return this.isAdmin || this.#read.has(filter);
   }
 
-  /** The readable parts of a filter; `undefined` when all of it is readable. */
+  /**
+   * Returns the intersections of `filter` with the read grants, or `undefined` if the whole filter is
+   * readable.
+   */
   within(filter: string): readonly string[] | undefined {
     if (this.mayRead(filter)) return undefined;
     return [...new Set(this.read.flatMap((granted) => overlap(granted, filter) ?? []))];
   }
 
-  /** The subscription with its readable parts; the same object if they have not changed. */
+  /**
+   * Returns the subscription with `within` set to the readable parts of its filter. Returns the same object
+   * if they are unchanged.
+   */
   narrow<Subscription extends Narrowed>(subscription: Subscription): Subscription {
     const within = this.within(subscription.filter);
     return areSameParts(within, subscription.within) ? subscription : { ...subscription, within };
   }
 
-  /** Whether every part of a filter that was readable `before` still is. */
+  /**
+   * Returns whether every part of `filter` that the permissions `before` allowed to be read is still
+   * readable.
+   */
   keeps(before: Rights, filter: string): boolean {
     return this.mayReadAll(before.within(filter) ?? [filter]);
   }
 
   mayReadAll(filters: readonly string[]): boolean {
-    // The parts of a narrowed `#` are the grants themselves, and may be thousands.
+    // Try an exact lookup first: the readable parts of a `#` subscription are the granted filters themselves,
+    // and there can be thousands.
     const granted = new Set(filters.length > FEW_FILTERS ? this.read : []);
     return filters.every((filter) => granted.has(filter) || this.mayRead(filter));
   }

@@ -1,4 +1,7 @@
-/** Users, grants, limits and issuers, and the decisions that follow from them. Only the state machine changes them. */
+/**
+ * The access rules (users, grants, limits and token issuers) and the authorization decisions based on them.
+ * Only the state machine modifies the rules.
+ */
 import { isImpliedGroup } from "./check.js";
 import { expand } from "./filters.js";
 import { Logouts } from "./logouts.js";
@@ -20,43 +23,55 @@ import {
 } from "./model.js";
 import { ALL_RIGHTS, NO_RIGHTS, Rights } from "./rights.js";
 
-/** Logins that were checked before this revision of the rules count no longer. */
+/**
+ * A user or issuer with a revision of the access rules. Its identities that were authenticated before that
+ * revision are no longer valid.
+ */
 type Revised<Value> = Value & { readonly revision: number };
 
-/** Compiled rights that are remembered; forgotten all at once when there are too many. */
+/** The maximum number of cached permission sets. The cache is cleared when it is full. */
 const COMPILED_MAX = 32_768;
-/** Of their keys together, because a login may bring kilobytes of groups and grants. */
+/**
+ * The maximum total length of the keys in the permissions cache. One key can contain kilobytes of groups and
+ * grants.
+ */
 const COMPILED_LENGTH_MAX = 4 * 1024 * 1024;
 
 export class AccessRules {
-  /** There is or was a user, an issuer or a login service: every node asks for a login. */
+  /**
+   * Whether all nodes require authentication. It becomes true permanently with the first user, issuer or
+   * login service.
+   */
   isClosed = false;
-  /** A node has or had a login service. */
+  /** Whether any node has ever been configured with a login service. */
   usesLoginService = false;
-  /** Grows with each command that changes the rules. */
+  /** A counter that increases with each command that changes the access rules. */
   revision = 0;
-  /** Signs cookies; "" before the first `set-key`. */
+  /** The key that signs cookies, or "" before the first `set-key` change. */
   key = "";
   readonly logouts = new Logouts();
   readonly #users = new Map<string, Revised<User>>();
   readonly #issuers = new Map<string, Revised<Issuer>>();
-  /** By issuer, for those that have one. */
+  /** The administrator group of each token issuer that defines one, keyed by issuer name. */
   readonly #adminGroups = new Map<string, string>();
-  /** By user or group, then by right and filter. */
+  /** All grants, keyed by user or group, and then by permission and filter. */
   readonly #grants = new Map<string, Map<string, AccessGrant>>();
   readonly #limits = new Map<string, UserLimits>();
   #grantCount = 0;
   readonly #compiled = new Map<string, Rights>();
   #compiledLength = 0;
-  /** The users that the latest revision is about; `null` for all. */
+  /** The users affected by the latest revision of the rules, or `null` if any user may be affected. */
   #touched: ReadonlySet<string | null> | null = null;
 
-  /** Users, grants, limits, issuers and logouts together. */
+  /** The total number of users, grants, limits, issuers and logouts. */
   get size(): number {
     return this.#users.size + this.#grantCount + this.#limits.size + this.#issuers.size + this.logouts.size;
   }
 
-  /** Whether more than one user may have rights. Tokens and certificates bring users without a record, but those need a grant or an admin group. */
+  /**
+   * Whether more than one user may have permissions. Users of tokens and certificates need no stored record,
+   * so they are detected by the grant or administrator group that they depend on.
+   */
   get hasSeveralUsers(): boolean {
     if (!this.isClosed) return false;
     if (this.usesLoginService || this.#users.size > 1 || this.#grants.size > 1) return true;
@@ -69,7 +84,7 @@ export class AccessRules {
     return this.#users.get(name);
   }
 
-  /** In no particular order, like the other lists. */
+  /** Returns all users. The order is unspecified, as it is for issuers, grants and limits. */
   users(): Iterable<User> {
     return this.#users.values();
   }
@@ -82,7 +97,7 @@ export class AccessRules {
     return this.#issuers.values();
   }
 
-  /** By issuer, the group whose tokens are administrators. */
+  /** Maps an issuer's name to the group that makes the holders of its tokens administrators. */
   get adminGroups(): ReadonlyMap<string, string> {
     return this.#adminGroups;
   }
@@ -103,24 +118,28 @@ export class AccessRules {
     return this.#limits.get(subject) ?? NO_LIMITS;
   }
 
-  /** Every user and group that the rules name. */
+  /** Returns the names of all users and groups that have a record, a grant or limits. */
   subjects(): ReadonlySet<string> {
     return new Set([...this.#users.keys(), ...this.#grants.keys(), ...this.#limits.keys()]);
   }
 
-  /** The user and the groups whose grants a login has; none for a user that is blocked or gone. */
+  /**
+   * Returns the user and the groups whose grants apply to an identity. The list is empty if the user is
+   * blocked or was removed.
+   */
   subjectsOf({ by, user: name, groups, issuer }: Login): readonly string[] {
     if (by === "local" || (by === "open" && !this.isClosed)) return [ADMINS];
     if (by === "open" || by === "none") return [EVERYONE, ANONYMOUS];
     const { password = "", blocked = false, groups: joined = [] } = this.#users.get(name) ?? {};
-    // A name with a password is proved by that password alone.
+    // A user that has a password can authenticate only with that password, not by any other method.
     if (blocked || (by === "password") !== (password !== "")) return [];
     if (by === "password") return [name, EVERYONE, USERS, ...joined];
     if (name === "" || name.startsWith("@") || !this.#trusts(by, issuer)) return [];
     const conferred = [...new Set([...joined, ...groups])].filter(
       (group) => group.startsWith("@") && group !== ADMINS && !isImpliedGroup(group),
     );
-    // Only the token's own groups count: any issuer may name a user who has joined the group here.
+    // Look for the administrator group only in the token's own groups. Stored memberships must not count,
+    // because any issuer can issue a token in the name of a user who is in that group.
     const adminGroup = by === "token" ? this.#adminGroups.get(issuer) : undefined;
     if (adminGroup !== undefined && groups.includes(adminGroup)) conferred.push(ADMINS);
     return [name, EVERYONE, USERS, ...conferred];
@@ -130,7 +149,7 @@ export class AccessRules {
     return by === "service" ? this.usesLoginService : by !== "token" || this.#issuers.has(issuer);
   }
 
-  /** Whether a connection with this login may begin or go on. */
+  /** Returns whether a client with this identity may connect or stay connected. */
   admits(login: Login): boolean {
     const { by, user, issuer, revision } = login;
     if (by === "open") return !this.isClosed;
@@ -139,13 +158,16 @@ export class AccessRules {
     return revision >= since && !this.logouts.has(login) && this.subjectsOf(login).length > 0;
   }
 
-  /** Independent of `admits`: a session that is away keeps its rights across a new password. */
+  /**
+   * Returns the permissions of an identity. It does not check `admits`, so an offline session keeps its
+   * permissions after a password change.
+   */
   rightsOf(login: Login, clientId: string): Rights {
     if (login.by === "local" || (login.by === "open" && !this.isClosed)) return ALL_RIGHTS;
     return this.#compile(this.subjectsOf(login), login, clientId);
   }
 
-  /** The rights without the grants that need no login. */
+  /** Returns the permissions of an identity, excluding the grants that unauthenticated clients also have. */
   privateRightsOf(login: Login): Rights {
     const subjects = this.subjectsOf(login).filter(
       (subject) => subject !== EVERYONE && subject !== ANONYMOUS,
@@ -155,7 +177,8 @@ export class AccessRules {
 
   #compile(subjects: readonly string[], login: Login, clientId: string): Rights {
     if (subjects.length === 0) return NO_RIGHTS;
-    // The user is the first subject. All clients of a user share one object unless a grant names the client id.
+    // The cache key includes the user, who is the first subject. All clients of a user share one cache entry,
+    // unless a grant contains the client id placeholder.
     const key = JSON.stringify(login.grants === undefined ? subjects : [subjects, login.grants]);
     const known = this.#compiled.get(key) ?? this.#compiled.get(`${key}:${clientId}`);
     if (known !== undefined) return known;
@@ -180,12 +203,15 @@ export class AccessRules {
     this.#compiledLength = 0;
   }
 
-  /** False when it is certain that nothing has changed for the login since that revision: adding one user does not cost a look at all others. */
+  /**
+   * Returns whether the rules for this user may have changed since `revision`. It lets callers avoid
+   * rechecking all clients when only one user has changed.
+   */
   touchedSince(revision: number, { user }: Login): boolean {
     return revision !== this.revision - 1 || this.#touched === null || this.#touched.has(user);
   }
 
-  /** Makes the next revision from valid changes. */
+  /** Applies already validated changes as the next revision of the access rules. */
   advance(changes: readonly AccessChange[]): void {
     const users = changes.map(userOf);
     this.#touched = this.isClosed && !users.includes(null) ? new Set(users) : null;
@@ -194,14 +220,14 @@ export class AccessRules {
     for (const change of changes) this.change(change, this.revision);
   }
 
-  /** Makes the next revision, in which one cookie counts no longer. */
+  /** Revokes one cookie, creating the next revision of the access rules. */
   logOut(user: string, cookie: string, expiresAtMs: number): void {
     this.#touched = new Set([user]);
     this.revision += 1;
     this.logouts.add(user, { cookie, revision: this.revision }, expiresAtMs);
   }
 
-  /** One step of `advance`, or of loading stored rules. */
+  /** Applies a single change. It is called by `advance`, and when stored rules are loaded. */
   change(change: AccessChange, revision: number): void {
     switch (change.op) {
       case "add-user":
@@ -272,7 +298,10 @@ export class AccessRules {
     else this.#grants.delete(to);
   }
 
-  /** Each limit is the user's own, else the highest that one of the groups sets. */
+  /**
+   * Returns a user's effective limits. Each is the user's own limit if set, or else the highest among the
+   * user's groups.
+   */
   #limitsOf(user: string, subjects: readonly string[]): UserLimits {
     const all = subjects.flatMap((subject) => this.#limits.get(subject) ?? []);
     if (all.length === 0) return NO_LIMITS;
@@ -282,7 +311,7 @@ export class AccessRules {
   }
 }
 
-/** The grants that a login service has given to this login. */
+/** Returns the grants that a login service attached to this identity. */
 function ownGrantsOf({ user: to, grants }: Login): AccessGrant[] {
   if (grants === undefined) return [];
   return (["read", "write"] as const).flatMap((right) =>
@@ -290,7 +319,7 @@ function ownGrantsOf({ user: to, grants }: Login): AccessGrant[] {
   );
 }
 
-/** The one user that a change is about; `null` when it may be about many. */
+/** Returns the user that a change affects, or `null` if it may affect several users. */
 function userOf(change: AccessChange): string | null {
   if ("to" in change) return change.to.startsWith("@") ? null : change.to;
   return change.op === "add-user" || change.op === "set-user" || change.op === "remove-user"

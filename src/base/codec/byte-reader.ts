@@ -1,13 +1,19 @@
 /**
- * Bytes coming in, never trusted: every read is checked against the end, every text is valid UTF-8, every number safe. Every
- * fault throws the same error, whose code the owner of the format chooses.
+ * A reader for untrusted binary data. It checks bounds, UTF-8 validity and the safe integer range. All
+ * failures throw `FatalError` with a code chosen by the caller.
  */
 import { FatalError } from "../errors.js";
 
-/** A varint of eight bytes holds 56 bits; a safe integer has 53. */
+/**
+ * The place value of a varint's eighth and last byte. Eight bytes hold 56 bits, enough for a 53-bit safe
+ * integer.
+ */
 const VARINT_SHIFT_MAX = 2 ** 49;
 
-/** Texts that come again and again (topics, content types, origins) are decoded once: a small cache by hash. */
+/**
+ * The maximum byte length of a string in the decoding cache. This small hash table avoids decoding frequent
+ * strings (topics, content types, origins) repeatedly.
+ */
 const SHARED_TEXT_MAX = 64;
 const SHARED_SLOTS = 4096;
 const sharedTexts: string[] = new Array<string>(SHARED_SLOTS).fill("");
@@ -31,7 +37,9 @@ export class ByteReader {
     return this.#end - this.#at;
   }
 
-  /** The error for malformed bytes: `throw reader.malformed("...")`. */
+  /**
+   * Creates the error for malformed input at the current offset. Use it as `throw reader.malformed("...")`.
+   */
   malformed(what: string): FatalError {
     return new FatalError(this.#errorCode, `malformed bytes: ${what} at byte ${this.#at} of ${this.#end}`);
   }
@@ -58,7 +66,7 @@ export class ByteReader {
     throw this.malformed("number out of range");
   }
 
-  /** Eight bytes, low first. */
+  /** Reads an unsigned 64-bit little-endian integer. Throws if it is not a safe integer. */
   uint64(): number {
     if (this.remaining < 8) throw this.malformed("end reached");
     const value = this.#bytes.readUInt32LE(this.#at) + this.#bytes.readUInt32LE(this.#at + 4) * 0x1_0000_0000;
@@ -74,7 +82,7 @@ export class ByteReader {
     return value;
   }
 
-  /** Length and bytes, as a view of the input. */
+  /** Reads a length-prefixed byte string. The result is a view of the input, not a copy. */
   blob(): Buffer {
     const length = this.#length();
     const start = this.#at;
@@ -82,13 +90,18 @@ export class ByteReader {
     return this.#bytes.subarray(start, start + length);
   }
 
-  /** A text that is likely to be new. */
+  /**
+   * Reads a length-prefixed UTF-8 string without caching it. Use `sharedText` for strings that often repeat.
+   */
   text(): string {
     const length = this.#length();
     return length === 0 ? "" : this.#utf8(length);
   }
 
-  /** A text that is likely to have been seen lately: usually the same string object as then. */
+  /**
+   * Reads a length-prefixed UTF-8 string through a cache, so that a recently seen string is usually not
+   * allocated again.
+   */
   sharedText(): string {
     const length = this.#length();
     if (length === 0) return "";
@@ -114,7 +127,10 @@ export class ByteReader {
     return text;
   }
 
-  /** A count and its items. Each item is a byte at least, so a wrong count cannot ask for more memory than there are bytes. */
+  /**
+   * Reads a count and then that many items. Each item takes at least one byte, so a count above the remaining
+   * length is rejected before any memory is allocated.
+   */
   list<Item>(read: (reader: ByteReader) => Item): Item[] {
     const count = this.varint();
     if (count > this.remaining) throw this.malformed("end reached");
@@ -123,7 +139,7 @@ export class ByteReader {
     return items;
   }
 
-  /** One byte that is the place of a value in a list. */
+  /** Reads one byte as an index into `values`, and returns that element. */
   oneOf<Value>(values: readonly Value[]): Value {
     const value = values[this.byte()];
     if (value === undefined) throw this.malformed("unknown kind");
@@ -160,7 +176,8 @@ export class ByteReader {
     const start = this.#at;
     const end = start + length;
     const text = this.#bytes.toString("utf8", start, end);
-    // Decoding puts U+FFFD where bytes are not UTF-8; a text may also hold one of its own.
+    // Decoding replaces invalid UTF-8 with U+FFFD, but valid text can contain that character too. Re-encode
+    // the text to distinguish the two cases.
     if (text.includes("\ufffd") && !Buffer.from(text, "utf8").equals(this.#bytes.subarray(start, end))) {
       throw this.malformed("text is not UTF-8");
     }

@@ -1,10 +1,14 @@
 /**
- * Bytes going out: numbers as varints (seven bits a byte, low first, up to 2^53 - 1), texts as length and UTF-8. One scratch
- * buffer grows and is used again; `take` returns an exact copy.
+ * A writer for binary data. Numbers are varints (seven bits per byte, least significant first, up to 2^53 -
+ * 1), and strings are length-prefixed UTF-8. It reuses one growing scratch buffer, and `take` returns an
+ * exact-size copy.
  */
 import { FatalError } from "../errors.js";
 
-/** Texts up to this many characters are tried as ASCII, byte by byte: faster than a call into the runtime. */
+/**
+ * The maximum string length for the ASCII fast path. Copying a short string byte by byte is faster than a
+ * native call.
+ */
 const SHORT_TEXT_MAX = 64;
 
 export class ByteWriter {
@@ -22,7 +26,7 @@ export class ByteWriter {
     return this.#length;
   }
 
-  /** Forgets everything after `length`. */
+  /** Discards everything written after the first `length` bytes. */
   rewind(length: number): void {
     this.#length = length;
   }
@@ -38,7 +42,10 @@ export class ByteWriter {
     this.#bytes[at] = (this.#bytes[at] ?? 0) | flags;
   }
 
-  /** Throws `FatalError` `invalid_command` unless the value is a safe integer from 0 up. */
+  /**
+   * Writes a varint. Throws `FatalError` with code `invalid_command` unless `value` is a non-negative safe
+   * integer.
+   */
   varint(value: number): void {
     this.#reserve(8);
     if (value < 0x80 && value >= 0 && Number.isInteger(value)) {
@@ -70,7 +77,7 @@ export class ByteWriter {
     for (const value of values) this.text(value);
   }
 
-  /** Length and bytes; the bytes are copied. */
+  /** Writes the length of `value`, followed by a copy of its bytes. */
   blob(value: Uint8Array): void {
     const byteLength = value.byteLength;
     this.varint(byteLength);
@@ -79,7 +86,7 @@ export class ByteWriter {
     this.#length += byteLength;
   }
 
-  /** Leaves room for `count` bytes that are filled in later by `uint32At` and `uint64At`. */
+  /** Reserves `count` bytes, to be filled in later by `uint32At` and `uint64At`. */
   skip(count: number): void {
     this.#reserve(count);
     this.#length += count;
@@ -93,7 +100,10 @@ export class ByteWriter {
     this.#bytes.writeUInt32LE(value, offset);
   }
 
-  /** A safe integer from 0 up, as eight bytes, low first. Throws `FatalError` `invalid_command` for anything else. */
+  /**
+   * Writes a 64-bit little-endian integer at `offset`. Throws `FatalError` with code `invalid_command` unless
+   * `value` is a non-negative safe integer.
+   */
   uint64At(offset: number, value: number): void {
     if (!Number.isSafeInteger(value) || value < 0) {
       throw new FatalError("invalid_command", `not a number that can be encoded: ${value}`);
@@ -102,12 +112,15 @@ export class ByteWriter {
     this.#bytes.writeUInt32LE(Math.floor(value / 0x1_0000_0000), offset + 4);
   }
 
-  /** The written bytes in a buffer of exactly their size that shares nothing; the writer is empty again. */
+  /**
+   * Returns a copy of the written bytes in an unpooled buffer of exactly their size, and resets the writer.
+   */
   take(): Buffer {
     const taken = Buffer.allocUnsafeSlow(this.#length);
     this.#bytes.copy(taken, 0, 0, this.#length);
     this.#length = 0;
-    // One huge envelope must not keep the scratch buffer large for ever.
+    // Shrink the scratch buffer when it is mostly unused, so that one huge write does not keep it large
+    // forever.
     if (this.#bytes.length > 8 * this.#capacityHint && taken.length < this.#bytes.length / 8) {
       this.#bytes = Buffer.allocUnsafeSlow(this.#capacityHint);
     }

@@ -1,13 +1,19 @@
-/** Copies that hold no more memory than they show. */
+/** Copies bytes for long-term storage in memory, without retaining a larger underlying buffer. */
 
-/** The same bytes in a buffer of exactly their size: keeping it keeps nothing else, as a view or a pooled buffer would. */
+/**
+ * Copies bytes into an unpooled buffer of exactly their size. Unlike a view or a pooled buffer, the copy
+ * keeps no other memory alive.
+ */
 export function ownedCopy(bytes: Uint8Array): Buffer {
   const copy = Buffer.allocUnsafeSlow(bytes.byteLength);
   copy.set(bytes);
   return copy;
 }
 
-/** The bytes as a string of one character each. A string takes 16 bytes beside its content, a buffer of its own about 200. */
+/**
+ * Converts bytes to a Latin-1 string to save memory. A string has 16 bytes of overhead, and an unpooled
+ * buffer about 200.
+ */
 export function packed(bytes: Uint8Array): string {
   const buffer =
     bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);

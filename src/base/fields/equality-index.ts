@@ -27,7 +27,10 @@ export class EqualityIndex<Item> {
     return this.#byField.keys();
   }
 
-  /** Appends the items whose conditions are met by this value of one of the `fields`. */
+  /**
+   * Appends to `into` the items whose condition on `field` is met by `value`. `field` must come from
+   * `fields()`.
+   */
   collect(field: FieldPath, value: FieldValue, into: Item[]): void {
     const byValue = this.#byField.get(field);
     for (const key of [value.text, value.number])

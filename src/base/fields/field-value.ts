@@ -8,7 +8,10 @@ const MINUS = 0x2d;
 const POINT = 0x2e;
 const ZERO = 0x30;
 const NUMBER = /^(-?)(\d+)(?:\.(\d+))?(?:e([+-]?\d{1,9}))?$/i;
-/** A whole number of so many digits is exact, and so is its division by a power of ten. */
+/**
+ * The maximum number of digits for the fast decimal parser. A double holds such an integer exactly, so
+ * dividing it by a power of ten gives the correctly rounded result.
+ */
 const EXACT_DIGITS = 15;
 const POWERS = Array.from({ length: EXACT_DIGITS + 1 }, (_, digits) => Number(`1e${digits}`));
 
@@ -26,28 +29,38 @@ export class FieldValue {
     this.#end = end;
   }
 
-  /** A string without its quotes, or a number or word as it is written; `null` for anything else. */
+  /**
+   * The value as text: a string without its quotes, or a number or literal as written. It is `null` for
+   * objects, arrays and invalid or oversized strings.
+   */
   get text(): string | null {
     if (this.#text === undefined) this.#text = textOf(this.#bytes, this.#start, this.#end);
     return this.#text;
   }
 
-  /** The number that `text` stands for. */
+  /** The value parsed as a number, or `null` if it is not numeric. */
   get number(): number | null {
     if (this.#number === undefined)
       this.#number = shortDecimal(this.#bytes, this.#start, this.#end) ?? numberOf(this.text ?? "");
     return this.#number;
   }
 
-  /** All digits of a number, which `number` may have rounded. */
+  /**
+   * The number as normalized text with all its digits, which `number` may have rounded. It is `null` for
+   * other values.
+   */
   get exact(): string | null {
     if (this.#exact === undefined) this.#exact = exactNumber(this.text ?? "");
     return this.#exact;
   }
 
-  /** Spells a string or number so that equal values give equal texts; `null` for anything else. */
+  /**
+   * Returns a canonical form of a string or number, which is the same for equal values. Returns `null` for
+   * other types.
+   */
   canonical(): string | null {
-    // In a payload that was cut off, 12 may be the beginning of 123.
+    // Reject a value that is too long or reaches the end of the payload: in a truncated payload, 12 may be
+    // the start of 123.
     if (this.#end - this.#start > limits.matchedFieldBytesMax || this.#end >= this.#bytes.length) return null;
     const written = decode(this.#bytes, this.#start, this.#end);
     if (this.#bytes[this.#start] !== QUOTE) return exactNumber(written);
@@ -58,12 +71,12 @@ export class FieldValue {
 
 export type Comparable = Pick<FieldValue, "text" | "number" | "exact">;
 
-/** Makes the `text` of an earlier value comparable again. */
+/** Rebuilds a value that conditions can test from the saved `text` of a `FieldValue`. */
 export function comparableOf(text: string): Comparable {
   return { text, number: numberOf(text), exact: exactNumber(text) };
 }
 
-/** Whether a value meets a condition; `null` if it is missing or cannot be compared. */
+/** Returns whether a value meets a condition, or `null` if the value is missing or cannot be compared. */
 export function meets(value: Comparable | undefined, condition: Condition): boolean | null {
   if (value === undefined || value.text === null) return null;
   const { operator, number: limit } = condition;
@@ -76,7 +89,7 @@ export function meets(value: Comparable | undefined, condition: Condition): bool
 function isEqual(value: Comparable, { text, number }: Condition): boolean {
   if (number === null) return value.text === text;
   if (value.number !== number) return false;
-  // Two long ids may be rounded to the same number.
+  // Compare the exact digits too, because two different long ids can round to the same double.
   return value.text === text || value.exact === null || value.exact === (exactNumber(text) ?? value.exact);
 }
 
@@ -86,7 +99,10 @@ function textOf(bytes: Uint8Array, start: number, end: number): string | null {
   return bytes[start] === QUOTE ? stringOf(written) : written;
 }
 
-/** Reads digits with a sign and a point without allocating a string; `null` for anything else. */
+/**
+ * Parses a short decimal number such as `-12.5` without allocating a string. Returns `null` for any other
+ * input.
+ */
 function shortDecimal(bytes: Uint8Array, start: number, end: number): number | null {
   const isNegative = bytes[start] === MINUS;
   let whole = 0;
@@ -102,7 +118,10 @@ function shortDecimal(bytes: Uint8Array, start: number, end: number): number | n
   return (isNegative ? -whole : whole) / (point === NOWHERE ? 1 : (POWERS[digits - point] ?? 1));
 }
 
-/** The significant digits and the exponent, so that 1500, 1500.0 and 1.5e3 are the same. */
+/**
+ * Normalizes a number to its significant digits and exponent, so that 1500, 1500.0 and 1.5e3 give the same
+ * string. Returns `null` if `written` is not a number.
+ */
 function exactNumber(written: string): string | null {
   const [, sign, whole, fraction = "", exponent = "0"] = NUMBER.exec(written) ?? [];
   if (whole === undefined) return null;

@@ -1,6 +1,9 @@
 import type { Condition, FieldPath } from "./syntax.js";
 
-/** Gives one object for all equal paths or conditions, so that they can be the keys of a map. */
+/**
+ * Interns field paths or conditions: equal values map to the same object, so that they can be used as `Map`
+ * keys.
+ */
 export class Interned<Item extends FieldPath | Condition> {
   readonly #byJson = new Map<string, Item>();
 

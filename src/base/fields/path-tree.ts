@@ -8,7 +8,10 @@ import { Interned } from "./interned.js";
 import type { Condition, FieldPath } from "./syntax.js";
 import { afterString, BACKSLASH, decode, QUOTE, stringOf } from "./tokens.js";
 
-/** Bounds the memory of a tree. Further nodes build their children again at each visit. */
+/**
+ * The maximum number of trie nodes that cache their children, which bounds memory use. Other nodes rebuild
+ * their children at each visit.
+ */
 const CACHED_NODES_MAX = 1_024;
 
 /** How many more nodes of a tree may cache their children. */
@@ -18,12 +21,12 @@ interface CacheBudget {
 
 const NO_CACHE: CacheBudget = { nodes: 0 };
 
-/** The paths that lead to one value of a payload. */
+/** A node in the trie of field paths. It holds the paths that lead to, or through, one value of a payload. */
 export class PathNode {
   /** The paths that end at this value, and those that continue inside it. */
   readonly ending: FieldPath[] = [];
   readonly continuing: FieldPath[] = [];
-  /** The number of the last scan that reached this node. */
+  /** The sequence number of the last scan that reached this node. It is used to detect duplicate keys. */
   lastScan = 0;
   readonly #depth: number;
   readonly #budget: CacheBudget;
@@ -49,7 +52,7 @@ export class PathNode {
     (path.length === this.#depth ? this.ending : this.continuing).push(path);
   }
 
-  /** The children if the value is an object. */
+  /** Returns the child nodes to use when the JSON value at this node is an object. */
   members(): Members {
     if (this.#members !== null) return this.#members;
     const members = new Members(this.#childrenBy((step) => (typeof step === "string" ? step : null)));
@@ -57,7 +60,7 @@ export class PathNode {
     return members;
   }
 
-  /** The children if the value is an array. */
+  /** Returns the child nodes to use when the JSON value at this node is an array. */
   elements(): Elements {
     if (this.#elements !== null) return this.#elements;
     const conditions = new Interned<Condition>();
@@ -69,7 +72,10 @@ export class PathNode {
     return elements;
   }
 
-  /** Groups the continuing paths by their next step, and leaves out those whose key is `null`. */
+  /**
+   * Builds the child nodes by grouping the continuing paths by their next step. Skips paths for which `keyOf`
+   * returns `null`.
+   */
   #childrenBy<Key>(keyOf: (step: FieldPath[number]) => Key | null): Map<Key, PathNode> {
     const children = new Map<Key, PathNode>();
     for (const path of this.continuing) {
@@ -89,10 +95,13 @@ export class PathNode {
   }
 }
 
-/** The children of a node by the keys of an object. */
+/** The children of a trie node, indexed by JSON object key. */
 class Members {
   readonly #byKey: ReadonlyMap<string, PathNode>;
-  /** One of the keys with each hash. With it, a plain ASCII key is looked up without being decoded. */
+  /**
+   * Maps a hash to one of the keys that have it, so that an ASCII key in a payload can be looked up without
+   * decoding it.
+   */
   readonly #keysByHash = new Map<number, string>();
 
   constructor(byKey: ReadonlyMap<string, PathNode>) {
@@ -121,7 +130,7 @@ class Members {
   }
 }
 
-/** The mask keeps a hash within V8's small integers. */
+/** Adds one character code to a string hash. The mask keeps the hash within V8's small integer range. */
 function nextHash(hash: number, code: number): number {
   return (Math.imul(hash, 31) + code) & 0x3fff_ffff;
 }
@@ -132,10 +141,13 @@ function spells(bytes: Uint8Array, start: number, end: number, text: string): bo
   return true;
 }
 
-/** The children of a node by the elements of an array, which a step selects by index or as in `[n=temp]`. */
+/**
+ * The children of a trie node for a JSON array. A path step selects an element by index, or by a condition
+ * such as `[n=temp]`.
+ */
 export class Elements {
   readonly byIndex: ReadonlyMap<number, PathNode>;
-  /** The fields of an element that the conditions test. */
+  /** The trie of the fields that conditions such as `[n=temp]` test in each array element. */
   readonly tested = new PathNode();
   readonly #byCondition: EqualityIndex<PathNode>;
 
@@ -145,7 +157,9 @@ export class Elements {
     for (const field of this.#byCondition.fields()) this.tested.add(field);
   }
 
-  /** Returns the children whose conditions an element with these `tested` fields meets. */
+  /**
+   * Returns the child nodes whose conditions an array element meets, given the values of its `tested` fields.
+   */
   selectedBy(fields: ReadonlyMap<FieldPath, FieldValue>): PathNode[] {
     const selected: PathNode[] = [];
     for (const [field, value] of fields) this.#byCondition.collect(field, value, selected);

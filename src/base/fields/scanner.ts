@@ -23,14 +23,17 @@ import {
   startOf,
 } from "./tokens.js";
 
-/** Returns the value at a path, which must be one of the objects that the scanner was given. */
+/**
+ * Returns a payload's value at `path`. The path must be one of the same objects that were passed to the
+ * `FieldScanner`.
+ */
 export type Fields = (path: FieldPath) => FieldValue | undefined;
 
 type Found = ReadonlyMap<FieldPath, FieldValue>;
 
 export class FieldScanner {
   readonly #root = new PathNode();
-  /** Maps each path to the first that equals it. Only those are in the tree. */
+  /** Maps each path to the first path that equals it. Only these deduplicated paths are in the trie. */
   readonly #distinct = new Map<FieldPath, FieldPath>();
 
   constructor(paths: Iterable<FieldPath>) {
@@ -40,9 +43,9 @@ export class FieldScanner {
   }
 
   /**
-   * Scans the whole payload when the first field is asked for. A large payload has no fields, and neither
-   * has a malformed object or array, so `{"t":3,7}` is no 3. Of a repeated key the last counts, as in
-   * `JSON.parse`.
+   * Returns a lookup function that scans the whole payload on its first call. An oversized payload yields no
+   * fields, and neither does a malformed object or array, so `{"t":3,7}` is not read as 3. For a duplicate
+   * key the last value wins, as in `JSON.parse`.
    */
   scan(payload: Uint8Array): Fields {
     let found: Found | undefined;
@@ -53,25 +56,31 @@ export class FieldScanner {
   }
 
   /**
-   * Finds the first value at each path, and stops when it has all. The payload may have any size, and its
-   * rest may be missing. Of equal paths, the result lists only the first.
+   * Returns the first value at each path, and stops scanning once all are found. The payload may have any
+   * size, and may be truncated. If several paths are equal, the result contains only the first.
    */
   firstValues(payload: Uint8Array): Found {
     return Scan.first(payload, startOf(payload), this.#root);
   }
 }
 
-/** The first string or number at one path; see `FieldValue.canonical`. */
+/**
+ * Returns the first string or number at `path` in canonical form (see `FieldValue.canonical`), or `null` if
+ * there is none.
+ */
 export function fieldValueAt(payload: Uint8Array, path: FieldPath): string | null {
   return new FieldScanner([path]).firstValues(payload).get(path)?.canonical() ?? null;
 }
 
-/** The text at one path of one payload; see `FieldScanner.scan`. */
+/**
+ * Returns the text of the payload's field at `path`, or `null` if there is none. The rules of
+ * `FieldScanner.scan` apply.
+ */
 export function textAt(payload: Uint8Array, path: FieldPath): string | null {
   return new FieldScanner([path]).scan(payload)(path)?.text ?? null;
 }
 
-/** One pass over a value, which descends only where a path leads. */
+/** A single pass over a JSON value. It descends only into objects and arrays that lie on a requested path. */
 class Scan {
   readonly #bytes: Uint8Array;
   readonly #isWhole: boolean;
@@ -79,7 +88,10 @@ class Scan {
   /** The scan stops when it has found this many paths. */
   readonly #enough: number;
   readonly #found = new Map<FieldPath, FieldValue>();
-  /** The paths that lead through a malformed object or array. A later, valid one does not revive them. */
+  /**
+   * The paths that lead through a malformed object or array. They stay invalid even if a later duplicate is
+   * well-formed.
+   */
   #invalid: Set<FieldPath> | null = null;
 
   private constructor(bytes: Uint8Array, root: PathNode, isWhole: boolean) {
@@ -104,13 +116,16 @@ class Scan {
     if (root.continuing.length > 0 && afterSpace(bytes, scan.#descend(start, root)) < bytes.length)
       found.clear();
     if (scan.#invalid !== null) for (const path of scan.#invalid) found.delete(path);
-    // Devices in C often send the NUL that ends a string.
+    // An empty path selects the whole payload. Drop a trailing NUL, which firmware written in C often sends.
     for (const path of root.ending)
       found.set(path, new FieldValue(bytes, start, bytes.length - Number(bytes.at(-1) === 0)));
     return found;
   }
 
-  /** Records the value at `start` and the fields inside it. Returns its end. */
+  /**
+   * Records the JSON value at offset `start` and the requested fields inside it. Returns the value's end
+   * offset.
+   */
   #visit(start: number, node: PathNode): number {
     const end = node.continuing.length > 0 ? this.#descend(start, node) : afterValue(this.#bytes, start);
     if (node.ending.length === 0) return end;
@@ -120,8 +135,9 @@ class Scan {
   }
 
   /**
-   * Records the fields inside the value at `start`. Unless the scan stops, it returns the same end as
-   * `afterValue`, also for a malformed value. The result for a path thus never depends on the other paths.
+   * Records the requested fields inside the JSON value at `start`. Unless the scan stops early, it returns
+   * the same end offset as `afterValue`, even for malformed input. The result for one path therefore never
+   * depends on which other paths were requested.
    */
   #descend(start: number, node: PathNode): number {
     const bytes = this.#bytes;
@@ -145,7 +161,10 @@ class Scan {
     return end;
   }
 
-  /** Returns the node if its value is to be read. A repeat replaces the earlier value only in a whole scan. */
+  /**
+   * Marks a trie node as visited, and returns it if its value should be read. On a duplicate key, a
+   * whole-payload scan replaces the earlier value, and a first-value scan keeps it.
+   */
   #enter(node: PathNode | undefined): PathNode | undefined {
     if (node === undefined) return undefined;
     if (node.lastScan === this.#number) {

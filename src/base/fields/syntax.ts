@@ -1,20 +1,23 @@
-/** How a field of a payload, and a condition on one, are written. Plain paths are those of common/fields.ts. Pure. */
+/**
+ * Pure parsers for paths to payload fields, and for conditions on those fields. Simple paths have the same
+ * syntax as in common/fields.ts.
+ */
 import { isJson, numberOf, WHOLE } from "../../../common/fields.js";
 
-/** A key, an index, or the condition that picks an element of a list. */
+/** One step of a field path: an object key, an array index, or a condition that selects an array element. */
 export type PathStep = string | Condition;
-/** None for the whole payload. */
+/** The path to a field of a JSON payload. An empty path selects the whole payload. */
 export type FieldPath = readonly PathStep[];
 
 export interface Condition {
   readonly path: FieldPath;
   readonly operator: "=" | "!=" | "<" | "<=" | ">" | ">=";
   readonly text: string;
-  /** `null` for a text that is no number, or stood in quotes. */
+  /** The operand as a number, or `null` if it is not numeric or was quoted. */
   readonly number: number | null;
 }
 
-/** Makes the error of a cause such as "is empty". */
+/** Creates the error for invalid input from a description of the problem, such as "is empty". */
 export type Invalid = (cause: string) => Error;
 
 export const FIELD_RULE =
@@ -22,20 +25,23 @@ export const FIELD_RULE =
 export const CONDITION_RULE = "a field, one of = != < <= > >=, and a value, such as temperature < 80";
 
 export const PATH_LENGTH_MAX = 1_024;
-/** Each makes the scanner read the elements of its list once more. */
+/**
+ * The maximum number of selectors such as `[n=temp]` in one path. Each makes the scanner read its array's
+ * elements once more.
+ */
 const PICKS_MAX = 4;
 const QUOTED = String.raw`"(?:[^"\\]|\\.)*"`;
 const PATH_STEP = new RegExp(
   String.raw`(?:^|(?<!^)\.)([^.[\]"]+)|\[(\d+)\]|\[(${QUOTED})\]|\[([^[\]"=!<>]+)=(${QUOTED}|[^[\]"=]+)\]`,
   "gy",
 );
-/** The operator is the first one outside brackets. */
+/** Splits a condition into field, operator and value, at the first operator outside brackets. */
 const CONDITION = new RegExp(
   String.raw`^((?:[^[\]=!<>]|\[(?:${QUOTED}|[^\]"])*\])*)(==?|[!<>]=|[<>])\s*(${QUOTED}|[^"=<>]*)$`,
   "s",
 );
 
-/** `(value)` is the whole payload. */
+/** Parses a field path. The special name `(value)` selects the whole payload. */
 export function parseField(text: string, invalid: Invalid): FieldPath {
   return text === WHOLE ? [] : parseFieldPath(text, invalid);
 }

@@ -1,4 +1,7 @@
-/** Steps over the tokens of JSON bytes. It tolerates malformed input, so an offset may lie past the end. */
+/**
+ * Helpers that skip over tokens in JSON bytes. They tolerate malformed input, so a returned offset may lie
+ * past the end.
+ */
 import { limits } from "../limits/limits.js";
 
 export const QUOTE = 0x22;
@@ -12,7 +15,7 @@ const COLON = 0x3a;
 const SPACE = 0x20;
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 
-/** The offset of something that is missing or malformed. */
+/** The sentinel offset that means "not found" or "malformed". */
 export const NOWHERE = -1;
 
 const decoder = new TextDecoder();
@@ -60,7 +63,10 @@ export function afterValue(bytes: Uint8Array, start: number, openBrackets = 0): 
   return at;
 }
 
-/** A valid JSON string. Catching an exception for each invalid key instead would take seconds. */
+/**
+ * Matches a valid JSON string literal. It is tested before `JSON.parse`, because an exception for each
+ * invalid key in a payload could take seconds in total.
+ */
 const STRING = /^"(?:[ !#-[\]-\uffff]|\\["\\/bfnrt]|\\u[\da-fA-F]{4})*"$/;
 
 export function stringOf(written: string): string | null {

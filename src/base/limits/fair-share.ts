@@ -1,36 +1,47 @@
-/** The arithmetic by which the user that takes most of a common limit is refused first, or loses first. */
+/**
+ * Computes per-user quotas of a shared limit, so that the user who consumes the most is the first to be
+ * rejected or evicted.
+ */
 
 export interface FairShare {
-  /** A user may have this part of what the other users leave of a limit. */
+  /** The fraction that one user may take of the capacity that the other users are not using. */
   readonly ofRest: number;
-  /** Up to this part of the limit a user meets only the limit itself. */
+  /** The minimum quota, as a fraction of the limit. A user below it is subject only to the overall limit. */
   readonly least: number;
 }
 
-/** For what is new and stays. With `least`, a fleet that has a user for each device can fill a limit. */
+/**
+ * The per-user quota for creating long-lived resources. The `least` floor lets a fleet with one user per
+ * device use the whole limit.
+ */
 export const GROWTH_SHARE: FairShare = { ofRest: 0.9, least: 0.01 };
 /**
- * For what comes with ordinary work, such as a connection or a slightly longer value. A user at its `GROWTH_SHARE` goes on working
- * until the limit is nearly reached, but cannot fill it that way.
+ * The per-user quota for growth from routine operation, such as a connection or a slightly longer value. A
+ * user that has reached `GROWTH_SHARE` can keep working until the limit is nearly reached, but cannot exhaust
+ * it.
  */
 export const WORK_SHARE: FairShare = { ofRest: 0.97, least: 0.5 };
 
 export interface SharedUse {
   readonly max: number;
-  /** By all users together, and by the one that asks. */
+  /** The amount used by all users together. `held` is the part used by the requesting user. */
   readonly used: number;
   readonly held: number;
 }
 
 /**
- * How much more a user may take. The more a user holds, the sooner it is
- * refused, and some room always stays for smaller ones. No list of users is needed, which tokens and certificates would not give.
+ * Returns how much more of a shared limit a user may take. Larger users are rejected sooner, which leaves
+ * capacity for smaller ones. The formula needs no list of users, which is unavailable with tokens and
+ * certificates.
  */
 export function fairRoom({ max, used, held }: SharedUse, { ofRest, least }: FairShare): number {
   return Math.max(Math.floor(ofRest * (max - (used - held))), Math.ceil(least * max)) - held;
 }
 
-/** The ceiling on each size that brings their sum down to `total`. */
+/**
+ * Returns the cap that, applied to each size, reduces their sum to `total` (max-min fairness). Returns
+ * `Infinity` if they already fit.
+ */
 export function levelFor(sizes: Iterable<number>, total: number): number {
   const rising = Float64Array.from(sizes).sort();
   let left = total;

@@ -1,99 +1,153 @@
-/** How much of a node's memory its state and its clients may take. The costs of the state are in state-machine/footprint.ts. */
+/**
+ * Computes how much of a node's memory the replicated state and the clients may use. The state's size
+ * estimates are in state-machine/footprint.ts.
+ */
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** The memory that a process was given. */
+/** The memory available to a process. */
 export interface GivenMemory {
   /** V8's limit for long-lived objects, which `--max-old-space-size` sets. */
   readonly heapBytes: number;
-  /** The container's limit, or else the machine's memory. */
+  /** The container's memory limit, or the machine's physical memory if there is none. */
   readonly totalBytes: number;
 }
 
 export interface StateSize {
   readonly memoryBytes: number;
-  /** The part of it that lies outside the heap. */
+  /** The part of `memoryBytes` that is outside the JavaScript heap. */
   readonly outsideBytes: number;
   readonly topicCount: number;
-  /** Not held now, but needed for the next checkpoint or for what will become due. It keeps growth out, and hinders no start. */
+  /**
+   * Memory that is not in use yet, but is reserved for the next checkpoint or for scheduled work. It counts
+   * when new data is admitted, but not in the memory check at startup.
+   */
   readonly reservedBytes?: number;
 }
 
 export interface MemoryUse {
   readonly node: string;
-  /** By the state and the member's clients. */
+  /** The memory used by the replicated state and by the member's clients. */
   readonly usedBytes: number;
   readonly limitBytes: number;
-  /** Says what takes most, and how to free it. */
+  /** A message for operators that says what uses the most memory, and how to free it. */
   readonly advice?: string;
 }
 
-/** In less, a flood and the packing that follows it get the node killed. */
+/**
+ * The minimum memory of a node. With less, a flood of messages and their subsequent compression get the
+ * process killed.
+ */
 export const MEMORY_BYTES_MIN = 128 * MIB;
 
 export type MemoryBounds = ReturnType<typeof memoryBounds>;
 
-/** The caches and buffers beside the heap. Each is a part of the memory, up to the size that it has with 2 GiB. */
+/**
+ * Returns the sizes of the heap, caches and buffers for a node with `totalBytes` of memory. Caches and
+ * buffers scale with the memory, up to about 2 GiB of it.
+ */
 export function memoryBounds(totalBytes: number) {
   const part = (mibMax: number, divisor: number): number =>
     MIB * Math.max(1, Math.min(mibMax, Math.floor(totalBytes / divisor / MIB)));
   return {
-    /** V8's own limit is half of the memory, but 256 MiB at least. This one still leaves the state its `TOTAL_SHARE`. */
+    /**
+     * The size of V8's old generation, chosen so that the state still gets `TOTAL_SHARE` of the memory. V8's
+     * default is half of the memory, but at least 256 MiB.
+     */
     oldSpaceBytes: MIB * Math.ceil((0.57 * totalBytes) / MIB),
-    /** V8's young generation is three of these, in the serving thread and in that of the chores. */
+    /**
+     * V8's semi-space size for the main thread and the maintenance thread. The young generation is three
+     * times this size.
+     */
     semiSpaceBytes: part(16, 128),
-    /** The newest entries of the log, for members and edges that are a little behind. */
+    /**
+     * The size of the cache of recent Raft log entries, which serves members and edges that are slightly
+     * behind.
+     */
     logCacheBytes: part(8, 64),
-    /** The newest messages, so that readers near the head never touch the disk. */
+    /**
+     * The size of the cache of recent messages, so that readers that are nearly caught up never read from
+     * disk.
+     */
     recentMessageBytes: part(16, 64),
-    /** Encoded batches for subscribers that are a little behind. Pages from the store get a quarter more. */
+    /**
+     * The size of the cache of encoded batches for subscribers that are slightly behind. An additional
+     * quarter is used for pages read from the store.
+     */
     recentBatchBytes: part(32, 64),
-    /** A ceiling for the default of that setting. The index of the newest file is in memory, and takes up to 40% of its size. */
+    /**
+     * An upper bound on the default of `--message-segment-bytes`. The newest segment's index is in memory,
+     * and takes up to 40% of the segment's size.
+     */
     messageSegmentBytes: part(64, 16),
-    /** The indexes of open files, and half as much again for what readers have unpacked. */
+    /**
+     * The size of the cache for the indexes of open segment files. An additional half is used for
+     * decompressed data.
+     */
     readCacheBytes: part(32, 64),
-    /** The sums that series keep of the past. They are in the heap. */
+    /** The size of the cache of aggregates for time series queries. It is on the heap. */
     seriesCacheBytes: part(16, 128),
-    /** The text of an answer with several series. Twelve are made at a time. */
+    /**
+     * The maximum size of a response with several time series. Up to twelve responses are built concurrently.
+     */
     seriesAnswerBytes: part(24, 100),
-    /** The messages that are packed together. */
+    /** The size of a group of messages that are compressed together. */
     packGroupBytes: part(12, 64),
   };
 }
 
 /**
- * The limit of `BufferBudget`: an eighth of the memory. One message must always fit, and an event stream may
- * encode a byte of its payload as seven.
+ * Returns the limit on the buffers of all connections (`BufferBudget`): an eighth of the memory. One message
+ * must always fit, and an event stream may encode each payload byte as seven bytes.
  */
 export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
   return Math.max(Math.floor(totalBytes / 8), 8 * payloadBytesMax);
 }
 
-/** A busy node without state, with its caches and queues full: in the heap, and as a process. */
+/**
+ * The baseline memory use of a busy node with an empty state and full caches and queues: on the heap, and for
+ * the whole process.
+ */
 const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;
-/** The rest of the heap is for `ALLOWANCES` and the collector. */
+/**
+ * The fraction of the heap above the baseline that the state and the clients may use. The rest is headroom
+ * for `ALLOWANCES` and the garbage collector.
+ */
 const HEAP_SHARE = 0.68;
-/** Installing a snapshot holds the payloads twice, and the heap has garbage. */
+/**
+ * The fraction of the total memory above the baseline that the state and the clients may use. It is low
+ * because installing a snapshot holds the payloads twice, and the heap contains garbage.
+ */
 const TOTAL_SHARE = 0.4;
-/** A state that needs more of the heap than this cannot be served. Above `HEAP_SHARE` with all allowances. */
+/**
+ * The fraction of the heap above which a state is too large to serve. It exceeds `HEAP_SHARE` times the
+ * largest of `ALLOWANCES`.
+ */
 const HELD_SHARE = 0.95;
 
 /**
- * The multiples of the limit up to which each kind of growth is taken. Clients must get into a full node, to go on with their work or to delete.
- * The session of a connection comes last: it is replicated, and one member's crowd must not keep clients out of the others.
+ * The multiples of the memory limit up to which each kind of growth is admitted. Connections get extra,
+ * because clients must reach a full node to continue their work or delete data. Sessions get the most: they
+ * are replicated, and a connection storm on one member must not lock clients out of the others.
  */
 export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 1.2, session: 1.25 });
 
-/** The measured heap of a node's own clients. */
+/** The measured heap usage of a node's local clients, in bytes. */
 const CLIENT_COSTS = Object.freeze({
-  /** An MQTT connection or an event stream; its delivery, if it has a filter; each filter. */
+  /**
+   * The cost of an MQTT connection or event stream. `delivery` is added once if it subscribes, and `filter`
+   * for each subscription.
+   */
   client: 3.5 * KIB,
   delivery: 4 * KIB,
   filter: 300,
-  /** Mostly an HTTP connection. */
+  /** The cost of a socket that is neither an MQTT client nor an event stream, usually an HTTP connection. */
   otherSocket: 6 * KIB,
-  /** 3 KiB of heap, and 20 outside it, which count by `TOTAL_SHARE`. */
+  /**
+   * The extra cost of a TLS connection: 3 KiB of heap, plus 20 KiB outside the heap weighted by
+   * `TOTAL_SHARE`.
+   */
   tls: 11 * KIB,
 });
 
@@ -106,9 +160,12 @@ export function clientBytesOf(
   return ofClients + Math.max(0, sockets - clients) * otherSocket + tlsSockets * tls;
 }
 
-/** The measured heap of a request that waits for its reply, beside its socket. */
+/** The measured heap usage of a request that is waiting for its reply, excluding its socket. */
 export const WAITING_REQUEST_BYTES = 6 * KIB;
-/** Callers of devices that are away must leave room for those devices to return. */
+/**
+ * The fraction of the memory limit that requests waiting for a reply may use. Requests to offline devices
+ * must leave memory for those devices to reconnect.
+ */
 const WAITING_REQUESTS_SHARE = 0.25;
 
 export function waitingRequestsWithin(memory: GivenMemory): number {
@@ -116,20 +173,28 @@ export function waitingRequestsWithin(memory: GivenMemory): number {
   return Math.floor((WAITING_REQUESTS_SHARE * memoryLimitOf(memory)) / bytes);
 }
 
-/** The parts of a `FilterSet` that decide its cost. */
+/** The fields of a `FilterSet` that determine its memory cost. */
 interface Filters {
   readonly asked: readonly unknown[];
   readonly filters: readonly { readonly filter: string }[];
   readonly key: string;
 }
 
-/** `CLIENT_COSTS` allow for filters of this length, and for so many wildcards of a client. */
+/**
+ * The filter length, and the number of wildcard filters per client, that `CLIENT_COSTS` already accounts for.
+ */
 const USUAL_FILTER_LENGTH = 48;
 const USUAL_WILDCARDS = 16;
-/** A character is in the filter and in the set's key, with up to two bytes. A wildcard may need a branch in two tries. */
+/**
+ * The additional memory costs of topic filters, in bytes. Each character takes up to two bytes, in both the
+ * filter and the set's key. A wildcard filter may need a branch in two tries.
+ */
 const FILTER_COSTS = Object.freeze({ character: 4, wildcard: 500, part: 150 });
 
-/** What a subscriber's filters take beyond `CLIENT_COSTS`: long ones, many wildcards, and the parts of narrowed ones. */
+/**
+ * Returns the memory that a subscriber's filters use beyond `CLIENT_COSTS`: for long filters, many wildcards,
+ * and filters that were split into their readable parts.
+ */
 export function extraBytesOf({ asked, filters, key }: Filters): number {
   const wildcards = filters.reduce((sum, { filter }) => sum + Number(/[+#]/.test(filter)), 0);
   return (
@@ -139,17 +204,26 @@ export function extraBytesOf({ asked, filters, key }: Filters): number {
   );
 }
 
-/** A pending pass over retained messages keeps its filters, even if the client has replaced or removed them. */
+/**
+ * Returns the memory held by a pending delivery of retained messages. It keeps its filters even after the
+ * client has replaced or removed them.
+ */
 export function passBytesOf({ filters, key }: Filters): number {
   return FILTER_COSTS.part * filters.length + FILTER_COSTS.character * key.length;
 }
 
-/** Every topic may be in use at once: it then has a meter, and a place in a checkpoint or in a round of retention. */
+/**
+ * The working memory reserved for each topic, because all topics may be active at once. An active topic has a
+ * rate meter, and an entry in a checkpoint or a retention pass.
+ */
 export const TOPIC_AT_WORK_BYTES = 550;
-/** A checkpoint copies new payloads three times, and this much of them can arrive during the one before. */
+/**
+ * The maximum memory reserved for a checkpoint's copies of payloads. A checkpoint copies new payloads three
+ * times, and this much can accumulate during the previous checkpoint.
+ */
 const COPIED_BYTES_MAX = 128 * MIB;
 
-/** The bytes that count against the limit: the state at rest, and the room to work on it. */
+/** Returns the bytes that the state counts against the memory limit: its idle size plus working memory. */
 export function chargedBytesOf(size: StateSize): number {
   const { memoryBytes, topicCount, reservedBytes = 0 } = size;
   return (
@@ -164,18 +238,24 @@ function copiedBytesOf({ outsideBytes, reservedBytes = 0 }: StateSize): number {
   return outsideBytes + reservedBytes;
 }
 
-/** The part of `chargedBytesOf(all)` that counts to a user. Its `memoryBytes` include the room to work on its topics. */
+/**
+ * Returns the part of `chargedBytesOf(all)` that is attributed to one user. `held.memoryBytes` already
+ * includes the working memory of the user's topics.
+ */
 export function chargedPartOf(held: Omit<StateSize, "topicCount">, all: StateSize): number {
   return held.memoryBytes + held.outsideBytes * Math.min(1, COPIED_BYTES_MAX / copiedBytesOf(all));
 }
 
-/** The bytes of state and clients at which a node is full. */
+/** Returns a node's memory limit: the combined size of state and clients at which it counts as full. */
 export function memoryLimitOf({ heapBytes, totalBytes }: GivenMemory): number {
   const heap = HEAP_SHARE * beyond(BASE_HEAP_BYTES, heapBytes);
   return Math.floor(Math.min(heap, TOTAL_SHARE * beyond(BASE_TOTAL_BYTES, totalBytes)));
 }
 
-/** A process too small for the base never fills its caches either. */
+/**
+ * Returns the memory left above the baseline, but at least an eighth of `bytes`: a process smaller than the
+ * baseline never fills its caches.
+ */
 function beyond(baseBytes: number, bytes: number): number {
   return Math.max(bytes - baseBytes, bytes / 8);
 }
@@ -187,7 +267,7 @@ export function canHold(given: GivenMemory, { memoryBytes, outsideBytes }: State
   );
 }
 
-/** The memory in which a state leaves room to grow. */
+/** Returns the memory that a node needs to hold a state of this size with headroom for growth. */
 export function memoryFor(size: StateSize): GivenMemory {
   const wantedBytes = ALLOWANCES.session * chargedBytesOf(size);
   return {
@@ -196,10 +276,13 @@ export function memoryFor(size: StateSize): GivenMemory {
   };
 }
 
-/** The program's own part of `BASE_HEAP_BYTES`, without caches and queues. */
+/** The part of `BASE_HEAP_BYTES` that the program itself uses, excluding caches and queues. */
 const PROGRAM_HEAP_BYTES = 32 * MIB;
 
-/** The heap that one large request may take, beside `usedBytes` of state and clients. A node over its limit still takes acknowledgements. */
+/**
+ * Returns the heap that one large request may use when state and clients use `usedBytes`. It is at least an
+ * eighth of the heap, so that a node over its limit still accepts acknowledgements.
+ */
 export function spareHeapBytesOf({ heapBytes }: GivenMemory, usedBytes: number): number {
   return Math.max(heapBytes - PROGRAM_HEAP_BYTES - usedBytes, heapBytes / 8);
 }
@@ -207,21 +290,25 @@ export function spareHeapBytesOf({ heapBytes }: GivenMemory, usedBytes: number):
 export interface JsonSize {
   readonly objects: number;
   readonly values: number;
-  /** Within strings. */
+  /** The total number of characters inside the JSON document's strings. */
   readonly characters: number;
 }
 
-/** The heap of a JSON body while its route works on it. A string may have two bytes a character, and be held three times. */
+/**
+ * Estimates the heap used while a route processes a JSON body. A string may take two bytes per character, and
+ * exist in three copies.
+ */
 export function bodyHeapBytes({ objects, values, characters }: JsonSize): number {
   return 100 * (objects + values) + 6 * characters;
 }
 
-/** A user or a grant of an access document has four to six values. */
+/** The number of JSON values assumed per user or grant in an access document. Each has four to six. */
 export const VALUES_PER_ENTRY = 6;
 
 /**
- * Users, grants, limits and issuers in one document or import. Each is held several times over until it is applied: parsed,
- * checked, as a change, in words for the audit, in the log and in the state.
+ * Returns the maximum number of users, grants, limits and issuers in one access document or import. Until it
+ * is applied, each entry exists in several copies: parsed, validated, as a change, as audit text, in the log
+ * and in the state.
  */
 export function documentEntriesMax({ heapBytes }: GivenMemory, spareHeapBytes = heapBytes): number {
   return Math.floor(Math.min(heapBytes / (2 * KIB), spareHeapBytes / KIB));

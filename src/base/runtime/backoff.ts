@@ -1,4 +1,4 @@
-/** Exponential backoff: the pause after `earlier` pauses in a row. It doubles from `firstMs` up to `maxMs`. */
+/** Returns the backoff delay after `earlier` consecutive retries. It doubles from `firstMs` up to `maxMs`. */
 export function exponentialBackoffMs(earlier: number, firstMs: number, maxMs: number): number {
   return Math.min(firstMs * 2 ** earlier, maxMs);
 }

@@ -1,4 +1,4 @@
-/** Reads the limits of Linux's control groups, versions 1 and 2. The limit of every group above a process applies too. */
+/** Reads CPU and memory limits from Linux cgroups v1 and v2. The limits of all ancestor cgroups apply too. */
 import { readFileSync } from "node:fs";
 import { posix } from "node:path";
 
@@ -21,14 +21,14 @@ export function cpuQuota(read: ReadFile = readIfPresent): number {
 }
 
 /**
- * The memory in bytes above which the kernel kills or throttles the process; `Infinity` without a limit.
- * The soft limit of version 1 does not count, because a process may exceed it.
+ * Returns the memory in bytes above which the kernel kills or throttles the process, or `Infinity` without a
+ * limit. The soft limit of cgroups v1 is ignored, because a process may exceed it.
  */
 export function memoryLimit(read: ReadFile = readIfPresent): number {
   const limits = [
     ...groupFolders("memory", read).flatMap((folder) => [
       read(`${folder}/memory.limit_in_bytes`),
-      // This also covers the groups above a container, which it cannot see.
+      // The hierarchical limit includes ancestor cgroups that are not visible from inside a container.
       /^hierarchical_memory_limit (\d+)$/m.exec(read(`${folder}/memory.stat`))?.[1],
     ]),
     ...groupFolders("", read).flatMap((folder) => [
@@ -39,12 +39,18 @@ export function memoryLimit(read: ReadFile = readIfPresent): number {
   return Math.min(...limits.map((text) => Number(text) || UNLIMITED));
 }
 
-/** The soft memory limits of version 1, in bytes. Docker and ECS call such a limit a memory reservation. */
+/**
+ * Returns the soft memory limits of cgroups v1, in bytes. Docker and ECS call such a limit a memory
+ * reservation.
+ */
 export function memoryReservations(read: ReadFile = readIfPresent): number[] {
   return groupFolders("memory", read).map((folder) => Number(read(`${folder}/memory.soft_limit_in_bytes`)));
 }
 
-/** The folders of this process's group and of all groups above it. `controller` is "" for version 2. */
+/**
+ * Returns the directories of this process's cgroup and of all its ancestors. `controller` is "" for cgroups
+ * v2.
+ */
 function groupFolders(controller: string, read: ReadFile): string[] {
   const lines = [...read("/proc/self/cgroup").matchAll(/^\d+:([^:]*):(\/.*)$/gm)];
   const own = lines.find(([, controllers = ""]) => controllers.split(",").includes(controller))?.[2] ?? "/";

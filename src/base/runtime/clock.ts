@@ -1,35 +1,35 @@
 /**
- * Port: time. Nothing outside this file and the protocol servers asks the system for the time or sets a timer, so that
- * a test or the simulator can be the clock.
+ * The interface for time and timers. Only this file and the protocol servers use the system's clock and
+ * timers directly, so that tests and the simulator can substitute their own.
  */
 
 import { uptime } from "node:os";
 import { type Scheduler, systemScheduler } from "../../../common/scheduler.js";
 
-/** Stops a timer; harmless when it has fired. */
+/** Cancels a timer. It does nothing if the timer has already fired. */
 export type Cancel = () => void;
 
 export interface Clock {
-  /** Wall clock, milliseconds since 1970. May jump. */
+  /** Returns the wall clock time in milliseconds since the Unix epoch. It may jump in either direction. */
   nowMs(): number;
-  /** Never goes back; milliseconds with a fraction, from an arbitrary start. */
+  /** Returns a time that never decreases, in fractional milliseconds since an arbitrary origin. */
   monotonicMs(): number;
   /** Runs `task` once after `delayMs`. Does not keep the process alive. */
   after(delayMs: number, task: () => void): Cancel;
   /** Runs `task` every `periodMs` until cancelled. Does not keep the process alive. */
   every(periodMs: number, task: () => void): Cancel;
-  /** Runs `task` once, after the input and output that are ready now have been handled. */
+  /** Runs `task` once, after pending I/O events have been handled, like `setImmediate`. */
   soon(task: () => void): Cancel;
-  /** For all long work that runs by this clock. */
+  /** The cooperative scheduler shared by all long-running work that uses this clock. */
   readonly scheduler: Scheduler;
 }
 
-/** The last reading of the uptime, and its monotonic time. */
+/** The last successful reading of the system uptime, and the monotonic time at which it was taken. */
 let lastUptime = { uptimeMs: 0, atMs: 0 };
 
 /**
- * Milliseconds since boot, including suspension, which the monotonic clock of Linux leaves out. Reading it needs a file descriptor; if that
- * fails, the last reading is advanced by the monotonic clock.
+ * Returns the milliseconds since boot, including time suspended, which Linux's monotonic clock omits. Reading
+ * the uptime needs a file descriptor; if that fails, the last reading is advanced by the monotonic clock.
  */
 export function systemUptimeMs(): number {
   const atMs = performance.now();
@@ -41,7 +41,7 @@ export function systemUptimeMs(): number {
   }
 }
 
-/** The longest period that a timer can have. */
+/** The longest delay that Node's timers support. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Keeps the process alive until cancelled. A process that waits only for timers of `Clock` would exit silently. */

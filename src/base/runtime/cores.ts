@@ -1,7 +1,10 @@
 import { availableParallelism } from "node:os";
 import { cpuQuota } from "./cgroups.js";
 
-/** Node 20 counts the cores that the process may run on, but not the quota of its container or service. */
+/**
+ * Returns the number of CPU cores that the process can use. It also applies the cgroup CPU quota, which Node
+ * 20's `availableParallelism` ignores.
+ */
 export function usableCores(): number {
   return Math.max(1, Math.min(availableParallelism(), Math.floor(cpuQuota())));
 }

@@ -1,4 +1,4 @@
-/** Closes several resources so that one failure leaves no other open. */
+/** A helper for closing several resources, so that a failure to close one does not leave the others open. */
 
 /** Runs the steps in order, even after a failure, and returns the errors. */
 export async function everyStep(steps: readonly (() => unknown)[]): Promise<readonly unknown[]> {

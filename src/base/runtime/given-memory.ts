@@ -1,4 +1,7 @@
-/** The memory that a node may use, by V8's flags, the container's limit and the budget that a host program gives it. */
+/**
+ * Determines the memory available to a node from V8's flags, the container's limit and the budget set by an
+ * embedding application.
+ */
 
 import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
@@ -9,7 +12,10 @@ const MIB = 1024 * 1024;
 /** V8's young generation is three times `--max-semi-space-size`. */
 export const SEMI_SPACES = 3;
 
-/** The heap's part of the memory of a worker or a thread. The rest is for buffers, TLS and Node itself. */
+/**
+ * The fraction of a worker's or thread's memory that is given to the heap. The rest is for buffers, TLS and
+ * Node itself.
+ */
 export const HEAP_SHARE = 0.75;
 
 interface Memory {
@@ -17,19 +23,24 @@ interface Memory {
   readonly totalBytes: number;
 }
 
-/** Each thread has its own copy of this module. */
+/**
+ * The memory budget set by `limitMemory`. It is per thread, because each thread loads its own copy of this
+ * module.
+ */
 let budget: Memory = { heapBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
 
 /**
- * For a node in a thread, which shares the process's memory with its host. V8's flags hold for all threads and override a thread's own
- * limits (nodejs/node 43991), so its heap may be smaller than the one that it was given.
+ * Sets the memory budget of an embedded node, whose thread shares the process with the host application. V8's
+ * flags apply to all threads and override a thread's own limits (nodejs/node 43991), so the actual heap may
+ * be smaller than requested.
  */
 export function limitMemory({ heapBytes, totalBytes }: Memory, hostFlags: string): void {
   const { maxOldGenerationSizeMb: old = 0, maxYoungGenerationSizeMb: young = 0 } = resourceLimits;
-  // V8 rounds it up to a power of two.
+  // V8 rounds the semi-space size up to a power of two.
   const semi = 2 ** Math.ceil(Math.log2(young / SEMI_SPACES));
   const limitBytes = getHeapStatistics().heap_size_limit;
-  // A host may have changed NODE_OPTIONS since its start, so its flags count only if the limit shows an effect.
+  // Use the host's flags only if they visibly changed the heap limit, because the host may have modified
+  // NODE_OPTIONS after startup.
   const flags = limitBytes === (old + SEMI_SPACES * semi) * MIB ? "" : hostFlags;
   const oldBytes = oldSpaceBytes(limitBytes, `--max-semi-space-size=${semi} ${flags}`);
   budget = { heapBytes: Math.min(heapBytes, oldBytes), totalBytes };
@@ -49,20 +60,29 @@ export function givenMemory(): Memory {
 /** Caches `containerBytes`, which reads several files. */
 let knownContainerBytes: number | undefined;
 
-/** The limit of the container or of a control group above it, or else the machine's memory. */
+/**
+ * Returns the memory limit of the container or of an ancestor cgroup, or the machine's memory if that is
+ * lower.
+ */
 export function containerBytes(): number {
   knownContainerBytes ??= Math.min(totalmem(), memoryLimit(), limitKnownToNode());
   return knownContainerBytes;
 }
 
-/** Node knows the limits of other systems too. On Linux it ignores parent groups, and takes a reservation for a limit. */
+/**
+ * Returns the memory limit reported by Node, which also covers systems other than Linux. On Linux, Node
+ * ignores ancestor cgroups, and reports a soft reservation as a limit, which is discarded here.
+ */
 function limitKnownToNode(): number {
-  // Without a limit Node gives 0, nothing or 2^64, depending on its version.
+  // Without a limit, Node returns 0, `undefined` or 2^64, depending on its version.
   const bytes = process.constrainedMemory();
   return bytes > 0 && !memoryReservations().includes(bytes) ? bytes : Number.POSITIVE_INFINITY;
 }
 
-/** V8's limit includes the young generation, which holds no state. It is a small part unless a flag has set one of the two sizes. */
+/**
+ * Estimates the size of V8's old generation. V8's heap limit includes the young generation, which holds no
+ * state, but is negligible unless a flag sets the size of either generation.
+ */
 export function oldSpaceBytes(heapLimitBytes: number, flags: string): number {
   const bytesOf = (space: string): number => {
     const given = flags.replaceAll("_", "-").matchAll(new RegExp(`--max-${space}-space-size=(\\d+)`, "g"));

@@ -1,24 +1,36 @@
 /**
- * The HTTP client. `roundTrip` makes one request, and `sendRequest` adds redirects and time-outs for calls to a node.
+ * The HTTP client. `roundTrip` makes one request, and `sendRequest` adds redirects and timeouts for calls to
+ * a node.
  *
- * Node's `fetch` is not used: it takes no CA, client certificate or resolver, its WebAssembly parser delays the exit of a short
- * command by 150 ms, and in Node 20.20 it lets the process end silently when a connection is closed as soon as it is accepted.
+ * Node's `fetch` is not used, for three reasons. It accepts no CA, client certificate or resolver. Its
+ * WebAssembly parser delays the exit of a short CLI command by 150 ms. In Node 20.20, it lets the process
+ * exit silently if the server closes a connection right after accepting it.
  */
 import http, { type Agent, type ClientRequest, type IncomingMessage, type RequestOptions } from "node:http";
 
 export interface RoundTrip extends RequestOptions {
   /**
-   * Opens the connections, with their TLS, and so decides what can be reached. The `Pool` in src/protocols/dial/ reaches only what
-   * the guard on addresses allows. Node's global agents go through the proxy of NODE_USE_ENV_PROXY, and no other agent does.
+   * The agent that opens the connections, including TLS, and so determines which servers are reachable.
+   * `Pool` in src/protocols/dial/ connects only to addresses that the address guard allows. Only Node's
+   * global agents use the proxy enabled by NODE_USE_ENV_PROXY.
    */
   readonly agent: Agent;
-  /** Ends each attempt with its body, and may listen to it. */
+  /**
+   * Called for each attempt to write the body and end the request. It may also attach listeners to the
+   * request.
+   */
   readonly send: (request: ClientRequest) => void;
-  /** A server may close an idle connection just as it is used again. After an error on such a connection, `true` sends again. */
+  /**
+   * Returns whether to resend the request after an error on a reused connection. A server may close an idle
+   * connection just as it is reused.
+   */
   readonly retriesStale?: (error: NodeJS.ErrnoException) => boolean;
 }
 
-/** Resolves with an answer of any status once its head has come. Throws at once for a header that cannot be sent. */
+/**
+ * Sends one HTTP request, and resolves when the response headers arrive, whatever the status. Throws
+ * synchronously if a request header is invalid.
+ */
 export function roundTrip(url: URL | string, trip: RoundTrip): Promise<IncomingMessage> {
   const { send, retriesStale, ...options } = trip;
   const request = http.request(url, options);
@@ -39,25 +51,31 @@ export function roundTrip(url: URL | string, trip: RoundTrip): Promise<IncomingM
 
 export interface HttpRequest {
   readonly method?: string;
-  /** Names are in lower case. Each character of a value is sent as one byte. */
+  /** The request headers, with lower-case names. Each character of a value is sent as one byte (Latin-1). */
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
   readonly signal?: AbortSignal;
-  /** The longest wait for the answer's head, and for each chunk of its body. */
+  /** The timeout for the response headers, and for each chunk of the response body. */
   readonly silenceMsMax: number;
-  /** Used for https addresses in place of Node's global agent. */
+  /** The agent to use for https URLs instead of Node's global agent. */
   readonly httpsAgent?: Agent | undefined;
-  /** `authorization` is the secret of a node on this machine. It goes through no proxy and follows no redirect. */
+  /**
+   * Whether the `authorization` header holds the secret of a node on this machine. If so, the header is never
+   * sent through a proxy or to a redirect target.
+   */
   readonly hasLocalSecret?: boolean;
 }
 
 export interface HttpAnswer {
   readonly head: Pick<IncomingMessage, "statusCode" | "statusMessage" | "headers">;
-  /** Read on demand, so a slow consumer slows the sender. Leaving the loop early closes the connection. */
+  /**
+   * The response body. It is read on demand, so a slow reader applies backpressure. Ending the iteration
+   * early closes the connection.
+   */
   readonly body: AsyncIterable<Buffer>;
 }
 
-/** The server sent nothing for `silenceMsMax`. */
+/** The timeout error for a server that sent nothing for `silenceMsMax`. */
 export class SilenceError extends Error {
   constructor(ms: number) {
     super(`no answer within ${Math.round(ms) / 1_000} s`);
@@ -65,18 +83,24 @@ export class SilenceError extends Error {
 }
 
 const CONNECT_MS_MAX = 10_000;
-/** Extends the wait for the head by the time of the upload, assuming 128 kbit/s. */
+/**
+ * The assumed upload rate, 128 kbit/s. The response timeout is extended by the time that the request body
+ * takes at this rate.
+ */
 const SENT_BYTES_PER_MS = 16;
-/** As in the Fetch Standard, 4.4. */
+/** The maximum number of redirects to follow, as in the Fetch Standard, 4.4. */
 const REDIRECTS_MAX = 20;
-/** These keep the method and the body (RFC 9110, 15.4). */
+/** The redirect statuses that preserve the request's method and body (RFC 9110, 15.4). */
 const SAME_METHOD_REDIRECTS: readonly number[] = [307, 308];
-/** These would turn a write into a GET, whose success would pass for that of the write. */
+/**
+ * The redirect statuses that are followed only for GET. They would turn a write into a GET, whose success
+ * would be mistaken for the write's.
+ */
 const GET_REDIRECTS: readonly number[] = [301, 302, 303];
 
 /**
- * Resolves with an answer of any status once its head has come, after following redirects. The request and the body
- * fail with the socket's error, a `SilenceError`, or the signal's reason.
+ * Sends a request, follows redirects, and resolves when the response headers arrive, whatever the status. The
+ * request and the reading of the body fail with the socket's error, a `SilenceError`, or the signal's reason.
  */
 export async function sendRequest(url: URL, request: HttpRequest, redirects = 0): Promise<HttpAnswer> {
   const head = await headOf(url, request).catch((error: unknown) => {
@@ -105,10 +129,10 @@ const directAgents: Record<string, Agent> = {};
  * A proxy would see the credentials, and would reach its own loopback address instead of ours.
  */
 export async function agentFor(url: URL, isLocal = false): Promise<Agent> {
-  // Loading TLS would slow the start of every command.
+  // Import node:https lazily, because loading TLS would slow the startup of every CLI command.
   const client = url.protocol === "https:" ? (await import("node:https")).default : http;
   if (!isLocal && !LOOPBACK.test(url.hostname)) return client.globalAgent;
-  // These are the options of the global agent.
+  // Use the same options as Node's global agent.
   const agent = directAgents[url.protocol] ?? new client.Agent({ keepAlive: true, timeout: 5_000 });
   directAgents[url.protocol] = agent;
   return agent;
@@ -118,11 +142,11 @@ async function headOf(url: URL, request: HttpRequest): Promise<IncomingMessage> 
   const { method, signal, silenceMsMax, httpsAgent } = request;
   const isEncrypted = url.protocol === "https:";
   const agent = (isEncrypted ? httpsAgent : undefined) ?? (await agentFor(url, request.hasLocalSecret));
-  // With a string as the body, Node would encode the headers as UTF-8 too.
+  // Convert a string body to bytes. Otherwise Node would encode the headers as UTF-8 too.
   const body = typeof request.body === "string" ? Buffer.from(request.body) : request.body;
   const headers = {
     accept: "*/*",
-    // Some firewalls refuse a request without it.
+    // Some firewalls reject requests without a User-Agent header.
     "user-agent": "jangada",
     ...request.headers,
     ...(body && { "content-length": body.length }),
@@ -137,8 +161,8 @@ async function headOf(url: URL, request: HttpRequest): Promise<IncomingMessage> 
 }
 
 /**
- * Nothing is written before the connection stands. So a timeout of `connect` proves that the request was not sent, and
- * a failed handshake has its own error code, which an earlier write would turn into EPROTO.
+ * Sends the request only once the connection is established. A connect timeout then proves that nothing was
+ * sent, and a failed TLS handshake keeps its own error code, which an earlier write would turn into EPROTO.
  */
 function endOnceConnected(asked: ClientRequest, connected: string, body: Uint8Array | undefined): void {
   asked.once("socket", (socket) => {
@@ -155,7 +179,10 @@ function endOnceConnected(asked: ClientRequest, connected: string, body: Uint8Ar
   });
 }
 
-/** The time that the consumer spends on a chunk does not count as silence. */
+/**
+ * Yields the chunks of a response body, with a timeout for each. The time that the caller spends on a chunk
+ * does not count toward the timeout.
+ */
 async function* chunksOf(answer: IncomingMessage, request: HttpRequest): AsyncGenerator<Buffer> {
   const { signal, silenceMsMax } = request;
   const watch = (): NodeJS.Timeout =>
@@ -175,7 +202,7 @@ async function* chunksOf(answer: IncomingMessage, request: HttpRequest): AsyncGe
   }
 }
 
-/** A whole body; `null` for one that is too long, whose connection is then closed. */
+/** Reads a whole body. If it exceeds `bytesMax`, closes the connection and returns `null`. */
 export async function readBody(body: AsyncIterable<Buffer>, bytesMax: number): Promise<Buffer | null> {
   const chunks: Buffer[] = [];
   let bytes = 0;
@@ -187,7 +214,7 @@ export async function readBody(body: AsyncIterable<Buffer>, bytesMax: number): P
   return Buffer.concat(chunks);
 }
 
-/** A whole body as UTF-8 text. */
+/** Reads a whole body as UTF-8 text. */
 export async function textOf(body: AsyncIterable<Buffer>): Promise<string> {
   return String(await readBody(body, Number.POSITIVE_INFINITY));
 }

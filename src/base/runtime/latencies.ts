@@ -1,4 +1,7 @@
-/** A Prometheus histogram of seconds. prom-client's looks up labels at every observation, and a publish makes three. */
+/**
+ * A lightweight Prometheus histogram of durations in seconds. prom-client's histogram looks up labels for
+ * every observation, and each publish makes three observations.
+ */
 
 export const LATENCY_BUCKETS = [
   0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10,
@@ -7,7 +10,7 @@ export const LATENCY_BUCKETS = [
 export class Latencies {
   readonly name: string;
   readonly #help: string;
-  /** Not cumulative; the last bucket has no upper bound. */
+  /** The number of observations in each bucket, not cumulative. The last bucket has no upper bound. */
   readonly #counts = new Float64Array(LATENCY_BUCKETS.length + 1);
   #sum = 0;
 
@@ -23,7 +26,7 @@ export class Latencies {
     this.#sum += seconds;
   }
 
-  /** The cumulative buckets, then the sum and the count. */
+  /** Returns the cumulative bucket counts, followed by the sum and the total count. */
   values(): readonly number[] {
     let count = 0;
     const buckets = Array.from(this.#counts, (inBucket) => {
@@ -33,7 +36,7 @@ export class Latencies {
     return [...buckets, this.#sum, count];
   }
 
-  /** In the text format of Prometheus. */
+  /** Returns the histogram in the Prometheus text exposition format. */
   text(): string {
     const { name } = this;
     const series = [...[...LATENCY_BUCKETS, "+Inf"].map((bound) => `bucket{le="${bound}"}`), "sum", "count"];

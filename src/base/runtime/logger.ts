@@ -1,23 +1,32 @@
-/** Port: the operator's log. JSON lines by pino, pretty on a terminal. */
+/**
+ * The logging interface and its pino implementation. The output is JSON lines, pretty-printed on a terminal.
+ */
 import { type DestinationStream, pino } from "pino";
 import { escaped } from "../../../common/format.js";
 
-/** Facts first, then the sentence: `log.warn({ peer }, "peer is unreachable")`. */
+/**
+ * A structured logger. Each method takes the fields and then the message:
+ * `log.warn({ peer }, "peer is unreachable")`.
+ */
 export interface Logger {
   debug(facts: object, text: string): void;
   info(facts: object, text: string): void;
   warn(facts: object, text: string): void;
   error(facts: object, text: string): void;
   fatal(facts: object, text: string): void;
-  /** For audit lines, which only the level `silent` holds back. Without it they are ordinary lines. */
+  /**
+   * The logger for audit events, which are written at every log level except `silent`. If absent, they are
+   * logged like other events.
+   */
   readonly audit?: Logger;
 }
 
 export type LogLevel = "debug" | "info" | "warn" | "error" | "fatal" | "silent";
 
 /**
- * A logger that writes JSON lines, to standard output unless a destination is given. JSON escapes only the ASCII
- * controls, so the other characters by which a client's text could command a terminal or forge a line are escaped here.
+ * Creates a logger that writes JSON lines, by default to standard output. JSON escapes only ASCII control
+ * characters, so this also escapes the other characters with which a client could control a terminal or forge
+ * a log line.
  */
 export function createLogger(
   level: LogLevel,
@@ -30,14 +39,17 @@ export function createLogger(
   return Object.assign(logger, { audit: logger.child({}, { level: level === "silent" ? level : "info" }) });
 }
 
-/** For a destination that parses the lines and prints them, and would so undo the escapes: they reach it as text. */
+/**
+ * Wraps a destination that parses and prints log lines, which would undo `\uXXXX` escapes. The escapes are
+ * doubled, so that they are printed literally.
+ */
 export function keepingEscapes(destination: DestinationStream): DestinationStream {
   return {
     write: (line) => destination.write(line.replace(/\\./g, (pair) => (pair === "\\u" ? "\\\\u" : pair))),
   };
 }
 
-/** Pino numbers its levels in tens. */
+/** The level names, indexed by pino's numeric level divided by ten. */
 const LEVELS = ["debug", "debug", "debug", "info", "warn", "error", "fatal"] as const;
 
 export interface LogLine {
@@ -46,7 +58,7 @@ export interface LogLine {
   readonly text: string;
 }
 
-/** Takes a line of `createLogger` apart, to pass it on to another logger. */
+/** Parses a line written by `createLogger`, so that it can be forwarded to another logger. */
 export function parseLine(line: string): LogLine {
   const { level, time: _time, msg, ...facts } = JSON.parse(line);
   return { level: LEVELS[level / 10] ?? "info", facts, text: msg };

@@ -1,4 +1,7 @@
-/** `localhost` is 127.0.0.1 to some programs and ::1 to others, so a loopback server listens on both, at one port. */
+/**
+ * Makes a loopback server listen on both 127.0.0.1 and ::1 with the same port, because clients resolve
+ * `localhost` to either.
+ */
 import type { Logger } from "./logger.js";
 
 /** The part of `net.Server` that is used here. */
@@ -17,7 +20,7 @@ export interface SecondAddressOptions {
   readonly logger: Pick<Logger, "warn"> | undefined;
 }
 
-/** Errors on a machine without IPv6, which deserve no warning. */
+/** The error codes with which listening on ::1 fails on a machine without IPv6. They are not logged. */
 const NO_SUCH_ADDRESS: ReadonlySet<string | undefined> = new Set(["EADDRNOTAVAIL", "EAFNOSUPPORT"]);
 
 /** Listens on the other loopback address too. Never rejects: the first address is enough to serve. */

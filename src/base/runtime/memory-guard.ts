@@ -1,26 +1,36 @@
 /**
- * Collects a thread's garbage before the kernel kills the process for it. V8 does not know the container's limit: it lets 64 MiB of dead
- * buffers gather in each thread, and keeps freed pages of its heap.
+ * Forces garbage collection before the kernel would kill the process for exceeding its memory limit. V8 is
+ * unaware of the container's limit: it lets 64 MiB of unreachable buffers accumulate in each thread, and
+ * keeps freed heap pages.
  */
 import { readFileSync } from "node:fs";
 import { getHeapStatistics } from "node:v8";
 import type { Cancel, Clock } from "./clock.js";
 
 const MIB = 1024 * 1024;
-/** For the program's own files, and for what is allocated between two looks. */
+/**
+ * The safety margin below the memory limit. It covers the program's mapped files and the allocations between
+ * two checks.
+ */
 const MARGIN_BYTES = 72 * MIB;
 const MARGIN_SHARE_MAX = 0.3;
-/** As fast as a backup makes garbage. The guard looks again before that could use up the room. */
+/**
+ * The assumed worst-case allocation rate, that of a backup. The next check is scheduled before this rate
+ * could exhaust the free memory.
+ */
 const GROWTH_BYTES_PER_MS = MIB / 4;
 const PERIOD_MS_MIN = 20;
 const PERIOD_MS_MAX = 30_000;
-/** A collection stops the thread, and is not worth it for less than this share of the limit. */
+/**
+ * The minimum amount of garbage, as a fraction of the memory limit, that justifies pausing the thread for a
+ * collection.
+ */
 const GARBAGE_SHARE_MIN = 1 / 32;
 
 export interface MemoryPorts {
-  /** Of the process, without the pages of files, which the kernel takes back. */
+  /** Returns the process's resident memory, excluding file-backed pages, which the kernel can reclaim. */
   usedBytes(): number;
-  /** Objects and buffers of this thread, alive or not. */
+  /** Returns the size of this thread's objects and buffers, including uncollected garbage. */
   allocatedBytes(): number;
   collect(): Promise<unknown>;
 }
@@ -52,7 +62,8 @@ const SYSTEM: MemoryPorts = {
     try {
       return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1] ?? 0);
     } catch {
-      // Only Linux has this file, and only Linux kills.
+      // Report no usage on other systems. Only Linux has this file, and only Linux kills a process at its
+      // memory limit.
       return 0;
     }
   },
@@ -60,7 +71,10 @@ const SYSTEM: MemoryPorts = {
     const { used_heap_size: heap, external_memory: buffers } = getHeapStatistics();
     return heap + buffers;
   },
-  /** A session within the thread opens no port, and unlike `--expose-gc` it needs no option at the start. */
+  /**
+   * Forces a garbage collection through an in-process inspector session. It opens no port and, unlike
+   * `--expose-gc`, needs no startup flag.
+   */
   async collect() {
     try {
       const session = new (await import("node:inspector/promises")).Session();
@@ -69,7 +83,7 @@ const SYSTEM: MemoryPorts = {
         .post("HeapProfiler.collectGarbage")
         .finally(() => setImmediate(() => session.disconnect()));
     } catch {
-      // Node can be built without its inspector.
+      // Skip the collection if Node was built without the inspector.
     }
   },
 };

@@ -1,5 +1,6 @@
 /**
- * Port and prom-client implementation of the numbers in GET /metrics. A name is `jangada_` + subject + unit, with `_total` for counters.
+ * The metrics interface behind `GET /metrics`, and its prom-client implementation. A metric's name is
+ * `jangada_` + subject + unit, followed by `_total` for counters.
  */
 
 import { readdir, stat } from "node:fs/promises";
@@ -8,17 +9,17 @@ import { systemScheduler } from "../../../common/scheduler.js";
 import { TIMER_MS_MAX } from "./clock.js";
 import { Latencies } from "./latencies.js";
 
-/** One bound counter. */
+/** A counter whose label values are already set. */
 export interface Count {
   inc(by?: number): void;
 }
 
-/** A counter that can be read: `$SYS` reports the same totals as the metrics. */
+/** A counter whose value can be read, so that the `$SYS` topics report the same totals as the metrics. */
 export interface Total extends Count {
   readonly total: number;
 }
 
-/** One bound histogram. */
+/** A histogram whose label values are already set. */
 export interface Timing {
   observe(value: number): void;
 }
@@ -31,13 +32,16 @@ export interface ProtocolMetrics {
   readonly bytesIn: Total;
   readonly messagesOut: Total;
   readonly bytesOut: Total;
-  /** Connections that were opened. */
+  /** The total number of connections opened. */
   readonly connections: Total;
-  /** Requests or packets refused, by stable code. */
+  /** Counts a rejected request or packet under its error code. */
   refused(code: string): void;
-  /** Messages that a subscriber did not get, by reason (every drop the broker makes is counted). */
+  /**
+   * Counts messages that were not delivered to a subscriber, by reason. Every message that the broker drops
+   * is counted.
+   */
   dropped(reason: string, messages: number): void;
-  /** The dropped messages of all reasons. */
+  /** Returns the total number of dropped messages across all reasons. */
   droppedTotal(): number;
 }
 
@@ -45,21 +49,27 @@ type Labelled = Iterable<readonly [string, number]>;
 
 export interface Metrics {
   protocol(name: ProtocolName): ProtocolMetrics;
-  /** Seconds from submit to applied, per command. */
+  /** The time from submitting a command until it is applied, in seconds. */
   readonly publishSeconds: Timing;
-  /** Seconds from commit on this node to hand-over to live subscribers, per flush. */
+  /**
+   * The time from commit on this node until messages are handed to live subscribers, in seconds. It is
+   * observed once per flush.
+   */
   readonly deliverySeconds: Timing;
-  /** Seconds of one durable append to the Raft log. */
+  /** The duration of one durable append to the Raft log, in seconds. */
   readonly logAppendSeconds: Timing;
   readonly logAppends: Count;
   readonly snapshots: Count;
-  /** Snapshots that peers sent and that were installed. */
+  /** The number of snapshots received from peers and installed. */
   readonly snapshotsInstalled: Count;
-  /** Changes of leader, or to no leader, as this node sees them. */
+  /** The number of leader changes that this node has observed, including the loss of the leader. */
   readonly leaderChanges: Count;
-  /** Messages that retention dropped on this node while a session or a share needed them. */
+  /**
+   * The number of messages that retention removed on this node while a session or shared subscription still
+   * needed them.
+   */
   readonly sessionMessagesLost: Count;
-  /** This node's wall clock was set by more than a second. */
+  /** The number of times that this node's wall clock jumped by more than a second. */
   readonly wallClockJumps: Count;
   /** Adds a gauge that is read at each scrape. */
   gauge(name: string, help: string, read: () => number): void;
@@ -67,11 +77,17 @@ export interface Metrics {
   gauges(name: string, help: string, label: string, read: () => Labelled | Promise<Labelled>): void;
   /** Adds a counter with one label whose totals the caller keeps, read at each scrape. A lower value counts as a reset. */
   totals(name: string, help: string, label: string, read: () => Labelled): void;
-  /** Adds the gauges of the event loop's delay. */
+  /** Adds the event loop delay gauges. `take` is called once per scrape. */
   loopDelays(take: () => Delays): void;
-  /** A counter's value for each set of labels; or a histogram's cumulative buckets, then its sum and count. */
+  /**
+   * Returns a metric's current values: one per label set for a counter, or the cumulative buckets, sum and
+   * count for a histogram.
+   */
   values(name: string): Promise<readonly number[]>;
-  /** The exposition text and its content type. With `isWanted`, the other metrics are not even read. */
+  /**
+   * Returns the metrics in the Prometheus exposition format, with the content type. Metrics that `isWanted`
+   * rejects are not collected.
+   */
   expose(
     isWanted?: (name: string, isGauge: boolean) => boolean,
   ): Promise<{ readonly text: string; readonly contentType: string }>;
@@ -80,19 +96,24 @@ export interface Metrics {
 const DELAY_FIGURES = ["min", "max", "mean", "stddev", "p50", "p90", "p99"] as const;
 const delayName = (figure: string): string => `nodejs_eventloop_lag_${figure}_seconds`;
 
-/** Of the event loop, in seconds. */
+/** Statistics of the event loop delay, in seconds. */
 export type Delays = Readonly<Record<(typeof DELAY_FIGURES)[number], number>>;
 
 let ofProcess: Registry | undefined;
 
-/** Made once: prom-client starts a timer and an observer of the garbage collector for them, and cannot stop either. */
+/**
+ * Returns the registry of default process metrics. It is created only once, because prom-client starts a
+ * timer and a GC observer that cannot be stopped.
+ */
 function processMetrics(): Registry {
   if (ofProcess === undefined) {
     ofProcess = new Registry();
     collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: TIMER_MS_MAX });
-    // Its gauges of the delay would wake the process a hundred times a second.
+    // Remove prom-client's event loop delay gauges, whose sampling would wake the process 100 times per
+    // second.
     for (const figure of DELAY_FIGURES) ofProcess.removeSingleMetric(delayName(figure));
-    // Prometheus keeps `_total` for counters, so its checker refuses these gauges. Without a type, their names can stay.
+    // Mark these gauges as untyped, so that they can keep their names. Prometheus reserves `_total` for
+    // counters, and its checker would reject them.
     for (const metric of ofProcess.getMetricsAsArray())
       if (/^nodejs_active_\w+_total$/.test(metric.name)) Object.assign(metric, { type: "untyped" });
     replaceOpenDescriptors(ofProcess);
@@ -100,7 +121,7 @@ function processMetrics(): Registry {
   return ofProcess;
 }
 
-/** Each scrape begins a new sample. */
+/** Registers the event loop delay gauges. Each scrape reports the period since the previous scrape. */
 function addLoopDelays(registry: Registry, take: () => Delays): void {
   const collect = (): void => {
     const delays = take();
@@ -114,7 +135,10 @@ function addLoopDelays(registry: Registry, take: () => Delays): void {
   });
 }
 
-/** prom-client lists the descriptors on the main thread, which would hold up a node with many clients at each scrape. */
+/**
+ * Replaces prom-client's `process_open_fds` gauge with an asynchronous one. The original lists file
+ * descriptors on the main thread, which stalls a node with many clients at each scrape.
+ */
 function replaceOpenDescriptors(registry: Registry): void {
   const name = "process_open_fds";
   if (registry.getSingleMetric(name) === undefined) return;
@@ -124,7 +148,7 @@ function replaceOpenDescriptors(registry: Registry): void {
     help: "Number of open file descriptors.",
     registers: [registry],
     async collect() {
-      // Listing needs a descriptor too. Without one the last figure stays.
+      // Keep the previous value on failure: listing the descriptors itself needs a free descriptor.
       await openDescriptors().then(
         (count) => this.set(count),
         () => undefined,
@@ -133,13 +157,16 @@ function replaceOpenDescriptors(registry: Registry): void {
   });
 }
 
-/** Since Linux 6.2 the directory's size is their number. A list includes its own descriptor. */
+/**
+ * Returns the number of open file descriptors. Since Linux 6.2, that is the size of /proc/self/fd. Otherwise
+ * the directory is listed, and the listing's own descriptor is subtracted.
+ */
 async function openDescriptors(): Promise<number> {
   const directory = "/proc/self/fd";
   return (await stat(directory)).size || (await readdir(directory)).length - 1;
 }
 
-/** Real metrics in a registry of their own (several nodes may live in one process, in tests). */
+/** Creates a node's metrics in a separate registry, because tests run several nodes in one process. */
 export function createMetrics(): Metrics {
   const registry = Registry.merge([processMetrics()]);
   const registers = [registry];
@@ -217,13 +244,17 @@ function outputsOf(registry: Registry, timings: readonly Latencies[]): Pick<Metr
   };
 }
 
-/** Several gauges look at every client, and together they would stall the node. */
+/**
+ * Collects metrics one by one, yielding to the event loop when needed. Several gauges iterate over all
+ * clients, and together they would stall the node.
+ */
 async function readInTurns(registry: Registry, metrics: readonly { name: string }[]): Promise<string[]> {
   const texts: Promise<string>[] = [];
   for (const { name } of metrics) {
     if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     const text = registry.getSingleMetricAsString(name);
-    // A failure must not count as unhandled while the others are being read.
+    // Prevent an unhandled rejection while the other metrics are being collected. `Promise.all` reports the
+    // error below.
     text.catch(() => undefined);
     texts.push(text);
   }
@@ -232,7 +263,7 @@ async function readInTurns(registry: Registry, metrics: readonly { name: string 
 
 class Sum implements Total {
   total = 0;
-  /** A series appears with its first count, as prom-client's own do. */
+  /** Whether the counter was ever incremented. As in prom-client, its series is exported only after that. */
   isCounted = false;
 
   inc(by = 1): void {
@@ -241,7 +272,10 @@ class Sum implements Total {
   }
 }
 
-/** A counter for each protocol that is one addition. prom-client's hashes its labels at every count, twice for each subscriber in a flush. */
+/**
+ * Registers a per-protocol counter whose increment is a plain addition. prom-client's counter hashes its
+ * labels on every increment, which happens twice per subscriber in a flush.
+ */
 function sumsOf(totals: Metrics["totals"], name: string, help: string): (protocol: ProtocolName) => Total {
   const sums = { mqtt: new Sum(), http: new Sum() };
   totals(name, help, "edge", function* () {
@@ -251,7 +285,7 @@ function sumsOf(totals: Metrics["totals"], name: string, help: string): (protoco
   return (protocol) => sums[protocol];
 }
 
-/** The metrics that are read at each scrape. */
+/** Returns the methods that register metrics whose values come from a callback at each scrape. */
 function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "totals"> {
   return {
     gauge(name, help, read) {

@@ -1,15 +1,27 @@
 /** The process's limit of open files, and the part of it that is left for sockets. */
 import { readFileSync } from "node:fs";
 
-/** Standard streams, event loop, listeners, lock, lmdb, snapshots and briefly open files. */
+/**
+ * The file descriptors reserved for standard streams, the event loop, listeners, the lock file, LMDB,
+ * snapshots and briefly opened files.
+ */
 const OWN_FILES = 64;
-/** A segment of messages and its index. */
+/** Each message segment has a data file and an index file. */
 const FILES_PER_SEGMENT = 2;
-/** The store keeps 48 open and closes the others (src/store/messages/segment-catalog.ts); some more are being read or written. */
+/**
+ * The maximum number of open message segments. The store caches 48 (src/store/messages/segment-catalog.ts),
+ * and a few more may be open for reads or writes.
+ */
 const SEGMENTS_OPEN_MAX = 64;
-/** All log segments are open, and the log grows to this many snapshot intervals while a member receives a snapshot. */
+/**
+ * The maximum length of the Raft log in snapshot intervals, reached while a member receives a snapshot. All
+ * log segments stay open.
+ */
 const LOG_SNAPSHOTS_MAX = 8;
-/** Allowed even under a very low limit, so that the node can serve at all. */
+/**
+ * The number of sockets allowed even under a very low open file limit, so that the node can still serve
+ * clients.
+ */
 const SOCKETS_MIN = 16;
 
 /** The settings that determine how many files the node itself keeps open. */
@@ -20,7 +32,10 @@ export interface FileNeeds {
   readonly logSegmentBytes: number;
 }
 
-/** The ceiling of the process (RLIMIT_NOFILE; Node raises the soft one to the hard one); `Infinity` where it cannot be read. */
+/**
+ * Returns the process's open file limit (RLIMIT_NOFILE), or `Infinity` if it cannot be read. Node raises the
+ * soft limit to the hard limit.
+ */
 export function openFilesMax(readLimits = () => readFileSync("/proc/self/limits", "utf8")): number {
   try {
     const found = /^Max open files\s+(\d+)\s/m.exec(readLimits());
@@ -30,7 +45,10 @@ export function openFilesMax(readLimits = () => readFileSync("/proc/self/limits"
   }
 }
 
-/** How many sockets there may be under a ceiling of open files. */
+/**
+ * Returns how many sockets fit within the open file limit `filesMax`, after reserving descriptors for the
+ * node's own files.
+ */
 export function socketsWithin(filesMax: number, needs: FileNeeds): number {
   const segments = Math.min(
     SEGMENTS_OPEN_MAX,

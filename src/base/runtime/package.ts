@@ -1,9 +1,12 @@
-/** This program's package: its directory, however deep the build put this file, and its version. */
+/**
+ * Finds the root directory and the version of this program's npm package, wherever the build placed this
+ * file.
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-/** `null` when the program was taken out of its package. */
+/** Returns the nearest ancestor directory that contains a package.json, or `null` if there is none. */
 export function packageRoot(): string | null {
   for (let at = dirname(fileURLToPath(import.meta.url)); ; at = dirname(at)) {
     if (existsSync(join(at, "package.json"))) return at;
@@ -11,14 +14,20 @@ export function packageRoot(): string | null {
   }
 }
 
-/** A thread's script, which build/bundle.js makes. To be read at the start, because an upgrade may remove the files of a running node. */
+/**
+ * Returns the source of a worker thread's script, built by build/bundle.js. Call it at startup, because an
+ * upgrade may remove the files while the node runs.
+ */
 export function threadProgram(name: "hash" | "chores"): string {
   return readFileSync(join(packageRoot() ?? "", "dist", `${name}-worker.cjs`), "utf8");
 }
 
 let ownVersion: string | undefined;
 
-/** For example `1.0.0`; "unknown" without a package.json. Read once, because an upgrade replaces that file under a running node. */
+/**
+ * Returns the package version, such as `1.0.0`, or "unknown" without a package.json. It is cached, because an
+ * upgrade replaces that file while the node runs.
+ */
 export function version(): string {
   ownVersion ??= readVersion();
   return ownVersion;

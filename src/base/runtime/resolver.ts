@@ -1,18 +1,22 @@
 /**
- * Looks up the names of endpoints, login services and issuers as the system does, with its hosts file and search domains. Such a look-up
- * blocks a thread of the pool that also writes the Raft log, and cannot be cancelled. Node lets look-ups have half of the pool, by default
- * two threads. All these names share one of them, so that the names of peers are still found while another name server hangs.
+ * Resolves the host names of endpoints, login services and issuers with the system resolver, including its
+ * hosts file and search domains. A lookup cannot be cancelled, and blocks a thread of the pool that also
+ * writes the Raft log. Node allows lookups half of that pool, two threads by default. This module uses only
+ * one, so that peers' names still resolve while another DNS server hangs.
  */
 import { lookup } from "node:dns/promises";
 import { isIP, type LookupFunction } from "node:net";
 import { type Clock, systemClock } from "./clock.js";
 
-/** Gives a name's IP addresses, or rejects. It may take any time. An urgent name is one for which a client waits. */
+/**
+ * Resolves a host name to its IP addresses, or rejects. It has no timeout. `isUrgent` prioritizes a lookup
+ * that a client is waiting for.
+ */
 export type Resolve = (name: string, isUrgent?: boolean) => Promise<readonly string[]>;
 
-/** After this time, the answer to a name's last look-up stands in for one that has not come. */
+/** How long to wait for a DNS lookup before falling back to the name's previous result. */
 const PATIENCE_MS = 1_000;
-/** Names that are remembered, and names that wait. */
+/** The maximum number of cached host names, and of pending lookups. */
 const NAMES_MAX = 20_000;
 
 interface Known {
@@ -20,7 +24,10 @@ interface Known {
   readonly wasSlow: boolean;
 }
 
-/** Calls `resolve` for one name at a time. Callers that ask for the same name share a look-up. */
+/**
+ * Wraps `resolve` so that only one lookup runs at a time. Concurrent callers for the same name share a
+ * lookup.
+ */
 export function oneAtATime(resolve: Resolve, clock: Clock): Resolve {
   const known = new Map<string, Known>();
   const asked = new Map<string, Promise<readonly string[]>>();
@@ -30,7 +37,8 @@ export function oneAtATime(resolve: Resolve, clock: Clock): Resolve {
 
   function beginNext(): void {
     const names = [...urgent, ...waiting.keys()].filter((it) => waiting.has(it));
-    // A name whose server hangs must not keep the others waiting again and again.
+    // Prefer names whose last lookup was fast, so that a hanging DNS server does not delay the others
+    // repeatedly.
     const name = names.find((it) => known.get(it)?.wasSlow !== true) ?? names[0];
     isBusy = name !== undefined;
     if (name === undefined) return;
@@ -72,13 +80,19 @@ export function oneAtATime(resolve: Resolve, clock: Clock): Resolve {
   };
 }
 
-/** One for the process, as the thread pool is. */
+/**
+ * The system resolver, limited to one lookup at a time. It is a singleton because the whole process shares
+ * one thread pool.
+ */
 export const systemResolve: Resolve = oneAtATime(
   async (name) => (await lookup(name, { all: true })).map(({ address }) => address),
   systemClock,
 );
 
-/** The option `lookup` of a connection for which a login waits. */
+/**
+ * A `lookup` option for sockets that resolves with priority. It is for connections that a client's
+ * authentication is waiting on.
+ */
 export const urgentLookup: LookupFunction = (host, { all }, done) => {
   systemResolve(host, true).then(
     (addresses) => {

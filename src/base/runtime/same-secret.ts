@@ -1,4 +1,6 @@
-/** Compares in constant time, so that the time of an answer says nothing about a secret. */
+/**
+ * Compares two secrets in constant time, so that the response time reveals nothing about the expected secret.
+ */
 import { timingSafeEqual } from "node:crypto";
 
 export function isSameSecret(given: Uint8Array, expected: Uint8Array): boolean {

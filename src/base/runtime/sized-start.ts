@@ -1,9 +1,12 @@
-/** The options of Node that fit a process to its memory and its cores. They take effect only at its start. */
+/**
+ * Chooses Node flags and allocator settings to suit the available memory and CPU cores. They take effect only
+ * at process startup.
+ */
 import { type GivenMemory, memoryBounds } from "../limits/limits.js";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
-/** Below this, memory counts for more than the processor's time. */
+/** With less memory than this, the process is tuned to save memory rather than CPU time. */
 const SMALL_BYTES = 512 * MIB;
 const NEWEST_KNOWN_NODE = 26;
 
@@ -12,7 +15,10 @@ export interface Start {
   readonly env: NodeJS.ProcessEnv;
 }
 
-/** `given` with what it lacks. An operator's own choice always stands. */
+/**
+ * Returns the `given` Node flags and environment with tuning defaults added. Values that the operator has set
+ * are never overridden.
+ */
 export function sizedStart(
   given: Start,
   { heapBytes, totalBytes }: GivenMemory,
@@ -21,24 +27,29 @@ export function sizedStart(
 ): Start {
   const { semiSpaceBytes, oldSpaceBytes } = memoryBounds(totalBytes);
   const flags = [given.env["NODE_OPTIONS"], ...given.execArgv].join(" ").replaceAll("_", "-");
-  // An operator who has sized the young generation tunes the rest too. An option that a later Node has dropped would keep the node from starting.
+  // Skip GC tuning if the operator has sized the young generation, and so presumably tunes the rest. Also
+  // skip it on newer Node versions, where a removed flag would prevent startup.
   const mayTune = !flags.includes("--max-semi-space-size") && nodeMajor <= NEWEST_KNOWN_NODE;
   const wanted = {
     ...(oldSpaceBytes < heapBytes && { "--max-old-space-size": oldSpaceBytes / MIB }),
-    // Node's default grows to 64 MiB.
+    // Limit the semi-space, which by default grows to 64 MiB.
     "--max-semi-space-size": semiSpaceBytes / MIB,
-    // V8 would collect a fleet's heap each time that it has grown by a tenth, and at other times let it grow fourfold. Every full collection
-    // delays messages.
+    // Fix the heap growth between full collections, each of which delays messages. With many clients, V8's
+    // own choice varies from 10% to fourfold.
     ...(mayTune && totalBytes >= SMALL_BYTES && { "--heap-growing-percent": 80 }),
-    // V8 may take the messages of a first backlog for long-lived, and then makes all later ones in the old generation for good.
+    // Disable pretenuring. After one backlog, V8 may decide that messages are long-lived, and allocate all
+    // later ones in the old generation.
     ...(mayTune && { "--no-allocation-site-pretenuring": null }),
-    // With Node's four helper threads on few cores, the serving thread waits for a processor during each collection.
+    // Limit V8's helper threads. With Node's default of four on few cores, the main thread waits for a CPU
+    // during each garbage collection.
     "--v8-pool-size": Math.max(1, Math.min(4, cores - 1)),
   };
   const allocator = {
-    // glibc's pools seldom shrink. Few of them need less memory, but one that the serving thread shares with the chores grows with each packing.
+    // glibc's malloc arenas rarely shrink, so fewer arenas use less memory. However, an arena that the main
+    // thread shares with the maintenance thread grows with each compression run.
     MALLOC_ARENA_MAX: totalBytes < SMALL_BYTES ? "2" : "16",
-    // Larger buffers go back to the system at once. Each read of a socket takes 64 KiB, and mapping those adds a seventh to a publish's time.
+    // Buffers above this size are mapped separately, and return to the system when freed. Each socket read
+    // allocates 64 KiB, and mapping those buffers makes a publish a seventh slower.
     MALLOC_MMAP_THRESHOLD_: String(totalBytes < SMALL_BYTES ? 12 * KIB : 68 * KIB),
     MALLOC_TRIM_THRESHOLD_: String(2 * MIB),
   };

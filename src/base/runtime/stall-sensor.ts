@@ -1,6 +1,6 @@
 /**
- * Notices that the event loop was held up, by the delay of one timer. It logs and counts each stall with its cause and its job, gives the
- * figures of the delay, and tells how long a request may have lain unread.
+ * Detects event loop stalls by measuring how late a timer fires. It logs and counts each stall with its cause
+ * and the running job, provides delay statistics, and estimates how long a request may have waited unread.
  */
 import { createHistogram } from "node:perf_hooks";
 import { takeNotes } from "../../../common/job-notes.js";
@@ -10,14 +10,25 @@ import type { Delays, Metrics } from "./metrics.js";
 import type { ThreadMeter, ThreadTimes } from "./thread-times.js";
 
 const STALL_MS_MIN = 100;
-/** A stall is measured by a timer's delay, so it may have been longer by up to one period. */
+/**
+ * The sampling interval while the event loop is busy. A stall may be up to one interval longer than measured.
+ */
 const BUSY_PERIOD_MS = 20;
-/** Frequent timers would cost a node at rest more than its other work. Short stalls go unseen then. */
+/**
+ * The sampling interval while the node is idle. It misses short stalls, but a frequent timer would cost an
+ * idle node more than all its other work.
+ */
 const IDLE_PERIOD_MS = 1_000;
 const BUSY_SHARE = 0.1;
-/** After a stall of more than this, requests look new although they have waited. Within as long again, the sockets have been read. */
+/**
+ * After a stall longer than this, incoming requests are assumed to have waited in their sockets. The
+ * assumption lasts for the same time again, by which all sockets have been read.
+ */
 const UNREAD_MS = 1_000;
-/** A machine that stalls all the time must not fill the log. The metrics count every stall. */
+/**
+ * The rate limit on log lines about stalls, so that constant stalls cannot flood the log. The metrics still
+ * count every stall.
+ */
 const LINES_PER_MINUTE_MAX = 20;
 
 const CAUSES = {
@@ -35,7 +46,7 @@ interface Reading extends ThreadTimes {
   readonly collectingMs: number;
 }
 
-/** The simulator has none of these. */
+/** The dependencies for diagnosing and reporting stalls. The simulator omits them. */
 export interface StallReports {
   readonly meter: () => ThreadMeter;
   readonly logger: Pick<Logger, "info">;
@@ -46,7 +57,7 @@ export class StallSensor {
   readonly #clock: Clock;
   readonly #reports: StallReports | undefined;
   readonly #totals = new Map(Object.keys(CAUSES).map((cause) => [cause, { count: 0, seconds: 0 }]));
-  /** In microseconds, of the busy periods. */
+  /** A histogram of event loop delays in microseconds, recorded only while the loop is busy. */
   readonly #delays = createHistogram();
   #idleDelayMs = 0;
   #meter: ThreadMeter | undefined;
@@ -56,11 +67,14 @@ export class StallSensor {
   #periodMs = IDLE_PERIOD_MS;
   #second = { atMs: 0, activeMs: 0 };
   #minute = { atMs: 0, lines: 0 };
-  /** When each job was last seen. */
+  /** The monotonic time at which each background job was last seen running. */
   readonly #jobs = new Map<string, number>();
   /** The end of the last stall of the event loop. */
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
-  /** The last stall of over `UNREAD_MS`, until the sockets have been read. */
+  /**
+   * The most recent stall longer than `UNREAD_MS`. It is reset to `null` once the sockets have had time to be
+   * read.
+   */
   #unread: { readonly sinceMs: number; readonly untilMs: number } | null = null;
 
   constructor(clock: Clock, reports?: StallReports) {
@@ -87,19 +101,23 @@ export class StallSensor {
     this.#meter = undefined;
   }
 
-  /** For how long a request that is read now may have waited, less up to a period; 0 unless a long stall has just ended. */
+  /**
+   * Returns how long a request that is read now may have waited in its socket, or 0 unless a long stall has
+   * just ended. The result may be too low by one sampling interval.
+   */
   unreadMs(): number {
     const nowMs = this.#clock.monotonicMs();
     if (this.#unread !== null) return nowMs - this.#unread.sinceMs;
     return nowMs - this.#dueMs > UNREAD_MS ? nowMs - this.#dueMs : 0;
   }
 
-  /** Takes the time of each durable append to the log. */
+  /** Records the duration of a durable append to the Raft log, and reports a disk stall if it was slow. */
   appended(seconds: number): void {
     const ms = 1_000 * seconds;
     if (ms < STALL_MS_MIN || this.#meter === undefined) return;
     const nowMs = this.#clock.monotonicMs();
-    // A write also looks slow if its result had to wait for the event loop, whose timer may not have run yet.
+    // Do not blame the disk if an event loop stall delayed the write's completion. The timer may not have
+    // detected that stall yet.
     const isLoopLate = nowMs - this.#dueMs > ms / 2;
     if (!isLoopLate && this.#stalledUntilMs < nowMs - ms / 2) this.#report("disk", ms, {});
   }
@@ -121,7 +139,7 @@ export class StallSensor {
     else this.#delays.record(Math.max(1, Math.round(1_000 * lateMs)));
     if (meter === undefined) this.#wait();
     else if (lateMs < STALL_MS_MIN) this.#goOn(meter);
-    // Node tells of the garbage collections at the end of the turn.
+    // Defer the analysis, because Node reports garbage collections only at the end of the event loop turn.
     else this.#cancel = this.#clock.soon(() => this.#stalled(meter));
   };
 
@@ -133,7 +151,7 @@ export class StallSensor {
     const collectingMs = meter.collectingMs() - last.collectingMs;
     this.#stalledUntilMs = this.#clock.monotonicMs();
     const ms = this.#stalledUntilMs - this.#dueMs;
-    // A collection's time includes its waits for a processor.
+    // The reported GC time includes time spent waiting for a CPU, so cap it to avoid counting that twice.
     const collectedMs = Math.min(collectingMs, Math.max(runningMs, ms - waitingMs));
     const parts: [Cause, number][] = [
       ["work", runningMs - collectedMs],
@@ -158,7 +176,7 @@ export class StallSensor {
     this.#wait();
   }
 
-  /** Returns the longest piece of work since the last call. */
+  /** Records which jobs have run since the last call, and returns the longest synchronous piece of work. */
   #readNotes(nowMs: number): { readonly job: string; readonly ms: number } {
     const { jobs, longest } = takeNotes();
     for (const job of jobs) this.#jobs.set(job, nowMs);
@@ -181,7 +199,10 @@ export class StallSensor {
     this.#reports?.logger.info(facts, `stall: ${CAUSES[cause]}`);
   }
 
-  /** One stall of an idle loop shows as the maximum, and does not become the 99th percentile. */
+  /**
+   * Returns the event loop delay statistics and resets them. Delays measured while idle affect only the
+   * maximum, so that a single stall does not become the 99th percentile.
+   */
   #takeDelays(): Delays {
     const delays = this.#delays;
     const seconds = (microseconds: number): number => (delays.count === 0 ? 0 : microseconds / 1e6);

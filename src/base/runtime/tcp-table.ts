@@ -1,19 +1,29 @@
 /**
- * The connections whose peer has stopped acknowledging, from Linux's table of TCP sockets. TCP itself gives them up only after
- * 15 minutes: its keep-alive rests while bytes are unacknowledged, and Node cannot set `TCP_USER_TIMEOUT`.
+ * Finds connections whose peer has stopped acknowledging data, using Linux's table of TCP sockets. TCP closes
+ * them only after 15 minutes: keep-alive probes are not sent while data is unacknowledged, and Node cannot
+ * set `TCP_USER_TIMEOUT`.
  */
 import { readFile } from "node:fs/promises";
 import { type Socket, SocketAddress } from "node:net";
 import { endianness } from "node:os";
 
-/** The pause before a retransmission doubles from 200 ms or more, so these take at least 25 s. A full window counts as none. */
+/**
+ * The number of retransmissions at which a peer counts as unresponsive. They take at least 25 s, because the
+ * timeout doubles from 200 ms or more. A full receive window does not count as retransmitting.
+ */
 const RETRANSMITS_MIN = 7;
-/** An established connection with retransmissions: its local port, its peer's address and port, and their number. */
+/**
+ * Matches an established connection with retransmissions in /proc/net/tcp. It captures the local port, remote
+ * address, remote port and retransmission count.
+ */
 const ROW = /^ *\d+: \w+:(\w+) (\w+):(\w+) 01 \S+ \S+ (?!0{8})(\w+)/gm;
 
 export type Ends = Pick<Socket, "localPort" | "remoteAddress" | "remotePort">;
 
-/** Resolves with a test for connections. On other systems it is true of none. */
+/**
+ * Reads the kernel's TCP table, and returns a predicate for whether a connection's peer is unresponsive. On
+ * systems other than Linux, the predicate is always false.
+ */
 export async function findUnanswered(
   read = (path: string): Promise<string> => readFile(path, "latin1"),
 ): Promise<(ends: Ends) => boolean> {
@@ -33,7 +43,10 @@ function numberOf(hex = ""): number {
   return Number.parseInt(hex, 16);
 }
 
-/** The table has words of 32 bits in the machine's byte order. */
+/**
+ * Converts a hex address from /proc/net/tcp to an IP address string. The input consists of 32-bit words in
+ * host byte order.
+ */
 function addressOf(hex: string): string {
   const bytes = Buffer.from(hex, "hex");
   if (endianness() === "LE") bytes.swap32();

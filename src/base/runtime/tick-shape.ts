@@ -1,6 +1,7 @@
 /**
- * Keeps `process.nextTick` fast. A full garbage collection while no tick is pending drops the hidden class of Node's tick objects, and V8 then builds
- * every later one on its slow path. That costs an HTTP publish about 15% on Node 20. One tick object that stays alive keeps the class.
+ * Keeps `process.nextTick` fast by keeping one tick object alive. Otherwise, a full garbage collection with
+ * no tick pending discards the hidden class of Node's tick objects, and V8 creates all later ones on its slow
+ * path. That slows an HTTP publish by about 15% on Node 20.
  */
 import { executionAsyncResource } from "node:async_hooks";
 

@@ -1,7 +1,10 @@
 import { firstIndex, firstIndexFrom } from "../../../common/search.js";
 import { stemsOf } from "./topic-name.js";
 
-/** Returns the topics of a list in name order that begin as the filter does before its first wildcard. */
+/**
+ * Returns the topics whose names start with the part of `filter` before its first wildcard. `sorted` must be
+ * ordered by name.
+ */
 export function prefixRange<Topic extends { readonly name: string }>(
   sorted: readonly Topic[],
   filter: string,

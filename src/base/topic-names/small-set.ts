@@ -1,12 +1,19 @@
 /**
- * Sets that mostly have one element and then store it directly: a `Set` of one is several times larger than the rest of
- * a filter or a topic broker. `Held` is the form for a field, `SmallSet` wraps it in the methods of a set.
+ * Sets optimized for a single element, which they store directly: a one-element `Set` is several times larger
+ * than the filter or topic broker that owns it. `Held` is the raw representation, and `SmallSet` wraps it in
+ * a set interface.
  */
 
-/** Two elements or more. */
+/**
+ * The representation of a small set with two or more elements. The subclass distinguishes it from a single
+ * element.
+ */
 export class Several<Value> extends Set<Value> {}
 
-/** Nothing, one element, or several; an element is never undefined. */
+/**
+ * A compact set: `undefined` if empty, the element itself if there is one, and otherwise a `Several`.
+ * Elements cannot be `undefined`.
+ */
 export type Held<Value> = Value | Several<Value> | undefined;
 
 export function withValue<Value>(held: Held<Value>, value: Value): Value | Several<Value> {
@@ -23,15 +30,21 @@ export function withoutValue<Value>(held: Held<Value>, value: Value): Held<Value
   return last;
 }
 
-/** In the order in which they were added. */
+/** Returns the elements of a compact set in insertion order. */
 export function valuesOf<Value>(held: Held<Value>): Iterable<Value> {
   if (held instanceof Several) return held;
   return held === undefined ? [] : [held];
 }
 
-/** May be changed during iteration; a deleted element is not visited. */
+/**
+ * A set that stores a single element without allocating a `Set`. It may be modified during iteration, and
+ * deleted elements are not visited.
+ */
 export class SmallSet<Value extends NonNullable<unknown>> implements Iterable<Value> {
-  /** Stays a `Several` until it is empty, so that running iterators remain valid. */
+  /**
+   * The elements. Once this is a `Several`, it stays one until it is empty, so that active iterators remain
+   * valid.
+   */
   #held: Held<Value>;
 
   get size(): number {

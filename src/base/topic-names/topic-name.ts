@@ -6,7 +6,7 @@ const PLUS = 0x2b;
 const HASH = 0x23;
 const DOLLAR = 0x24;
 
-/** UTF-8 length without building the bytes; the text is well-formed. */
+/** Returns the UTF-8 length of `text` without encoding it. `text` must not contain unpaired surrogates. */
 export function utf8Bytes(text: string): number {
   let bytes = 0;
   for (let i = 0; i < text.length; i += 1) {
@@ -38,21 +38,31 @@ export function isPrintable(name: string): boolean {
   return !UNPRINTABLE.test(name);
 }
 
-/** Length, depth, nothing unprintable (MQTT-1.5.3-2), no unpaired surrogate (MQTT-1.5.3-1). */
+/**
+ * Checks the rules common to topic names and filters: length, number of levels, no unprintable characters
+ * (MQTT-1.5.3-2) and no unpaired surrogates (MQTT-1.5.3-1).
+ */
 function isPlausible(text: string): boolean {
   if (text.length === 0 || text.length > limits.topicBytesMax) return false;
   if (!isPrintable(text) || !text.isWellFormed()) return false;
-  // Most names are too short to pass either limit: a unit of UTF-16 takes at most three bytes.
+  // Skip counting bytes and levels for names too short to exceed the limits. A UTF-16 code unit takes at most
+  // three bytes.
   const fits = 3 * text.length <= limits.topicBytesMax || utf8Bytes(text) <= limits.topicBytesMax;
   return fits && (text.length < limits.topicLevelsMax || levels(text) <= limits.topicLevelsMax);
 }
 
-/** Whether messages may be published to `name`: no wildcards (MQTT-3.3.2-2). Names under `$` are the broker's own, but for the state of a bridge. */
+/**
+ * Returns whether clients may publish to `name`. It must have no wildcards (MQTT-3.3.2-2). Names that start
+ * with `$` are reserved for the broker, except for a bridge's state topic.
+ */
 export function isTopicName(name: string): boolean {
   return isPlausible(name) && !isWildcard(name) && (!name.startsWith("$") || bridgeOf(name) !== null);
 }
 
-/** Whether a topic of this name may exist: one that clients publish to, or one of dead letters, of an alarm, of a client's comings and goings or of a user's pins, which they only read. */
+/**
+ * Returns whether a stored topic may have this name. That includes the topics that clients publish to, and
+ * the read-only topics for dead letters, alarms, client connection events and dashboard pins.
+ */
 export function isStoredName(name: string): boolean {
   return (
     isTopicName(name) ||
@@ -67,14 +77,17 @@ export const CLIENTS_PREFIX = "$clients/";
 
 const PINS_PREFIX = "$pins/";
 
-/** The characters that mean something in a topic are percent-encoded. */
+/** Escapes text for use as one topic level, by percent-encoding `%`, `/`, `+` and `#`. */
 const levelOf = (text: string): string => text.replace(/[%/+#]/g, encodeURIComponent);
 
 export function clientTopicOf(clientId: string): string {
   return CLIENTS_PREFIX + levelOf(clientId);
 }
 
-/** On an open cluster all share one topic. No user's name begins with `@`. */
+/**
+ * Returns the topic that stores a user's dashboard pins. Without authentication, all clients share
+ * `$pins/@everyone`, which cannot collide because user names never start with `@`.
+ */
 export function pinsTopicOf(user: string): string {
   return PINS_PREFIX + levelOf(user || "@everyone");
 }
@@ -85,7 +98,7 @@ export function isPinsTopic(name: string): boolean {
 
 export const ALARMS_PREFIX = "$alarms/";
 
-/** `$alarms/RULE/TOPIC`. */
+/** Returns whether `name` is a valid alarm topic of the form `$alarms/RULE/TOPIC`. */
 export function isAlarmTopic(name: string): boolean {
   return name.startsWith(ALARMS_PREFIX) && levels(name) > 2 && isPlausible(name) && !isWildcard(name);
 }
@@ -96,17 +109,26 @@ function isOwnTopic(name: string, prefix: string): boolean {
 
 export const REPLY_PREFIX = "$reply/";
 
-/** Whether a publish to this name is the reply to a request. No such topic ever exists. */
+/**
+ * Returns whether `name` is a `$reply/...` address, to which the reply to a request is published. It is never
+ * created as a topic.
+ */
 export function isReplyTopic(name: string): boolean {
   return name.charCodeAt(0) === DOLLAR && /^\$reply\/[\w-]{1,64}$/.test(name);
 }
 
-/** A topic or a path as logs may show it: a reader of the log could otherwise answer the request. */
+/**
+ * Redacts the secret of a `$reply/` topic in text that will be logged. Anyone who reads the log could
+ * otherwise reply to the request.
+ */
 export function withoutReplySecret(text: string): string {
   return text.replace(/((?:\$|%24)reply(?:\/|%2F))[\w-]+/gi, "$1...");
 }
 
-/** Follows a prefix in a deletion. It cannot occur in the name of a topic. */
+/**
+ * The marker appended to a prefix to delete all topics with that prefix. It is unambiguous because topic
+ * names cannot contain it.
+ */
 export const ANY_SUFFIX = "#";
 
 export const DEAD_PREFIX = "$dead/";
@@ -131,7 +153,10 @@ export function consumerOfDeadTopic(topic: string): string | null {
 
 const BRIDGE_STATE = /^\$SYS\/broker\/connection\/([^/]+)\/state$/;
 
-/** The client id in `$SYS/broker/connection/ID/state`, where a bridge of mosquitto says whether it is up; `null` for any other name. */
+/**
+ * Returns the client id in `$SYS/broker/connection/ID/state`, the topic on which a mosquitto bridge reports
+ * whether it is connected. Returns `null` for any other topic.
+ */
 export function bridgeOf(name: string): string | null {
   return BRIDGE_STATE.exec(name)?.[1] ?? null;
 }
@@ -141,7 +166,7 @@ export function isTopicFilter(filter: string): boolean {
   return isPlausible(filter) && !MISPLACED_WILDCARD.test(filter);
 }
 
-/** A `#` or `+` with a neighbour in its level, or a level after `#`. */
+/** Matches a `#` or `+` that is not alone in its level, or a `#` that is not the last level. */
 export const MISPLACED_WILDCARD = /[^/][#+]|[#+][^/]|#\//;
 
 /** Whether a shared subscription may have this name: not empty, without a separator or a wildcard (MQTT-4.8.2-1, MQTT-4.8.2-2). */
@@ -179,7 +204,10 @@ export function filterMatches(filter: string, name: string): boolean {
   return n === name.length;
 }
 
-/** The prefixes below `prefix` under which the filters can match: in order, none within another. `a/#` matches `a` too. */
+/**
+ * Returns the name prefixes to scan for topics that start with `prefix` and may match the filters. The result
+ * is sorted and has no overlaps. `a/#` yields `a`, because it also matches the topic `a`.
+ */
 export function stemsOf(filters: readonly string[], prefix: string): readonly string[] {
   const all = filters
     .map((filter) => filter.replace(/(?:\+.*|\/?#)$/s, ""))

@@ -6,7 +6,7 @@
 import { type Held, valuesOf, withoutValue, withValue } from "./small-set.js";
 import { filterMatches, isWildcard } from "./topic-name.js";
 
-/** A filter that shares its remaining levels with no other. */
+/** A trie leaf: one filter whose remaining levels are not shared with any other filter. */
 class Leaf<Value> {
   readonly filter: string;
   held: Held<Value>;
@@ -20,9 +20,12 @@ class Leaf<Value> {
 type Slot<Value> = Branch<Value> | Leaf<Value>;
 
 class Branch<Value> {
-  /** The levels that all its filters have after the one that leads here, each with a slash behind it. */
+  /**
+   * The compressed path: the levels that all filters in this branch have in common after the level that leads
+   * to it. Each level ends with a slash.
+   */
   stem = "";
-  /** By level. */
+  /** The children for literal levels, keyed by level name. */
   #named: Map<string, Slot<Value>> | null = null;
   #any: Slot<Value> | undefined;
   /** Values of the filters that end here. */
@@ -35,7 +38,10 @@ class Branch<Value> {
     return this.#named === null && this.#any === undefined && here === undefined && below === undefined;
   }
 
-  /** The only child, fit to take this branch's place, if the branch holds nothing else; otherwise the branch. */
+  /**
+   * Returns the node that should replace this branch: its only child, with the stems merged, if the branch
+   * holds nothing else. Otherwise returns the branch itself.
+   */
   collapsed(): Slot<Value> {
     const children = (this.#named?.size ?? 0) + Number(this.#any !== undefined);
     if (children !== 1 || this.here !== undefined || this.below !== undefined) return this;
@@ -79,7 +85,7 @@ export class TopicTrie<Value extends NonNullable<unknown>> {
   readonly #exact = new Map<string, Held<Value>>();
   readonly #root = new Branch<Value>();
 
-  /** Adds a value under a valid filter; the same pair twice counts once. */
+  /** Adds a value under a valid filter. Adding the same pair again has no effect. */
   add(filter: string, value: Value): void {
     if (isWildcard(filter)) plant(this.#root, filter, value);
     else {
@@ -118,7 +124,10 @@ function collect<Value>(held: Held<Value>, found: Set<Value>): void {
   if (held !== undefined) for (const value of valuesOf(held)) found.add(value);
 }
 
-/** The end of the level that starts at `at`. After the last level, `at` is `text.length + 1`. */
+/**
+ * Returns the end index of the topic level that starts at `at`. Callers pass `text.length + 1` when they are
+ * past the last level.
+ */
 function levelEnd(text: string, at: number): number {
   const end = text.indexOf("/", at);
   return end === -1 ? text.length : end;
@@ -153,7 +162,7 @@ function plant<Value>(root: Branch<Value>, filter: string, value: Value): void {
   branch.here = withValue(branch.here, value);
 }
 
-/** The first levels of a stem, as far as the filter has the same from `at` on. */
+/** Returns the leading whole levels of `stem` that equal the levels of `filter` starting at index `at`. */
 function sharedLevels(stem: string, filter: string, at: number): string {
   let length = 0;
   for (let nth = 0; nth < stem.length && at + nth <= filter.length; nth += 1) {
@@ -163,7 +172,10 @@ function sharedLevels(stem: string, filter: string, at: number): string {
   return stem.slice(0, length);
 }
 
-/** The branch at `length` characters of the stem: a new one above this, unless the stem ends there. */
+/**
+ * Splits a branch after `length` characters of its stem, and returns the new parent branch. Returns `branch`
+ * itself if the stem ends there.
+ */
 function splitAt<Value>(branch: Branch<Value>, length: number): Branch<Value> {
   const { stem } = branch;
   if (length === stem.length) return branch;
@@ -174,7 +186,10 @@ function splitAt<Value>(branch: Branch<Value>, length: number): Branch<Value> {
   return fork;
 }
 
-/** A branch that holds the leaf, whose levels from `at` on are below it. */
+/**
+ * Creates a branch that contains the leaf's filter. `at` is the index in the filter of the first level below
+ * the new branch.
+ */
 function forkAt<Value>(leaf: Leaf<Value>, at: number): Branch<Value> {
   const { filter, held } = leaf;
   const fork = new Branch<Value>();
@@ -185,7 +200,10 @@ function forkAt<Value>(leaf: Leaf<Value>, at: number): Branch<Value> {
   return fork;
 }
 
-/** `at` is where the levels below the branch begin. */
+/**
+ * Removes a filter's value from the subtree, and prunes empty nodes. `at` is the index in `filter` of the
+ * first level below `branch`.
+ */
 function uproot<Value>(branch: Branch<Value>, filter: string, at: number, value: Value): void {
   if (at > filter.length) {
     branch.here = withoutValue(branch.here, value);
@@ -223,7 +241,10 @@ function visit<Value>(branch: Branch<Value>, name: string, at: number, found: Se
   if (wildcardsMatch) follow(branch.any, name, end + 1, found);
 }
 
-/** Where the name goes on after the levels from `at` on that match the stem; -1 if they do not. */
+/**
+ * Matches `stem` against the levels of `name` from index `at`. Returns the index after the matched levels, or
+ * -1 on a mismatch.
+ */
 function afterStem(stem: string, name: string, at: number): number {
   let next = at;
   for (let nth = 0; nth < stem.length; nth += 1) {
