@@ -77,7 +77,7 @@ const CASES: readonly Case[] = [
   put({ paused: true }, '"paused"'),
   put({ body: "payload" }, "needs `to`"),
   put({ as: "@admins" }, "not of a @group"),
-  put({ as: "stranger" }, "grant the user the right"),
+  put({ as: "stranger" }, "grant the user permission"),
   ...[0, 10_001, 1.5, "16"].map((maxOpen) =>
     put({ maxOpen }, "maxOpen: must be a whole number from 1 to 10000"),
   ),

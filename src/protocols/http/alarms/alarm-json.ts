@@ -19,16 +19,24 @@ const condition = z.string('expected one condition, such as "temperature > -15"'
 export const alarmBody = z
   .strictObject({
     filter: z.string("expected a topic filter, such as shops/+/freezer"),
-    silent: duration.nullish().describe("Raises an alarm for a topic without a message for so long."),
-    when: condition.nullish().describe("In place of `silent`: raises an alarm while this condition holds."),
-    for: duration.nullish().describe("How long `when` has to hold."),
+    silent: duration
+      .nullish()
+      .describe("Raises an alarm when a topic receives no message for this duration."),
+    when: condition
+      .nullish()
+      .describe("Raises an alarm while this condition is true. A rule has either `when` or `silent`."),
+    for: duration
+      .nullish()
+      .describe("How long the `when` condition must be true before the alarm is raised."),
     until: condition
       .nullish()
-      .describe("Clears the alarm. Left out, it is cleared when `when` does not hold."),
+      .describe(
+        "The condition that clears the alarm. By default, the alarm clears when `when` is no longer true.",
+      ),
     where: z
       .union([condition, z.array(condition)])
       .nullish()
-      .describe("Only messages that meet all of these count."),
+      .describe("Restricts the rule to messages that meet all of these conditions."),
   })
   .meta({ id: "AlarmSettings" });
 
@@ -79,10 +87,12 @@ const watchSchema = z
     topic: z.string(),
     state: z
       .enum(["raised", "waiting", "normal"])
-      .describe('"waiting": `when` holds, but not for long enough yet.'),
+      .describe("The topic's alarm state. `waiting` means that `when` is true, but not yet for long enough."),
     since: timestamp.nullable().describe("When the silence or the condition began."),
     value: z.union([z.number(), z.string()]).nullable(),
-    unreadable: z.boolean().describe("The last message had no value that the rule can compare."),
+    unreadable: z
+      .boolean()
+      .describe("Whether the topic's last message had no value that the rule can compare."),
   })
   .meta({ id: "AlarmTopic" });
 
@@ -92,7 +102,7 @@ export const alarmSchema = settingsSchema
     complete: z
       .boolean()
       .describe(
-        "False if setting the rule was interrupted before it watched all present topics: set it again.",
+        "False if setting the rule was interrupted before all existing topics were watched. In that case, set the rule again.",
       ),
     watched: count,
     raised: count,
@@ -100,7 +110,9 @@ export const alarmSchema = settingsSchema
     unreadable: count,
     topics: z
       .array(watchSchema)
-      .describe("The raised ones, then the unreadable ones, then those that wait; at most `limit`."),
+      .describe(
+        "Up to `limit` topics: first those with a raised alarm, then unreadable ones, then waiting ones.",
+      ),
   })
   .meta({ id: "Alarm" });
 

@@ -39,22 +39,24 @@ const NAMED_MAX = 100;
 const LISTED_MAX = 100_000;
 
 const ALL = { tag: "alarms", requires: "admin" } as const;
-const ONE = { ...ALL, params: { name: z.string().describe("The rule's name.") } } as const;
+const ONE = { ...ALL, params: { name: z.string().describe("The name of the alarm rule.") } } as const;
 const CHANGE_ERRORS = ["alarm_not_found", "upgrade_pending", ...WRITE_ERRORS] as const;
 
 const limit = (usual: number, most: number) =>
-  z.int().min(0).max(most).default(usual).describe("The most topics that are listed for a rule.");
+  z.int().min(0).max(most).default(usual).describe("The maximum number of topics to list per rule.");
 
 const changeSchema = z
   .object({
     dryRun: z.boolean(),
     rule: settingsSchema,
-    previous: settingsSchema.nullable().describe("The rule that is replaced."),
-    topics: count.describe("The present topics that the rule watches."),
-    raised: count.describe("Those whose alarm is raised now, unless the rule is muted."),
-    waiting: count.describe("Those for which `when` holds, but not for long enough yet."),
-    unreadable: count.describe("Those whose last message has no value that the rule can compare."),
-    raisedTopics: z.array(z.string()).describe(`The first ${NAMED_MAX} of the raised ones.`),
+    previous: settingsSchema.nullable().describe("The rule that this request replaces, if any."),
+    topics: count.describe("The number of existing topics that the rule watches."),
+    raised: count.describe("The number of topics whose alarm is raised now, unless the rule is muted."),
+    waiting: count.describe("The number of topics for which `when` is true, but not yet for long enough."),
+    unreadable: count.describe(
+      "The number of topics whose last message has no value that the rule can compare.",
+    ),
+    raisedTopics: z.array(z.string()).describe(`The first ${NAMED_MAX} topics with a raised alarm.`),
     warnings: z.array(z.string()),
   })
   .meta({ id: "AlarmChange" });
@@ -162,7 +164,7 @@ export const alarmRoutes: readonly Route[] = [
     query: { limit: limit(20, NAMED_MAX), consistency },
     answer: {
       status: 200,
-      description: "The rules by their names.",
+      description: "The alarm rules, sorted by name.",
       body: z.object({ alarms: z.array(alarmSchema) }).meta({ id: "Alarms" }),
     },
     errors: ["no_leader"],
@@ -185,7 +187,7 @@ export const alarmRoutes: readonly Route[] = [
     path: "/alarms/:name",
     summary: "Shows an alarm rule, with the topics that are raised, unreadable or about to be raised",
     query: { limit: limit(1_000, LISTED_MAX), consistency },
-    answer: { status: 200, description: "The rule.", body: alarmSchema },
+    answer: { status: 200, description: "The alarm rule.", body: alarmSchema },
     errors: ["alarm_not_found", "no_leader"],
     async handle({ params, query }, context) {
       await awaitConsistency(context, query);
@@ -198,12 +200,12 @@ export const alarmRoutes: readonly Route[] = [
     operationId: "setAlarm",
     method: "PUT",
     path: "/alarms/:name",
-    summary: "Adds an alarm rule, or replaces it whole; alarms are published to $alarms/NAME/TOPIC",
+    summary: "Creates or replaces an alarm rule; its alarms are published to $alarms/NAME/TOPIC",
     // Limit concurrency, because each request reads the last message of every matching topic.
     atOnce: 2,
-    query: { dryRun: flag.describe("Only tells which alarms would be raised now.") },
+    query: { dryRun: flag.describe("Reports which alarms would be raised now, without setting the rule.") },
     body: alarmBody,
-    answer: { status: 200, description: "What the rule finds.", body: changeSchema },
+    answer: { status: 200, description: "The rule and the current state of its topics.", body: changeSchema },
     errors: ["too_many_alarms", ...CHANGE_ERRORS],
     async handle({ params: { name }, query: { dryRun }, body, request }, context) {
       const settings = settingsOf(name, body);
@@ -244,9 +246,9 @@ export const alarmRoutes: readonly Route[] = [
     operationId: "muteAlarm",
     method: "POST",
     path: "/alarms/:name/mute",
-    summary: "Raises no alarm of a rule for a while; what is still wrong afterwards is raised then",
+    summary: "Mutes an alarm rule for a period; alarms whose cause persists are raised when the period ends",
     body: z
-      .strictObject({ for: duration.describe('Such as "8h". "0" ends the muting.') })
+      .strictObject({ for: duration.describe('How long to mute the rule, such as "8h". "0" unmutes it.') })
       .meta({ id: "AlarmMuting" }),
     answer: { status: 200, description: "The rule, without its topics.", body: alarmSchema },
     errors: CHANGE_ERRORS,

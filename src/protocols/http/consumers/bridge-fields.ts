@@ -35,7 +35,9 @@ const mapping = z
   .strictObject({
     pattern: z
       .string()
-      .describe("A filter, to which the prefixes are put; if it is empty, they are whole topics."),
+      .describe(
+        "A topic filter that is appended to each prefix. If it is empty, the prefixes are complete topic names.",
+      ),
     direction: z.enum(["out", "in", "both"]),
     localPrefix: prefix.optional(),
     prefix: prefix.optional(),
@@ -43,59 +45,81 @@ const mapping = z
       .enum(["keep", "drop"])
       .optional()
       .describe(
-        "With `drop`, its messages cross only while the link is up. The default is `keep`, or `drop` with `cleanSession`, under which only outgoing messages can be kept.",
+        "What happens to this mapping's messages while the bridge is disconnected: `keep` delivers them later, and `drop` discards them. The default is `keep`. With `cleanSession`, the default is `drop` and only outgoing messages can be kept.",
       ),
   })
   .meta({ id: "BridgeMapping" });
 
 const fields = {
-  prefix: prefix.describe("How a bridge's topics begin at the other broker."),
-  localPrefix: prefix.describe("How they begin here instead; `filters` and `in` must begin with it."),
+  prefix: prefix.describe("The prefix of the bridged topics on the remote broker."),
+  localPrefix: prefix.describe(
+    "The prefix of the bridged topics on this cluster. Each filter in `filters` and `in` must begin with it.",
+  ),
   in: z
     .array(z.string(), `must be a list of up to ${FILTERS_MAX} topic filters, such as ["commands/#"]`)
     .max(FILTERS_MAX)
-    .describe("The topics that a bridge fetches, named as they are here."),
+    .describe(
+      "The topic filters that the bridge receives from the remote broker, written with their local names.",
+    ),
   mappings: z
     .array(mapping)
     .max(2 * FILTERS_MAX)
     .describe(
-      "Topics with prefixes of their own. The first that matches decides, before `filters` and `in`.",
+      "Topic mappings with their own prefixes. The first matching mapping applies, and takes precedence over `filters` and `in`.",
     ),
   fallbacks: z
     .array(z.string())
     .max(FALLBACKS_MAX)
-    .describe("More addresses of the same broker, which are tried in turn."),
+    .describe("Additional URLs of the remote broker, which are tried in order."),
   clientId: printable(MQTT_MAX)
     .min(1, "must not be empty; leave it out to get one")
-    .describe("`jangada-NAME-` and 8 random hex digits unless it is set; a later PUT keeps it."),
-  username: printable(MQTT_MAX).describe("For the other broker."),
-  password: upToBytes(MQTT_MAX).describe("Shown as `***`, which on input keeps the present one."),
-  ca: z.string().describe("PEM: the authorities to trust instead of the public ones."),
-  cert: z.string().describe("PEM: the client certificate, with its intermediates."),
-  key: z.string().describe("PEM: its key. Shown as `***`, which on input keeps the present one."),
-  verifyHostname: z.boolean().describe("False accepts a trusted certificate for another name."),
-  alpn: printable(255).describe("The ALPN protocol name that the other broker asks for."),
-  protocol: z.enum(PROTOCOLS).describe("`auto`, the default, tries 5.0 and then 3.1.1."),
+    .describe(
+      "The bridge's MQTT client id. Defaults to `jangada-NAME-` plus 8 random hex digits. A later PUT that omits it keeps the current id.",
+    ),
+  username: printable(MQTT_MAX).describe("The user name for the remote broker."),
+  password: upToBytes(MQTT_MAX).describe(
+    "The password for the remote broker. Responses show `***`; send that to keep the current password.",
+  ),
+  ca: z.string().describe("The CA certificates to trust instead of the public ones, in PEM format."),
+  cert: z
+    .string()
+    .describe("The client certificate for mutual TLS (mTLS), with its intermediates, in PEM format."),
+  key: z
+    .string()
+    .describe(
+      "The private key of the client certificate, in PEM format. Responses show `***`; send that to keep the current key.",
+    ),
+  verifyHostname: z
+    .boolean()
+    .describe("If false, the bridge accepts a trusted certificate that was issued for another host name."),
+  alpn: printable(255).describe("The ALPN protocol name that the remote broker requires."),
+  protocol: z
+    .enum(PROTOCOLS)
+    .describe("The bridge's MQTT version. The default, `auto`, tries 5.0 and then 3.1.1."),
   keepAliveSeconds: z
     .int(`must be a whole number of seconds from 1 to ${MQTT_MAX}`)
     .min(1)
     .max(MQTT_MAX)
-    .describe("30 unless it is set."),
+    .describe("The bridge's MQTT keep-alive interval. Defaults to 30 seconds."),
   cleanSession: z
     .boolean()
     .describe(
-      "True drops the messages of an outage in both directions, except outgoing ones whose mapping says `keep`.",
+      "If true, messages published while the bridge is disconnected are dropped in both directions, except outgoing messages whose mapping has `outage` set to `keep`.",
     ),
-  outgoingRetain: z.boolean().describe("False sends all messages without the retain flag."),
+  outgoingRetain: z
+    .boolean()
+    .describe("If false, the bridge clears the retain flag on all outgoing messages."),
   notifications: z
     .enum(NOTIFICATIONS)
     .describe(
-      "Where the bridge keeps a retained 1 or 0 for its link: nowhere (the default), here, or on both sides.",
+      "Where the bridge publishes its connection state as a retained 1 or 0: nowhere (the default), on this cluster, or on both brokers.",
     ),
   notificationTopic: printable(limits.topicBytesMax).describe(
-    "`$SYS/broker/connection/CLIENTID/state` unless it is set.",
+    "The topic for the bridge's connection state. Defaults to `$SYS/broker/connection/CLIENTID/state`.",
   ),
-  roundRobin: z.boolean().describe("False returns from a fallback to `to` as soon as that answers again."),
+  roundRobin: z
+    .boolean()
+    .describe("If false, the bridge switches from a fallback back to `to` as soon as that URL is reachable."),
 };
 
 type Nullish = { [Name in keyof typeof fields]: z.ZodOptional<z.ZodNullable<(typeof fields)[Name]>> };
@@ -112,11 +136,22 @@ export const bridgeState = {
   link: z
     .object({
       connected: z.boolean(),
-      since: timestamp.nullable().describe("When the link came up or went down; null before the first try."),
-      protocol: z.string().nullable().describe("`5.0` or `3.1.1`; null without a connection."),
+      since: timestamp
+        .nullable()
+        .describe("When the bridge last connected or disconnected. Null before the first attempt."),
+      protocol: z
+        .string()
+        .nullable()
+        .describe("The MQTT version in use, `5.0` or `3.1.1`. Null while disconnected."),
     })
     .optional()
-    .describe("Only a bridge has it. Its settings are shown to administrators alone."),
-  received: z.int().min(0).optional().describe("Messages that came in by a bridge."),
-  refused: z.int().min(0).optional().describe("Messages that came in and could not be stored."),
+    .describe(
+      "The connection state, present only for a bridge. A bridge's settings are shown only to administrators.",
+    ),
+  received: z.int().min(0).optional().describe("The number of messages that the bridge has received."),
+  refused: z
+    .int()
+    .min(0)
+    .optional()
+    .describe("The number of messages that the bridge received but could not store."),
 };

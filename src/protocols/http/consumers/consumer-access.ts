@@ -16,11 +16,13 @@ export const consumerParams = {
     .refine((name) => problemOfName(name) === null, {
       error: ({ input }) => problemOfName(String(input)) ?? "",
     })
-    .describe("1 to 128 letters, digits, `.`, `_` and `-`, beginning with a letter or a digit."),
+    .describe(
+      "The consumer's name: 1 to 128 letters, digits, `.`, `_` and `-`, beginning with a letter or a digit.",
+    ),
 };
 
 const WORKERS =
-  "there is no such consumer, or the login is neither its user (`as`) nor one of its workers; an administrator can check that with `jangada consumer show`, and name the workers with `jangada consumer set --worker`";
+  "there is no such consumer, or the client is neither its user (`as`) nor one of its workers; an administrator can check that with `jangada consumer show`, and name the workers with `jangada consumer set --worker`";
 
 /**
  * Returns whether a client may pull from the consumer. Unlike `mayPull`, this also rejects expired

@@ -27,62 +27,86 @@ export const consumerSchema = z
     name: z.string(),
     filters: z
       .array(z.string())
-      .describe("Those that the client may read wholly; all for the consumer's workers."),
+      .describe(
+        "The consumer's topic filters. Its workers see all of them; other clients see only those that they may read in full.",
+      ),
     to: z
       .string()
       .nullable()
       .describe(
-        `The address, with all that may be secret masked; \`${HIDDEN}\` for a client that is no administrator; null if workers pull.`,
+        `The URL of the webhook or bridge, with possible secrets masked. Non-administrators see \`${HIDDEN}\`. Null for a pull consumer.`,
       ),
     body: z
       .enum(["record", "payload"])
-      .describe("What a webhook sends: the JSON record, or the bare payload."),
+      .describe("What a webhook sends: the JSON record, or the raw payload."),
     headers: z
       .record(z.string(), z.string())
       .optional()
-      .describe(`A webhook's own headers, for administrators; each value is \`${HIDDEN}\`.`),
-    maxRate: z.number().nullish().describe("The most messages a second, if that is set; for administrators."),
+      .describe(
+        `The webhook's custom headers, shown only to administrators. Each value is masked as \`${HIDDEN}\`.`,
+      ),
+    maxRate: z
+      .number()
+      .nullish()
+      .describe("The rate limit in messages per second, if one is set. Shown only to administrators."),
     as: z
       .string()
       .nullable()
-      .describe("The user with whose rights it reads. Without one it reads everything."),
-    workers: z.array(z.string()).optional().describe("The users and groups that may pull, if it names them."),
+      .describe("The user whose permissions the consumer reads with. If null, it may read all topics."),
+    workers: z
+      .array(z.string())
+      .optional()
+      .describe("The users and groups that may pull, if the consumer has such a list."),
     order: z
       .enum(["none", "topic"])
-      .describe("With `topic`, the messages of each topic are handled one at a time."),
-    maxOpen: count.describe("How many messages may be leased or pushed at a time."),
+      .describe(
+        "The ordering guarantee. With `topic`, the messages of each topic are processed one at a time.",
+      ),
+    maxOpen: count.describe("The maximum number of messages that are leased or being pushed at a time."),
     ackWaitSeconds: z
       .number()
-      .describe("The length of a lease, and the time that an endpoint has to answer."),
-    maxAttempts: count.describe("After so many failed attempts, a job becomes a dead letter."),
-    backoffSeconds: z.array(z.number()).describe("The waits before the retries; the last one repeats."),
+      .describe("The duration of a worker's lease, or the timeout for an endpoint's response."),
+    maxAttempts: count.describe("The number of failed attempts after which a job becomes a dead letter."),
+    backoffSeconds: z
+      .array(z.number())
+      .describe("The delay before each retry. The last value applies to all further retries."),
     ownRetries: retryFields.ownRetries,
-    giveUpSeconds: z.number().optional().describe("Only a webhook or a bridge has it."),
+    giveUpSeconds: z
+      .number()
+      .optional()
+      .describe(
+        "How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Absent for a pull consumer.",
+      ),
     paused: z.boolean(),
     state: z
       .enum(CONSUMER_STATES)
       .describe(
-        "`down`: its endpoint does not answer, or its link cannot be made. `unauthorized`: its user may read none of its filters.",
+        "The consumer's state. `down`: the webhook does not respond, or the bridge cannot connect. `unauthorized`: the consumer's user may read none of its filters.",
       ),
-    node: z.string().nullable().describe("The node that pushes it."),
-    lag: count.describe("Messages that are not finished, the open ones among them."),
-    lagExact: z.boolean().describe("False for an estimate."),
-    open: count.describe("Messages that are leased to a worker, or being pushed."),
+    node: z.string().nullable().describe("The node that runs the webhook or bridge."),
+    lag: count.describe("The number of messages that are not yet completed, including those in progress."),
+    lagExact: z.boolean().describe("Whether `lag` is exact rather than an estimate."),
+    open: count.describe("The number of messages that are leased to a worker or being pushed."),
     waitingPulls: count,
     done: count,
-    retried: count.describe("Failed attempts that were followed by another."),
-    lost: count.describe("Messages that retention removed while they waited for an attempt."),
-    dead: count.describe("Dead letters that were neither redriven nor discarded."),
+    retried: count.describe("The number of failed attempts that were retried."),
+    lost: count.describe(
+      "The number of messages that retention removed while they were waiting for delivery.",
+    ),
+    dead: count.describe("The number of dead letters that have not been redriven or discarded."),
     lastError: z
       .object({ message: z.string(), at: timestamp })
       .nullable()
       .describe(
-        `The message is \`${HIDDEN}\` but for administrators, and for the workers that pull the consumer.`,
+        `The most recent error. Its message is masked as \`${HIDDEN}\`, except for administrators and the workers of a pull consumer.`,
       ),
     createdAt: timestamp,
     ...bridgeState,
     ...bridgeFields,
-    secret: z.string().optional().describe("The key of the signatures; only in the answer that made it."),
+    secret: z
+      .string()
+      .optional()
+      .describe("The webhook's signing secret. It is returned only by the request that generated it."),
   })
   .meta({ id: "Consumer" });
 

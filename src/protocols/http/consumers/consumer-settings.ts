@@ -50,7 +50,9 @@ const filters = z
   .array(z.string(), FILTERS_EXPECTED)
   .max(limits.consumerFiltersMax)
   .optional()
-  .describe("Only a bridge may have none; its filters are what goes out.");
+  .describe(
+    "The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none.",
+  );
 
 /** The fields that webhooks and bridges have in common. */
 const pushFields = {
@@ -60,7 +62,7 @@ const pushFields = {
     .max(RATE_MAX)
     .nullable()
     .optional()
-    .describe("The most messages a second that a webhook or a bridge sends."),
+    .describe("The maximum number of messages per second that a webhook or bridge sends."),
 };
 
 const optionalFields = {
@@ -69,12 +71,12 @@ const optionalFields = {
     .nullable()
     .optional()
     .describe(
-      "A webhook (http, https), or the broker of a bridge (mqtt, mqtts, ws, wss); without one, workers pull.",
+      "The URL of a webhook (http, https) or of a bridge's remote broker (mqtt, mqtts, ws, wss). Without it, workers pull the messages.",
     ),
   body: z
     .enum(["record", "payload"])
     .optional()
-    .describe("What a push carries: the JSON record (the default), or the bare payload."),
+    .describe("What a webhook sends: the JSON record (the default), or the raw payload."),
   headers: z
     .record(
       z.string(),
@@ -84,7 +86,7 @@ const optionalFields = {
     .nullable()
     .optional()
     .describe(
-      "All headers that a webhook adds to its requests. A value is shown as `***`, which on input keeps the present one.",
+      "The complete set of custom headers for a webhook's requests. Responses show each value as `***`; send that to keep the current value.",
     ),
   ...pushFields,
   as: z
@@ -93,7 +95,7 @@ const optionalFields = {
     .nullable()
     .optional()
     .describe(
-      "It reads with this user's grants, and the user may pull from it. Without one it reads everything.",
+      "The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics.",
     ),
   workers: z
     .array(
@@ -106,22 +108,24 @@ const optionalFields = {
     .nullable()
     .optional()
     .describe(
-      "Only these users and @groups may pull, besides `as` and administrators; they need no grant. Without it, a login may pull if it may read all filters, and with `as` the grants of @everyone and @anonymous do not count for that.",
+      "The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that.",
     ),
   order: z
     .enum(["none", "topic"])
     .optional()
     .describe(
-      "`topic`: one open message for each topic. The default is `topic` for a webhook, and else `none`.",
+      "The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise.",
     ),
   maxOpen: upTo(limits.consumerOpenMax)
     .optional()
     .describe(
-      `Open messages at a time: ${PULLED.maxOpen} for pulling, ${PUSHED.maxOpen} for a webhook and ${BRIDGED.maxOpen} for a bridge, unless it is set.`,
+      `The maximum number of messages in progress at a time. Defaults to ${PULLED.maxOpen} for a pull consumer, ${PUSHED.maxOpen} for a webhook and ${BRIDGED.maxOpen} for a bridge.`,
     ),
   ackWaitSeconds: seconds(0.001)
     .optional()
-    .describe("The length of a lease, and the time that an endpoint has to answer; 30 unless it is set."),
+    .describe(
+      "The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds.",
+    ),
   ...retryFields,
   ...bridgeFields,
 };
@@ -132,7 +136,7 @@ export const putSchema = z
     from: place
       .optional()
       .describe(
-        "`latest` (the default), `earliest`, or an event id to start after. It counts only for a new consumer.",
+        "Where a new consumer starts: `latest` (the default), `earliest`, or after an event id. Ignored if the consumer exists.",
       ),
     ...optionalFields,
   })
@@ -145,7 +149,9 @@ export const patchSchema = z
     paused: z.boolean().optional(),
     seek: place
       .optional()
-      .describe("`earliest`, `latest`, or an event id to go on after. Open receipts become stale."),
+      .describe(
+        "Moves the consumer's cursor to `earliest`, to `latest`, or to just after an event id. Outstanding receipts become stale.",
+      ),
   })
   .meta({ id: "ConsumerChange" });
 
@@ -314,7 +320,7 @@ export function assertRights(
   const right = unreadable === undefined ? "write" : "read";
   const remedy = access.user(user)?.blocked
     ? "the user is blocked; unblock it, or name another"
-    : `grant the user the right to ${right} it first (\`jangada grant\`), or leave \`as\` out`;
+    : `grant the user permission to ${right} it first (\`jangada grant\`), or leave \`as\` out`;
   throw invalid(`as: ${JSON.stringify(user)} may ${right} nothing of ${JSON.stringify(barred)}: ${remedy}`);
 }
 

@@ -8,19 +8,21 @@ const PREVIEW_BYTES = 2_000;
 
 export const jobSchema = z
   .object({
-    id: eventId.describe("The message's event id, as workers and webhooks get it."),
+    id: eventId.describe("The message's event id, as delivered to workers and webhooks."),
     letterId: eventId
       .nullable()
-      .describe("The event id of its dead letter, if it is one or was redriven from one."),
+      .describe("The event id of the dead letter, if the job is one or was redriven from one."),
     topic: z.string(),
     state: z
       .enum(["waiting", "open", "held", "dead"])
-      .describe("`open`: it is being tried. `held`: the other side has taken nothing since it last failed."),
+      .describe(
+        "The job's state. `open`: an attempt is in progress. `held`: the destination has accepted no message since this job last failed, so it may be down.",
+      ),
     attempts: z.int().min(0),
-    reason: z.string().describe("Why it last failed."),
-    nextAttemptAt: timestamp.nullable().describe("The end of its back-off."),
+    reason: z.string().describe("The reason for the job's most recent failure."),
+    nextAttemptAt: timestamp.nullable().describe("When the job's retry backoff ends."),
     diedAt: timestamp.nullable(),
-    bytes: z.int().min(0).describe("The size of the payload."),
+    bytes: z.int().min(0).describe("The size of the payload in bytes."),
     preview: z
       .string()
       .nullable()

@@ -27,7 +27,9 @@ export function upTo(max: number): z.ZodInt {
 export const retryFields = {
   maxAttempts: upTo(ATTEMPTS_MAX)
     .nullish()
-    .describe("After so many failed attempts a message goes to `$dead/NAME`; 5 unless it is set."),
+    .describe(
+      "The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5.",
+    ),
   backoffSeconds: z
     .array(
       seconds(),
@@ -35,17 +37,19 @@ export const retryFields = {
     )
     .max(limits.consumerBackoffsMax)
     .nullish()
-    .describe("The pause after each failed attempt; the last one repeats. [1, 5, 30, 120] unless it is set."),
+    .describe(
+      "The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120].",
+    ),
   ownRetries: z
     .boolean()
     .optional()
     .describe(
-      "Whether `maxAttempts` or `backoffSeconds` was given; a webhook then counts a 500 even in an outage. Send it back as it was read, so that the defaults do not pass for given.",
+      "Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values.",
     ),
   giveUpSeconds: seconds(0.001, GIVE_UP_SECONDS_MAX)
     .nullish()
     .describe(
-      `When a webhook or a bridge has delivered nothing for so long, one message that keeps failing becomes a dead letter; ${GIVE_UP_SECONDS} unless it is set.`,
+      `How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Defaults to ${GIVE_UP_SECONDS} seconds.`,
     ),
 };
 

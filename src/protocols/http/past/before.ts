@@ -14,7 +14,7 @@ const EVENT_ID = /^\d+-\d+-[a-z\d]{4}$/;
 export const beforeParameter = z
   .string()
   .optional()
-  .describe(`Only messages before this, which is not included: ${BEFORE_RULE}.`);
+  .describe(`The exclusive end of the range: ${BEFORE_RULE}.`);
 
 /** The end of a history range, given as a time or as an event id. */
 export interface End {

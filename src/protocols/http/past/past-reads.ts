@@ -76,5 +76,5 @@ export class PastReads {
 
 /** Throws if the client has disconnected, in order to abort the work on its request. */
 export function assertWanted(response: { readonly destroyed: boolean }): void {
-  if (response.destroyed) throw invalid("the client left before the answer");
+  if (response.destroyed) throw invalid("the client left before the response");
 }

@@ -36,32 +36,45 @@ export const seriesQuery = {
   kind: z
     .enum(KINDS)
     .optional()
-    .describe("A `counter` adds `increase`. A `state` holds each value until the next, and adds `integral`."),
-  since: pastQuery.since.describe(`Only readings since then: ${SINCE_RULE}. By default, all that are kept.`),
+    .describe(
+      "How to interpret the values. `counter` adds `increase` to each point. `state` treats each value as lasting until the next, and adds `integral`.",
+    ),
+  since: pastQuery.since.describe(
+    `The start of the range: ${SINCE_RULE}. By default, all stored readings are included.`,
+  ),
   before: beforeParameter,
-  last: pastQuery.last.describe("Only the last so many messages of the range."),
+  last: pastQuery.last.describe("Uses only the last N messages of the range."),
   step: z
     .string()
     .optional()
     .describe(
-      `The time of one point: ${STEP_RULE}. A line has at most ${POINTS_MAX} points. By default, a round step that gives at most ${DEFAULT_STEPS_MAX}.`,
+      `The interval that each point covers: ${STEP_RULE}. A series has at most ${POINTS_MAX} points. Defaults to a round interval that gives at most ${DEFAULT_STEPS_MAX} points.`,
     ),
-  zone: z.string().optional().describe(`Makes days, weeks, months and years local: ${ZONE_RULE}.`),
+  zone: z
+    .string()
+    .optional()
+    .describe(`The time zone in which days, weeks, months and years are aligned: ${ZONE_RULE}.`),
   time: z
     .string()
     .optional()
     .describe(
-      `The field with the device's own time. By default the user property \`jangada-time\` counts, or else the time of storage; with \`${STORED}\` only that.`,
+      `The payload field that contains the device's timestamp. By default, the user property \`jangada-time\` is used, or else the time at which the message was stored. \`${STORED}\` always uses the storage time.`,
     ),
   where: z
     .array(z.string())
     .max(CONDITIONS_MAX, `?where= is given at most ${CONDITIONS_MAX} times`)
     .optional()
-    .describe(`Only messages that meet this: ${CONDITION_RULE}. It may be repeated.`),
-  hold: z.string().optional().describe("For a state: the longest time for which a value counts, such as 1h."),
-  sum: z.boolean().optional().describe("For plain readings: adds `sum`."),
-  expired: z.boolean().optional().describe("Includes the messages that have expired and are still stored."),
-  format: z.enum(["json", "csv"]).optional().describe("In place of `Accept`, which a link cannot set."),
+    .describe(`A condition that messages must meet: ${CONDITION_RULE}. May be repeated.`),
+  hold: z
+    .string()
+    .optional()
+    .describe("With `kind=state`, the maximum time for which a value remains valid, such as 1h."),
+  sum: z.boolean().optional().describe("Adds `sum` to each point. Not allowed for counters and states."),
+  expired: z.boolean().optional().describe("Includes messages that have expired but are still stored."),
+  format: z
+    .enum(["json", "csv"])
+    .optional()
+    .describe("The response format. It overrides the `Accept` header, which a link cannot set."),
 };
 
 export interface Asked {

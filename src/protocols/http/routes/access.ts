@@ -43,7 +43,9 @@ export function missingKey({ broker }: HttpContext): readonly AccessChange[] {
   return broker.state.access.key === "" ? [{ op: "set-key", key: newSigningKey() }] : [];
 }
 
-export const closedFlag = z.boolean().describe("This request closed the cluster to clients without a login.");
+export const closedFlag = z
+  .boolean()
+  .describe("Whether this request turned on authentication for the cluster.");
 
 /**
  * Commits access changes atomically. In the result, `closed` is true if they made the cluster start requiring
@@ -70,7 +72,7 @@ export async function commit(
 const warningList = z
   .array(z.string())
   .optional()
-  .describe("About new grants that are valid but probably unintended.");
+  .describe("Warnings about new grants that are valid but probably unintended.");
 
 function warningsOf(changes: readonly AccessChange[]): { warnings?: string[] } {
   const warnings = placeholderWarnings(changes.flatMap((one) => (one.op === "grant" ? one.filter : [])));
@@ -100,11 +102,11 @@ const documentRoutes: readonly Route[] = [
     path: "/access",
     atOnce: 1,
     tag: "access",
-    summary: "All users, grants, limits and issuers",
+    summary: "Exports all users, grants, limits and token issuers",
     requires: "admin",
     answer: {
       status: 200,
-      description: "Sorted; with password hashes, without HMAC secrets.",
+      description: "The access rules, sorted. They include password hashes, but not HMAC secrets.",
       body: documentSchema,
     },
     errors: READ_ERRORS,
@@ -117,9 +119,9 @@ const documentRoutes: readonly Route[] = [
     path: "/access",
     atOnce: 1,
     tag: "access",
-    summary: "Makes the rules equal to a document, all or nothing",
+    summary: "Atomically replaces all access rules with those in a document",
     requires: "admin",
-    query: { dryRun: flag.describe("Only lists the changes.") },
+    query: { dryRun: flag.describe("Lists the changes without applying them.") },
     body: documentSchema,
     bodyEntries: () =>
       entryLimit(
@@ -129,7 +131,7 @@ const documentRoutes: readonly Route[] = [
     bodyBytesMax: limits.accessDocumentBytesMax,
     answer: {
       status: 200,
-      description: "The changes, in words.",
+      description: "A human-readable list of the changes.",
       body: z
         .object({ changes: z.array(z.string()), closed: closedFlag, warnings: warningList })
         .meta({ id: "AccessChanges" }),
@@ -150,24 +152,25 @@ const documentRoutes: readonly Route[] = [
     path: "/access/import",
     atOnce: 1,
     tag: "access",
-    summary: "Adds the users and grants of mosquitto's files, all or nothing",
+    summary: "Atomically imports users and grants from mosquitto's password and ACL files",
     requires: "admin",
-    query: { dryRun: flag.describe("Changes nothing.") },
+    query: { dryRun: flag.describe("Reports what would be imported, without changing anything.") },
     body: z
       .strictObject({
         passwords: z.string().optional().describe("The text of a mosquitto password file."),
         acl: z.string().optional().describe("The text of a mosquitto ACL file."),
-        anonymous: z.boolean().default(false).describe("As mosquitto's `allow_anonymous`."),
+        anonymous: z.boolean().default(false).describe("The value of mosquitto's `allow_anonymous` option."),
         dryRun: z
           .boolean()
           .default(false)
-          .describe("Changes nothing, and only counts and lists the differences."),
+          .describe("Reports the counts and differences, without changing anything."),
       })
       .meta({ id: "AccessImport" }),
     bodyBytesMax: limits.accessDocumentBytesMax,
     answer: {
       status: 200,
-      description: "The numbers imported, and the lines of the ACL that will work differently.",
+      description:
+        "The numbers of imported users and grants, and the ACL lines that behave differently than in mosquitto.",
       body: z
         .object({
           users: count,
@@ -225,7 +228,7 @@ const grantRoutes: readonly Route[] = [
     query: { to: subject.optional() },
     answer: {
       status: 200,
-      description: "Sorted.",
+      description: "The grants, sorted.",
       body: z.object({ grants: grantList }).meta({ id: "GrantList" }),
     },
     errors: READ_ERRORS,
@@ -239,14 +242,14 @@ const grantRoutes: readonly Route[] = [
     method: "POST",
     path: "/access/grants",
     tag: "access",
-    summary: "Grants rights on a topic filter",
+    summary: "Grants permissions (`rights`) on a topic filter",
     requires: "admin",
     body: z
       .strictObject({ to: subject, rights: z.array(grantRight).min(1), filter: grantFilter })
       .meta({ id: "NewGrant" }),
     answer: {
       status: 201,
-      description: "Granted, now or before.",
+      description: "The grants, whether they are new or already existed.",
       body: z.object({ grants: grantList, warnings: warningList }).meta({ id: "Granted" }),
     },
     errors: WRITE_ERRORS,
@@ -263,7 +266,7 @@ const grantRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/access/grants",
     tag: "access",
-    summary: "Revokes grants, and ends the streams and connections that read by them",
+    summary: "Revokes grants, and closes the streams and connections that depend on them for reading",
     requires: "admin",
     query: {
       to: subject.min(1),
@@ -271,8 +274,8 @@ const grantRoutes: readonly Route[] = [
         .string()
         .min(1)
         .transform((list) => list.split(","))
-        .pipe(z.array(z.enum(["read", "write"], "a right is either read or write")))
-        .describe("`read`, `write` or `read,write`."),
+        .pipe(z.array(z.enum(["read", "write"], "a permission is either read or write")))
+        .describe("The permissions to revoke: `read`, `write` or `read,write`."),
       filter: z.string().min(1).describe("The filter, exactly as it was granted."),
     },
     answer: NO_CONTENT,
@@ -294,27 +297,29 @@ const grantRoutes: readonly Route[] = [
     method: "GET",
     path: "/access/why",
     tag: "access",
-    summary: "Explains one decision",
+    summary: "Explains why a user may or may not read or write a topic",
     requires: "admin",
     query: {
-      user: z.string().optional().describe("Left out for a client without a login."),
-      right: z.enum(["read", "write"]).describe("The right to check."),
-      topic: z.string().min(1).describe("For reading also a filter."),
-      clientId: z.string().optional().describe("For `%c`."),
+      user: z.string().optional().describe("The user to check. Omit it for an unauthenticated client."),
+      right: z.enum(["read", "write"]).describe("The permission to check."),
+      topic: z.string().min(1).describe("The topic to check. For `read`, it may also be a topic filter."),
+      clientId: z.string().optional().describe("The client id to substitute for `%c` in grants."),
       // This parameter may be given several times.
       groups: z
         .preprocess((lists) => [lists].flat().join(","), z.string())
         .optional()
-        .describe("Those of a token, separated by commas."),
+        .describe("The groups that the user's token would carry, separated by commas."),
     },
     answer: {
       status: 200,
-      description: "The decision.",
+      description: "The authorization decision and its reason.",
       body: z
         .object({
           allowed: z.boolean(),
           reason: z.string(),
-          grants: grantList.describe("Those that allow it, or else all that the user has of this right."),
+          grants: grantList.describe(
+            "The grants that allow the access or, if it is denied, all of the user's grants of this permission.",
+          ),
         })
         .meta({ id: "GrantReason" }),
     },
@@ -326,7 +331,7 @@ const grantRoutes: readonly Route[] = [
   }),
 ];
 
-const ceiling = count.describe("For each user on each node; 0 for no limit.");
+const ceiling = count.describe("The limit per user on each node. 0 means no limit.");
 const userLimits = z
   .object({
     connections: ceiling,
@@ -343,11 +348,11 @@ const limitRoutes: readonly Route[] = [
     method: "GET",
     path: "/access/limits",
     tag: "access",
-    summary: "Lists limits",
+    summary: "Lists the limits of users and groups",
     requires: "admin",
     answer: {
       status: 200,
-      description: "Sorted.",
+      description: "The limits, sorted.",
       body: z.object({ limits: z.array(listedLimits) }).meta({ id: "LimitsList" }),
     },
     errors: READ_ERRORS,
@@ -363,7 +368,7 @@ const limitRoutes: readonly Route[] = [
     requires: "admin",
     query: { to: subject.min(1) },
     body: limitsSchema,
-    answer: { status: 200, description: "The limits.", body: listedLimits },
+    answer: { status: 200, description: "The updated limits.", body: listedLimits },
     errors: WRITE_ERRORS,
     async handle({ query: { to }, body, request }, context) {
       const changed = withLimits(context.broker.state.access.limitsTo(to), body);
@@ -377,7 +382,7 @@ const limitRoutes: readonly Route[] = [
     method: "GET",
     path: "/access/usage",
     tag: "access",
-    summary: "Each user's use of this node",
+    summary: "Lists each user's resource usage on this node",
     requires: "admin",
     answer: {
       status: 200,
@@ -406,21 +411,31 @@ const limitRoutes: readonly Route[] = [
 
 const issuerSchema = z
   .object({
-    name: z.string().describe("The `iss` of its tokens."),
-    audience: z.string().describe("Must be in a token's `aud`."),
-    algorithms: z.array(z.string()).describe('Such as `["RS256"]`.'),
+    name: z.string().describe("The issuer's name, as in the `iss` claim of its tokens."),
+    audience: z.string().describe("The value that a token's `aud` claim must contain."),
+    algorithms: z.array(z.string()).describe('The accepted signature algorithms, such as `["RS256"]`.'),
     keys: z
       .array(z.looseObject({}))
       .optional()
-      .describe("JSON Web Keys; either these or `jwksUrl`. Answers leave out shared secrets."),
+      .describe(
+        "The JSON Web Keys that verify tokens, as an alternative to `jwksUrl`. Responses omit shared secrets.",
+      ),
     jwksUrl: z.string().optional(),
-    userClaim: z.string().optional().describe("The claim with the user's name; `sub` unless it is set."),
-    groupsClaim: z.string().optional().describe("Without it, tokens give no groups."),
-    userPrefix: z.string().optional().describe("Keeps the users of several issuers apart."),
+    userClaim: z.string().optional().describe("The claim that contains the user name. Defaults to `sub`."),
+    groupsClaim: z
+      .string()
+      .optional()
+      .describe("The claim that contains the user's groups. Without it, tokens assign no groups."),
+    userPrefix: z
+      .string()
+      .optional()
+      .describe("A prefix added to user names, to distinguish the users of different issuers."),
     adminGroup: z
       .string()
       .optional()
-      .describe("Tokens with this group in `groupsClaim` are administrators. Without it, none is."),
+      .describe(
+        "The group in `groupsClaim` that makes a token's user an administrator. Without it, no token does.",
+      ),
   })
   .meta({ id: "Issuer" });
 
@@ -430,11 +445,11 @@ const issuerRoutes: readonly Route[] = [
     method: "GET",
     path: "/access/issuers",
     tag: "access",
-    summary: "Lists the issuers of tokens",
+    summary: "Lists the trusted token (JWT) issuers",
     requires: "admin",
     answer: {
       status: 200,
-      description: "Without HMAC secrets.",
+      description: "The issuers, without their HMAC secrets.",
       body: z.object({ issuers: z.array(issuerSchema) }).meta({ id: "IssuerList" }),
     },
     errors: READ_ERRORS,
@@ -446,19 +461,19 @@ const issuerRoutes: readonly Route[] = [
     method: "PUT",
     path: "/access/issuers",
     tag: "access",
-    summary: "Trusts the tokens whose `iss` is the name",
+    summary: "Adds or replaces a trusted token (JWT) issuer",
     requires: "admin",
-    query: { name: z.string().min(1).describe("The issuer's name, as its tokens have it in `iss`.") },
+    query: { name: z.string().min(1).describe("The issuer's name, as in the `iss` claim of its tokens.") },
     // Accept any object here, because `checkIssuer` validates the settings.
     body: z
       .looseObject({})
       .describe(
-        "`audience`, `algorithms`, and `keys` (JWKs) or `jwksUrl`; optionally `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`.",
+        "The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`.",
       )
       .meta({ id: "IssuerSettings" }),
     answer: {
       status: 200,
-      description: "Done.",
+      description: "The issuer is now trusted.",
       body: z.object({ closed: closedFlag }).meta({ id: "TrustedIssuer" }),
     },
     errors: WRITE_ERRORS,
@@ -471,9 +486,9 @@ const issuerRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/access/issuers",
     tag: "access",
-    summary: "Removes an issuer and ends the logins of its tokens",
+    summary: "Removes an issuer, and revokes the access of clients that authenticated with its tokens",
     requires: "admin",
-    query: { name: z.string().min(1).describe("The issuer's name, as its tokens have it in `iss`.") },
+    query: { name: z.string().min(1).describe("The issuer's name, as in the `iss` claim of its tokens.") },
     answer: NO_CONTENT,
     errors: ["issuer_not_found", ...WRITE_ERRORS],
     async handle({ query: { name }, request }, context) {

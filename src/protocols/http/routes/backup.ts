@@ -14,7 +14,7 @@ const TYPE = "application/octet-stream";
 const HEADERS = { "Content-Type": TYPE, "Cache-Control": "no-store", "X-Accel-Buffering": "no" };
 const NO_PAGES = "a web page may not take a backup, whatever --cors-origins says: use jangada backup";
 const NO_STRANGERS =
-  "this node is open but has rules of access or has made a ticket, so its backup holds the key of future logins: take it on the node's machine, or add a user first";
+  "this node is open but has access rules or has issued a ticket, so its backup holds the key that signs cookies and tickets: take it on the node's machine, or add a user first";
 const NO_SECRETS =
   "this node is open and listens beyond loopback, and its backup holds the secrets of webhooks: take it on the node's machine, or add a user first";
 
@@ -23,12 +23,14 @@ export const backupRoute: Route = route({
   method: "POST",
   path: "/backup",
   tag: "cluster",
-  summary: "Streams a backup of all replicated state, for jangada restore; refused to web pages",
+  summary:
+    "Streams a backup of all replicated state for `jangada restore`; requests from web pages are rejected",
   requires: "admin",
   isLenient: true,
   answer: {
     status: 200,
-    description: "It holds every write acknowledged before the request. A failure breaks the connection.",
+    description:
+      "The backup, which includes every write acknowledged before the request. If it fails partway, the connection is aborted.",
     body: { [TYPE]: binary },
   },
   errors: ["forbidden", "no_leader", "not_ready", "overloaded"],

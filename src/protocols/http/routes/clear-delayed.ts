@@ -18,13 +18,13 @@ import { count, type Route, route, WRITE_ERRORS } from "./route.js";
 const CANCELLED_PER_STEP = 1_000;
 
 export const selectionQuery = {
-  topic: z.string().optional().describe("A topic or a filter."),
+  topic: z.string().optional().describe("Selects the delayed messages for this topic or topic filter."),
   user: z
     .string()
     .min(1)
     .optional()
     .describe(
-      "The publisher, or @anonymous for those without a login. Another user's name needs the right to read $SYS/#.",
+      "Selects the delayed messages of this publisher, or @anonymous for unauthenticated clients. Naming another user requires permission to read $SYS/#.",
     ),
 };
 
@@ -50,7 +50,7 @@ export function selectionOf(
     throw refusal(
       login,
       "select the delayed messages of another user",
-      "that needs the right to read $SYS/#",
+      "that needs permission to read $SYS/#",
     );
   return {
     topic: filter === undefined || isWildcard(filter) ? null : filter,
@@ -76,12 +76,12 @@ export const clearDelayedRoute: Route = route({
   path: "/delayed/all",
   tag: "messages",
   summary:
-    "Cancels the delayed messages of a filter, a user or both, in the topics that the client may write; after a failure some may be left",
+    "Cancels delayed messages by filter, user or both, in the topics that the client may write; a failure may leave some uncancelled",
   requires: "admission",
-  query: { ...selectionQuery, preview: flag.describe("Only counts the messages.") },
+  query: { ...selectionQuery, preview: flag.describe("Counts the messages without cancelling them.") },
   answer: {
     status: 200,
-    description: "The number of messages, and the bytes of their payloads.",
+    description: "The number of messages, and their total payload size in bytes.",
     body: z.object({ messages: count, bytes: count }).meta({ id: "ClearedDelayed" }),
   },
   errors: ["invalid_filter", "not_authorized", ...WRITE_ERRORS],

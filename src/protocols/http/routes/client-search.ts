@@ -17,25 +17,33 @@ export const clientSearchRoutes: readonly Route[] = [
     path: "/cluster/clients",
     tag: "operations",
     summary:
-      "Finds clients on all nodes: connected ones, sessions that are away, and those that were refused or left",
+      "Searches all nodes for clients: connected clients, offline sessions, and clients that were refused or have disconnected",
     requires: "monitor",
     query: {
       search: z
         .string()
         .max(SEARCH_LENGTH_MAX)
         .default("")
-        .describe("Any part of a client id, a user or an address, in any case."),
+        .describe("A case-insensitive substring of a client id, user name or address."),
       state: z
         .enum(STATES)
         .optional()
-        .describe("`refused` includes connected clients whose message or subscription was refused."),
+        .describe(
+          "Returns only clients in this state. `refused` includes connected clients whose message or subscription was refused.",
+        ),
       sort: z
         .enum(ORDERS)
         .default("lag")
-        .describe("A figure sorts highest first; among equals, fresh refusals lead."),
+        .describe(
+          "The sort order. Statistics sort highest first, and recently refused clients come first in a tie.",
+        ),
       limit: pageQuery.limit,
     },
-    answer: { status: 200, description: "The first matches.", body: clientList.meta({ id: "ClientList" }) },
+    answer: {
+      status: 200,
+      description: "The first `limit` matching clients.",
+      body: clientList.meta({ id: "ClientList" }),
+    },
     async handle({ query: { search, state, sort, limit }, request }, context) {
       const rights = await rightsOf(context, request);
       return context.monitoring.clientFinder.search({ text: search, state, sort, limit }, (name) =>
@@ -49,21 +57,24 @@ export const clientSearchRoutes: readonly Route[] = [
     method: "GET",
     path: "/clients/:id",
     tag: "operations",
-    summary: "Shows a client from any node, and says why it is not connected",
+    summary: "Shows a client on any node, and explains why if it is not connected",
     requires: "monitor",
     params: clientParams,
     query: {
-      edge: z.enum(["mqtt", "sse", "http"]).default("mqtt").describe("The client's protocol."),
+      edge: z
+        .enum(["mqtt", "sse", "http"])
+        .default("mqtt")
+        .describe("The client's protocol. Despite its name, this parameter is unrelated to edge nodes."),
       node: z
         .string()
         .optional()
         .describe(
-          "Asks this node alone. Each node numbers its own streams, so for `sse` the default is this node, or the edge that the id is of.",
+          "Queries only this node. Stream ids are assigned per node, so for `sse` the default is the responding node, or the edge that assigned the id.",
         ),
     },
     answer: {
       status: 200,
-      description: "The report, also for an id that no node knows.",
+      description: "The report on the client. It is returned even if no node knows the id.",
       body: clientReport.meta({ id: "ClientReport" }),
     },
     async handle({ params: { id }, query: { edge, node }, request }, context) {

@@ -12,19 +12,23 @@ import { lagFields, rate, sortBy } from "./ranking.js";
 import { NO_CONTENT, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
 
 export const clientParams = {
-  id: z.string().describe("A client id, percent-encoded. `.` and `..` can stand only in the query."),
+  id: z
+    .string()
+    .describe("A client id, percent-encoded. The ids `.` and `..` can only be passed in the query."),
 };
-export const userName = z.string().describe("Empty without a login.");
-export const READABLE_ONLY = "Only the filters that the login may read wholly.";
+export const userName = z.string().describe("The user name. Empty for an unauthenticated client.");
+export const READABLE_ONLY = "The subscriptions, limited to the filters that the caller may read in full.";
 
 const clientSchema = z
   .object({
     id: z.string(),
-    edge: z.enum(["mqtt", "sse", "http"]).describe("`http` only with `sort`."),
+    edge: z
+      .enum(["mqtt", "sse", "http"])
+      .describe("The client's protocol. HTTP publishers (`http`) are listed only if `sort` is given."),
     protocol: z
       .enum(["3.1", "3.1.1", "5.0", "HTTP/1.0", "HTTP/1.1", "HTTP/2"])
       .optional()
-      .describe("The version of MQTT, or that of HTTP for a stream."),
+      .describe("The MQTT version, or the HTTP version for a stream."),
     user: userName,
     address: z.string(),
     connectedAt: timestamp,
@@ -39,7 +43,9 @@ const clientSchema = z
 const unanswered = z
   .array(z.string())
   .optional()
-  .describe("Has this node's id if one of its workers did not answer, whose clients are then missing.");
+  .describe(
+    "Contains this node's id if one of its worker processes did not respond. That worker's clients are then missing from the list.",
+  );
 
 async function pageByKey(
   nodeClients: NodeClients,
@@ -69,7 +75,7 @@ async function disconnectStream(
   if (isEnded === null)
     throw new JangadaError(
       "outcome_unknown",
-      `node ${nodeOf(at)} has the stream and does not answer; ask again`,
+      `node ${nodeOf(at)} has the stream and does not respond; try again`,
     );
   return isEnded;
 }
@@ -104,12 +110,12 @@ export const clientRoutes: readonly Route[] = [
     method: "GET",
     path: "/clients",
     tag: "operations",
-    summary: "Who is connected to this node, over all protocols",
+    summary: "Lists the clients connected to this node, over all protocols",
     requires: "monitor",
     query: { ...pageQuery, sort: sortBy(["id", "messagesIn", "bytesIn", "messagesOut", "bytesOut", "lag"]) },
     answer: {
       status: 200,
-      description: "A page, by id.",
+      description: "A page of clients, sorted by id by default.",
       body: z
         .object({ clients: z.array(clientSchema), next: nextCursor, unanswered })
         .meta({ id: "ClientPage" }),
@@ -143,18 +149,22 @@ export const clientRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/clients/:id",
     tag: "operations",
-    summary: "Disconnects a client, on whichever node or edge it is",
+    summary: "Disconnects a client from any node or edge",
     requires: "admin",
     params: clientParams,
     query: {
       edge: z
         .enum(["mqtt", "sse"])
         .optional()
-        .describe("Where both have the id; without it, the stream is ended."),
+        .describe(
+          "The client's protocol, for when an MQTT client and a stream have the same id. By default, the stream is closed.",
+        ),
       node: z
         .string()
         .optional()
-        .describe("The node of a stream, because each numbers its own; by default this one."),
+        .describe(
+          "The node that serves the stream, since stream ids are assigned per node. Defaults to this node.",
+        ),
     },
     answer: NO_CONTENT,
     errors: ["not_found", ...WRITE_ERRORS],

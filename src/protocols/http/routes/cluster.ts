@@ -22,17 +22,17 @@ const CHANGE_ERRORS = ["no_leader", "shutting_down", "disk_full", "outcome_unkno
 const memberId = z
   .string()
   .regex(MEMBER_ID, "a positive whole number as text")
-  .describe("Never used before or again.");
+  .describe("The member's id. Ids are never reused.");
 const peerAddress = z
   .string()
   .refine((peer) => splitPeer(peer) !== undefined, "host:port, IPv6 in brackets")
-  .describe("Where peers dial it: `host:port`, IPv6 in brackets.");
+  .describe("The address that other members connect to: `host:port`, with IPv6 in brackets.");
 
 const memberParams = {
   id: z
     .string()
     .regex(MEMBER_ID, "a member's id is a positive whole number; GET /cluster lists them")
-    .describe("An id that GET /cluster gives."),
+    .describe("The member's id, as listed by GET /cluster."),
 };
 
 const memberSchema = z
@@ -42,13 +42,16 @@ const memberSchema = z
     peer: z.string().nullable(),
     alive: z.boolean(),
     matchIndex: count,
-    workers: count.describe("Its running workers; 0 also if it does not answer."),
+    workers: count.describe("The number of running worker processes. 0 if the member does not respond."),
     catchUp: z
       .object({
         by: z.enum(["log", "snapshot"]),
         bytesLeft: count,
         bytesTotal: count,
-        secondsLeft: z.int().nullable().describe("`null` while the member does not gain on the leader."),
+        secondsLeft: z
+          .int()
+          .nullable()
+          .describe("The estimated time to catch up. Null while the member is not gaining on the leader."),
       })
       .optional(),
   })
@@ -56,14 +59,14 @@ const memberSchema = z
 
 const edgeSchema = z
   .object({
-    name: z.string().describe("New at each start."),
-    member: z.string().describe("The id of the member that feeds it."),
+    name: z.string().describe("The edge's name, which changes at each startup."),
+    member: z.string().describe("The id of the member that the edge replicates from."),
     version: z.string(),
-    mqtt: z.string().describe("The `host:port` that it listens on; empty while it starts."),
+    mqtt: z.string().describe("The `host:port` on which the edge listens for MQTT. Empty during startup."),
     http: z.string(),
     clients: count,
-    lag: count.describe("Entries of the log that its member has applied and the edge has not."),
-    since: timestamp.describe("When it connected to this member."),
+    lag: count.describe("The number of log entries that the member has applied but the edge has not."),
+    since: timestamp.describe("When the edge connected to its member."),
   })
   .meta({ id: "Edge" });
 
@@ -74,12 +77,13 @@ export const clusterRoutes: readonly Route[] = [
     path: "/cluster",
     atOnce: UNLIMITED,
     tag: "cluster",
-    summary: "How the cluster is doing, as its leader sees it",
+    summary: "Shows the cluster's status, as seen by the leader",
     requires: "monitor",
     query: { consistency },
     answer: {
       status: 200,
-      description: "`nodeId` is the node that answers; it asks the leader for the rest.",
+      description:
+        "The cluster's status. `nodeId` is the responding node, which gets the rest from the leader.",
       body: z
         .object({
           nodeId: z.string(),
@@ -88,7 +92,7 @@ export const clusterRoutes: readonly Route[] = [
           commitIndex: count,
           appliedIndex: count,
           members: z.array(memberSchema),
-          edges: z.array(edgeSchema).describe("Those of the members that answer, by name."),
+          edges: z.array(edgeSchema).describe("The edges of all members that responded, sorted by name."),
         })
         .meta({ id: "Cluster" }),
     },
@@ -122,7 +126,7 @@ export const clusterRoutes: readonly Route[] = [
     method: "POST",
     path: "/cluster/members",
     tag: "cluster",
-    summary: "Adds a node: first a learner, then a voter when it has caught up",
+    summary: "Adds a member, which starts as a learner and becomes a voter once it has caught up",
     requires: "admin-or-node",
     body: z
       .strictObject({
@@ -133,20 +137,23 @@ export const clusterRoutes: readonly Route[] = [
           .max(TAG_LENGTH_MAX)
           .regex(/^[\x21-\x7e]*$/, "printable ASCII")
           .optional()
-          .describe("Of its data directory; left out for a node that is not there yet."),
-        learner: z.boolean().default(false).describe("Never votes."),
+          .describe(
+            "The tag that identifies the node's data directory. Omit it if the node does not exist yet.",
+          ),
+        learner: z.boolean().default(false).describe("If true, the node remains a non-voting learner."),
       })
       .meta({ id: "NewMember" }),
     answer: {
       status: 201,
-      description: "It is a learner. Asking again for the same node gives the same answer.",
+      description:
+        "The node was added as a learner. Repeating the request for the same node returns the same response.",
       body: z
         .object({
           clusterId: z.string(),
           members: z.array(z.object({ id: memberId, peer: peerAddress, role: z.string() })),
           retention: retentionSettingsShape
             .optional()
-            .describe("The settings that the new node uses unless it has its own."),
+            .describe("The retention settings that the new node uses unless it has its own."),
         })
         .meta({ id: "JoinTicket" }),
     },
@@ -162,10 +169,10 @@ export const clusterRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/cluster/members/:id",
     tag: "cluster",
-    summary: "Removes a node for good: it stops, and its id is never used again",
+    summary: "Removes a member permanently; the node stops, and its id is never reused",
     requires: "admin",
     params: memberParams,
-    answer: { status: 204, description: "It is out." },
+    answer: { status: 204, description: "The member was removed." },
     errors: ["member_unknown", "change_pending", "quorum_at_risk", ...CHANGE_ERRORS],
     handle: ({ params }, { cluster }) => cluster.removeMember(params.id),
   }),
@@ -175,12 +182,12 @@ export const clusterRoutes: readonly Route[] = [
     method: "POST",
     path: "/cluster/members/:id/promote",
     tag: "cluster",
-    summary: "Gives a learner a vote as soon as it has caught up",
+    summary: "Promotes a learner to a voter as soon as it has caught up",
     requires: "admin",
     params: memberParams,
     answer: {
       status: 200,
-      description: "It will vote.",
+      description: "The member will become a voter.",
       body: z.object({ id: memberId }).meta({ id: "MemberId" }),
     },
     errors: ["member_unknown", "change_pending", ...CHANGE_ERRORS],
@@ -195,12 +202,12 @@ export const clusterRoutes: readonly Route[] = [
     method: "POST",
     path: "/cluster/leader",
     tag: "cluster",
-    summary: "Hands the leadership to a voter: the one that is named, or the one that is furthest",
+    summary: "Transfers leadership to the given voter, or by default to the most up-to-date voter",
     requires: "admin",
     body: z.strictObject({ id: memberId.optional() }).meta({ id: "NewLeader" }).optional(),
     answer: {
       status: 200,
-      description: "Who leads now.",
+      description: "The id of the new leader.",
       body: z.object({ leaderId: memberId }).meta({ id: "LeaderId" }),
     },
     errors: ["member_unknown", "no_leader", "transfer_failed"],

@@ -40,7 +40,7 @@ const GRACE_SECONDS_MAX = 365 * GRACE_SECONDS;
  */
 const TRIES_MAX = 8;
 const ONLY_LOCAL =
-  "this node asks for no login and listens beyond loopback, so only the local administrator may set a webhook or a bridge: run `jangada consumer` on the node's machine, or add a user first";
+  "this node requires no authentication and listens beyond loopback, so only the local administrator may set a webhook or a bridge: run `jangada consumer` on the node's machine, or add a user first";
 const CHANGE_ERRORS = ["consumer_not_found", "consumer_changed", ...WRITE_ERRORS] as const;
 
 type Change = Settled & Partial<Pick<PutConsumerCommand, "seek" | "isPaused" | "redrives">>;
@@ -128,7 +128,7 @@ export const consumerRoutes: readonly Route[] = [
     query: { ...pageQuery, consistency },
     answer: {
       status: 200,
-      description: "A page.",
+      description: "A page of consumers.",
       body: z.object({ consumers: z.array(consumerSchema), next: nextCursor }).meta({ id: "ConsumerPage" }),
     },
     errors: ["no_leader"],
@@ -148,7 +148,7 @@ export const consumerRoutes: readonly Route[] = [
     method: "GET",
     path: "/consumers/:name",
     tag: "consumers",
-    summary: "Shows a consumer; this needs the right to read $SYS/#, or to pull from it",
+    summary: "Shows a consumer; requires permission to read $SYS/# or to pull from the consumer",
     requires: "admission",
     params: consumerParams,
     query: { consistency },
@@ -173,16 +173,21 @@ export const consumerRoutes: readonly Route[] = [
     path: "/consumers/:name",
     tag: "consumers",
     summary:
-      "Makes a consumer, or replaces the settings of one, which keeps its place, its pause and its secret",
+      "Creates a consumer or replaces its settings; an existing consumer keeps its cursor, paused state and secret",
     requires: "admin",
     params: consumerParams,
     query: {
-      replace: z.boolean().default(true).describe("With false, a consumer that exists is left as it is."),
+      replace: z
+        .boolean()
+        .default(true)
+        .describe(
+          "If false, an existing consumer is left unchanged and the request fails with `consumer_exists`.",
+        ),
     },
     body: putSchema,
     bodyBytesMax: limits.consumerBodyBytesMax,
-    answer: { status: 201, description: "It is new.", body: consumerSchema },
-    otherAnswers: [{ status: 200, description: "It was there.", body: consumerSchema }],
+    answer: { status: 201, description: "The consumer was created.", body: consumerSchema },
+    otherAnswers: [{ status: 200, description: "The existing consumer was updated.", body: consumerSchema }],
     errors: [
       "invalid_filter",
       "invalid_cursor",
@@ -219,12 +224,12 @@ export const consumerRoutes: readonly Route[] = [
     path: "/consumers/:name",
     tag: "consumers",
     summary:
-      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to`, `as`, `workers`, `headers`, `maxRate` or a field of a bridge, and resets a field of retries",
+      "Updates, pauses or resumes a consumer, or moves its cursor; null removes `to`, `as`, `workers`, `headers`, `maxRate` or a bridge setting, and resets a retry setting to its default",
     requires: "admin",
     params: consumerParams,
     body: patchSchema,
     bodyBytesMax: limits.consumerBodyBytesMax,
-    answer: { status: 200, description: "The consumer.", body: consumerSchema },
+    answer: { status: 200, description: "The updated consumer.", body: consumerSchema },
     errors: ["invalid_filter", "invalid_cursor", "upgrade_pending", ...CHANGE_ERRORS],
     async handle({ params: { name }, body, request }, context) {
       const { audit, broker } = context;
@@ -249,7 +254,7 @@ export const consumerRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/consumers/:name",
     tag: "consumers",
-    summary: "Removes a consumer; its topics stay, and so does the topic of its dead letters",
+    summary: "Deletes a consumer, but not its source topics or its dead-letter topic",
     requires: "admin",
     params: consumerParams,
     answer: NO_CONTENT,
@@ -265,7 +270,7 @@ export const consumerRoutes: readonly Route[] = [
     method: "POST",
     path: "/consumers/:name/redrive",
     tag: "consumers",
-    summary: "Offers a consumer's dead letters again",
+    summary: "Redrives a consumer's dead letters, so that they are delivered again",
     requires: "admin",
     params: consumerParams,
     answer: {
@@ -288,7 +293,7 @@ export const consumerRoutes: readonly Route[] = [
     method: "POST",
     path: "/consumers/:name/rotate",
     tag: "consumers",
-    summary: "Makes a new secret for a consumer's webhooks",
+    summary: "Rotates a webhook's signing secret",
     requires: "admin",
     params: consumerParams,
     body: z
@@ -296,12 +301,12 @@ export const consumerRoutes: readonly Route[] = [
         graceSeconds: seconds(0, GRACE_SECONDS_MAX)
           .optional()
           .describe(
-            `For so long a push is signed with the old secret too; ${GRACE_SECONDS} unless it is set.`,
+            `How long requests are also signed with the old secret. Defaults to ${GRACE_SECONDS} seconds.`,
           ),
       })
       .meta({ id: "SecretRotation" })
       .optional(),
-    answer: { status: 200, description: "The consumer, with `secret`.", body: consumerSchema },
+    answer: { status: 200, description: "The consumer, with its new `secret`.", body: consumerSchema },
     errors: CHANGE_ERRORS,
     async handle({ params: { name }, body, request }, context) {
       const graceSeconds = body?.graceSeconds ?? GRACE_SECONDS;
@@ -311,7 +316,9 @@ export const consumerRoutes: readonly Route[] = [
         if (settings.destination === "")
           throw invalid("workers pull this consumer, so it has no secret: only a consumer with `to` has one");
         if (isBridge(settings.destination))
-          throw invalid("a bridge signs nothing; to change its login, set `password`, or `cert` and `key`");
+          throw invalid(
+            "a bridge signs nothing; to change its credentials, set `password`, or `cert` and `key`",
+          );
         const { destination, secret } = rotateSecret(
           settings.destination,
           millisecondsOf(graceSeconds),

@@ -14,9 +14,9 @@ export const damageRoutes: readonly Route[] = [
     method: "GET",
     path: "/damage",
     tag: "operations",
-    summary: "This node's damaged files, and the messages that it cannot read",
+    summary: "Lists this node's damaged files and the messages that it cannot read",
     requires: "admin",
-    answer: { status: 200, description: "What the node has found so far.", body: reportSchema },
+    answer: { status: 200, description: "The damage that the node has found so far.", body: reportSchema },
     errors: ["no_leader"],
     handle: (_call, { ofMember }) => ofMember().damage.report(),
   }),
@@ -26,11 +26,11 @@ export const damageRoutes: readonly Route[] = [
     method: "POST",
     path: "/damage/check",
     tag: "operations",
-    summary: "Makes this node read all its files now",
+    summary: "Starts an integrity check of all of this node's files",
     requires: "admin",
     answer: {
       status: 200,
-      description: "It has begun. GET /damage has `checking` until it ends.",
+      description: "The check has started. GET /damage reports `checking` until it finishes.",
       body: reportSchema,
     },
     errors: ["no_leader"],
@@ -45,19 +45,19 @@ export const damageRoutes: readonly Route[] = [
     method: "POST",
     path: "/damage/give-up",
     tag: "operations",
-    summary: "Gives up the damaged messages of one file, of which no member has a sound copy",
+    summary: "Accepts the loss of a file's damaged messages when no member has an intact copy",
     requires: "admin",
     body: z
       .strictObject({
         nodeId: z.string().max(NAME_LENGTH_MAX),
         path: z.string().max(NAME_LENGTH_MAX),
-        messages: count.describe("No more than these are given up."),
+        messages: count.describe("The maximum number of messages to give up as lost."),
       })
-      .describe("All three as in GET /damage.")
+      .describe("The node, file and message count, as reported by GET /damage.")
       .meta({ id: "GiveUp" }),
     answer: {
       status: 200,
-      description: "The messages for which readers get a gap from now on.",
+      description: "The lost messages, which are now reported to readers as a gap.",
       body: damagedFile.pick({ messages: true, holes: true }).meta({ id: "GivenUp" }),
     },
     errors: ["give_up_refused", "upgrade_pending", "no_leader"],

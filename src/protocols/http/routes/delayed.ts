@@ -35,15 +35,15 @@ const waitingSchema = z
       .enum(STOP_REASONS)
       .optional()
       .describe(
-        "Why it will be dropped when it is due, unless that changes: its publisher may not write the topic, or the topic is missing and is not created automatically.",
+        "Why the message will be dropped when it is due, unless the cause is fixed: its publisher may not write the topic, or the topic does not exist and is not created automatically.",
       ),
-    count: positive.describe("Its messages: several for a batch."),
-    bytes: count.describe("Of the payloads."),
+    count: positive.describe("The number of messages, which is more than 1 for a batch."),
+    bytes: count.describe("The total payload size in bytes."),
     user: z
       .string()
       .nullable()
       .describe(
-        "The publisher; empty without a login. Another user's name needs the right to read $SYS/#, else it is null.",
+        "The publisher's user name, or empty if it was unauthenticated. Null if it is another user and the client may not read $SYS/#.",
       ),
   })
   .meta({ id: "DelayedMessage" });
@@ -88,17 +88,17 @@ export const delayedRoutes: readonly Route[] = [
     path: "/delayed",
     tag: "messages",
     summary:
-      "Lists the delayed messages and schedules of the topics that the client may read or write, the next due first",
+      "Lists delayed messages and schedules by due time, in the topics that the client may read or write",
     requires: "admission",
     query: {
       ...selectionQuery,
-      stopped: flag.describe("Only those that are `stopped`."),
+      stopped: flag.describe("Lists only the entries that have a `stopped` reason."),
       ...pageQuery,
       consistency,
     },
     answer: {
       status: 200,
-      description: "A page.",
+      description: "A page of delayed messages and schedules.",
       body: z.object({ delayed: z.array(waitingSchema), next: nextCursor }).meta({ id: "DelayedPage" }),
     },
     errors: ["invalid_filter", "not_authorized", "no_leader"],
@@ -144,11 +144,10 @@ export const delayedRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/delayed",
     tag: "messages",
-    summary:
-      "Cancels the delayed message or the schedule of a topic and a key; this needs the right to write the topic",
+    summary: "Cancels a delayed message or schedule by topic and key; requires permission to write the topic",
     requires: "admission",
     query: {
-      topic: z.string().min(1).describe("The topic that the message waits for."),
+      topic: z.string().min(1).describe("The topic to which the message would be published."),
       key: z.string().min(1).describe("The key of the delayed message or the schedule."),
     },
     answer: NO_CONTENT,

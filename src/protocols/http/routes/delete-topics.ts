@@ -33,7 +33,7 @@ export const deleteTopicsRoute: Route = route({
   // Limit concurrency, because each request holds all matching topics in memory.
   atOnce: 2,
   tag: "topics",
-  summary: "Deletes all topics whose names start with a prefix; after a failure some may be left",
+  summary: "Deletes all topics whose names start with a prefix; a failure may leave some undeleted",
   requires: "admin",
   query: {
     prefix: z
@@ -43,18 +43,18 @@ export const deleteTopicsRoute: Route = route({
         (prefix) => !/[#+]/.test(prefix),
         "a prefix is plain text without wildcards: for logs/# give logs/",
       )
-      .describe("Plain text, not empty."),
-    preview: flag.describe("Only counts the topics."),
+      .describe("The prefix of the topic names. It must not be empty or contain wildcards."),
+    preview: flag.describe("Counts the topics without deleting them."),
   },
   answer: {
     status: 200,
-    description: "The topics.",
+    description: "A summary of the matching topics.",
     body: z
       .object({
         topics: count,
         messages: count,
         bytes: count,
-        first: z.array(z.string()).describe("The first ten names."),
+        first: z.array(z.string()).describe("The names of the first ten topics."),
       })
       .meta({ id: "DeletedTopics" }),
   },

@@ -31,7 +31,7 @@ export const topicsParameter = z
   .array(z.string())
   .min(1)
   .max(limits.streamFiltersMax, `?topic= is given at most ${limits.streamFiltersMax} times`)
-  .describe("A topic or a filter; may be repeated. The `#` of a filter is written `%23`.");
+  .describe("A topic or topic filter; may be repeated. Encode `#` as `%23`.");
 
 const messagesQuery = { topic: topicsParameter, ...historyQuery };
 const retainedQuery = { topic: topicsParameter, ...pageQuery, consistency };
@@ -138,7 +138,7 @@ export const filterRoutes: readonly Route[] = [
     operationId: "messages",
     path: "/messages",
     atOnce: UNLIMITED,
-    summary: "Kept messages of filters, oldest first",
+    summary: "Reads the message history of topic filters, oldest first",
     query: messagesQuery,
     answer: historyAnswer,
     errors: [...ERRORS, "invalid_cursor"],
@@ -149,7 +149,7 @@ export const filterRoutes: readonly Route[] = [
     ...BOTH_ROUTES,
     operationId: "retainedMessages",
     path: "/retained",
-    summary: "Retained messages of filters, by topic",
+    summary: "Lists the retained messages that match topic filters, sorted by topic",
     query: retainedQuery,
     answer: {
       ...historyAnswer,

@@ -60,7 +60,7 @@ const historyPageSchema = z
       .nullable()
       .optional()
       .describe(
-        "Only with `before`: the `before` of the older page. Null on the oldest, and in a range that is read forwards.",
+        "The `before` value for the page of older messages. Present only if the request has `before`. Null on the oldest page, and when a range is read forwards.",
       ),
     gap: z.object({ after: eventId, resumedAt: eventId }).meta({ id: "Gap" }).optional(),
   })
@@ -137,24 +137,32 @@ export function acceptedType({ headers }: IncomingMessage): string {
 }
 
 export const historyQuery = {
-  after: z.string().optional().describe("Messages above this event id; from the earliest when left out."),
+  after: z
+    .string()
+    .optional()
+    .describe("Returns messages after this event id. By default, starts at the earliest message."),
   limit: z
     .int()
     .min(1)
     .max(limits.historyLimitMax)
     .default(limits.historyLimitDefault)
-    .describe("Messages in a page. With `last`, the default is that number, up to the maximum."),
+    .describe(
+      "The maximum number of messages per page. With `last`, it defaults to that number, up to the maximum.",
+    ),
   ...pastQuery,
   before: beforeParameter.describe(
-    `${beforeParameter.description} Without \`after\`, \`since\` and \`last\`, the page has the newest of them.`,
+    `${beforeParameter.description} Without \`after\`, \`since\` or \`last\`, the page has the newest messages before this point.`,
   ),
 };
 
 export const historyAnswer = {
   status: 200,
   description:
-    "A page. A `Link` header with `rel=next` leads to the next one, and with `rel=prev` to the older one.",
-  body: { [JSON_TYPE]: historyPageSchema, [NDJSON_TYPE]: z.string().describe("One envelope a line.") },
+    "A page of messages. The `Link` header points to the next page (`rel=next`) and to the page of older messages (`rel=prev`).",
+  body: {
+    [JSON_TYPE]: historyPageSchema,
+    [NDJSON_TYPE]: z.string().describe("One JSON message envelope per line."),
+  },
   headers: { Link: z.string(), ...positionHeaderSchema },
 };
 

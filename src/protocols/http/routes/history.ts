@@ -53,7 +53,7 @@ export const historyRoutes: readonly Route[] = [
     path: "/topics/:topic/messages",
     atOnce: UNLIMITED,
     tag: "messages",
-    summary: "Kept messages, oldest first",
+    summary: "Reads a topic's message history, oldest first",
     requires: "read",
     params: topicParams,
     query: historyQuery,

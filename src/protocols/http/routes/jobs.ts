@@ -34,7 +34,7 @@ const jobParams = {
 
 const pageAnswer = {
   status: 200,
-  description: "A page, the oldest first. It may be short or empty although another follows.",
+  description: "A page of jobs, oldest first. A page may be short or empty even if more pages follow.",
   body: z.object({ jobs: z.array(jobSchema), next: nextCursor }).meta({ id: "FailedJobPage" }),
 };
 
@@ -85,7 +85,7 @@ function steering(action: "redrive" | "discard", summary: string): Route {
     // Limit concurrency, because searching for the job holds a page of dead letters in memory.
     atOnce: limits.httpReadsAtOnce,
     params: jobParams,
-    answer: { status: 200, description: "The job, as it was before.", body: jobSchema },
+    answer: { status: 200, description: "The job as it was before this request.", body: jobSchema },
     errors: ["job_not_found", ...ACT_ERRORS],
     async handle(call, context) {
       const search = searchOf(context, call);
@@ -115,7 +115,7 @@ export const jobRoutes: readonly Route[] = [
     method: "GET",
     path: "/consumers/:name/failing",
     tag: "consumers",
-    summary: "Lists a consumer's jobs that have failed and will be tried again",
+    summary: "Lists a consumer's failed jobs that will be retried",
     requires: "admin",
     params: consumerParams,
     query: pageQuery,
@@ -130,7 +130,7 @@ export const jobRoutes: readonly Route[] = [
     path: "/consumers/:name/dead",
     tag: "consumers",
     summary:
-      "Lists a consumer's dead letters that were neither redriven nor discarded; this needs the right to read $dead/NAME",
+      "Lists a consumer's dead letters that have not been redriven or discarded; requires permission to read $dead/NAME",
     requires: "admission",
     params: consumerParams,
     query: { ...pageQuery, consistency },
@@ -152,7 +152,7 @@ export const jobRoutes: readonly Route[] = [
     method: "GET",
     path: "/consumers/:name/jobs/:id",
     tag: "consumers",
-    summary: "Shows a failing or open job, or a dead letter, with its message",
+    summary: "Shows a failing job, a job in progress or a dead letter, with its message",
     requires: "admin",
     params: jobParams,
     answer: {
@@ -170,20 +170,20 @@ export const jobRoutes: readonly Route[] = [
     },
   }),
 
-  steering("redrive", "Offers a dead letter again, or tries a failing job now"),
-  steering("discard", "Gives up a failing job or a dead letter for good"),
+  steering("redrive", "Redrives a dead letter, or retries a failing job now"),
+  steering("discard", "Permanently discards a failing job or a dead letter"),
 
   route({
     operationId: "discard",
     method: "POST",
     path: "/consumers/:name/discard",
     tag: "consumers",
-    summary: "Gives up all dead letters of a consumer for good; the jobs that were redriven stay",
+    summary: "Permanently discards all of a consumer's dead letters; redriven jobs are not affected",
     requires: "admin",
     params: consumerParams,
     answer: {
       status: 200,
-      description: "Their number.",
+      description: "The number of discarded dead letters.",
       body: z.object({ discarded: count }).meta({ id: "Discarded" }),
     },
     errors: ACT_ERRORS,

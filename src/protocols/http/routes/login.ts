@@ -24,16 +24,19 @@ const credentialsSchema = z
 
 const LOGIN = {
   status: 200,
-  description: "The caller and the filters that it may read and write. `open`: the node asks for no login.",
+  description: "The caller's identity, and the topic filters that it may read and write.",
   body: z
     .object({
-      open: z.boolean().describe("The nodes have no users and allow everything."),
-      user: z.string().nullable().describe("Null without a login."),
+      open: z.boolean().describe("Whether authentication is off, so that every client may do everything."),
+      user: z.string().nullable().describe("The user name. Null for an unauthenticated client."),
       groups: z.array(z.string()),
       admin: z.boolean(),
-      read: z.array(z.string()).describe("Topic filters."),
-      write: z.array(z.string()).describe("Topic filters."),
-      warning: z.string().optional().describe("For a page of another site: its cookie will not be sent."),
+      read: z.array(z.string()).describe("The topic filters that the caller may read."),
+      write: z.array(z.string()).describe("The topic filters that the caller may write."),
+      warning: z
+        .string()
+        .optional()
+        .describe("Warns a cross-site page that the browser will not send the login cookie."),
     })
     .meta({ id: "Identity" }),
 };
@@ -111,7 +114,7 @@ async function logOut(context: HttpContext, { headers }: IncomingMessage): Promi
   });
   if (result.kind !== "failed") return;
   const detail =
-    "the browser is logged out, but the cluster has not confirmed that copies of its cookie have ended; a new password ends them";
+    "the browser is logged out, but the cluster has not confirmed that copies of its cookie are revoked; a new password revokes them";
   throw new JangadaError(result.code, detail);
 }
 
@@ -121,7 +124,7 @@ export const loginRoutes: readonly Route[] = [
     method: "GET",
     path: "/login",
     tag: "access",
-    summary: "The caller's name and rights",
+    summary: "Shows the caller's identity and permissions",
     requires: "nothing",
     answer: LOGIN,
     errors: LOGIN_ERRORS,
@@ -136,7 +139,7 @@ export const loginRoutes: readonly Route[] = [
     method: "POST",
     path: "/login",
     tag: "access",
-    summary: "Sets a cookie for the password in the body or, without a body, for Authorization",
+    summary: "Logs in and sets a cookie, using the password in the body or else the Authorization header",
     requires: "nothing",
     isLenient: true,
     body: credentialsSchema.optional(),
@@ -165,7 +168,7 @@ export const loginRoutes: readonly Route[] = [
     method: "POST",
     path: "/logout",
     tag: "access",
-    summary: "Removes the cookie from the browser, and ends its copies on every node",
+    summary: "Logs out: clears the browser's cookie and revokes it on every node",
     requires: "nothing",
     isLenient: true,
     answer: NO_CONTENT,

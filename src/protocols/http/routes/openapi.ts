@@ -10,13 +10,15 @@ import { PROBLEM_TYPE, problemSchema, STATUS_BY_CODE } from "../problem.js";
 import type { Fields } from "../request/query.js";
 import type { Answer, Content, Operation } from "./route.js";
 
-const DESCRIPTION = `A Raft-replicated topic broker: publish and subscribe over HTTP; MQTT shares the topics.
+const DESCRIPTION = `The HTTP API of a Raft-replicated message broker. HTTP, Server-Sent Events (SSE) and MQTT clients share the same topics.
 
-A topic stands in the path, percent-encoded, or in the query: \`/topics/room%2F1/messages\` is \`/topic/messages?topic=room/1\`, and so it is with all
-that a topic has. Proxies leave a query as it is; many change paths. A client id has both forms too: \`/session?id=\` and \`/client?id=\`.
+Every route for a single topic accepts the topic either percent-encoded in the path or in the query:
+\`/topics/room%2F1/messages\` is the same as \`/topic/messages?topic=room/1\`. Prefer the query behind a proxy,
+because many proxies rewrite paths. A client id can also be passed in the query: \`/session?id=\` and \`/client?id=\`.
 
-A parameter that a route does not know is named in the response header \`Jangada-Unknown-Parameters\`. A read ignores it. A route that changes
-something answers 400 to any parameter, conditional header or body that it does not list here and that could have narrowed, guarded or rehearsed the change.`;
+Unknown query parameters are listed in the response header \`Jangada-Unknown-Parameters\`, and reads ignore them.
+A route that changes state responds with 400 to any undocumented parameter, conditional header or body that could
+be meant as a restriction, a precondition or a dry run.`;
 
 type JsonSchema = z.core.JSONSchema.JSONSchema;
 /** The named schemas that the document has used so far. */
@@ -167,7 +169,7 @@ function describe(operation: Operation, components: Components): Described {
     operationId,
     summary,
     tags: [tag],
-    description: `On a closed node this needs ${REQUIREMENTS[requires]}.`,
+    description: `When authentication is enabled, this requires ${REQUIREMENTS[requires]}.`,
     "x-requires": requires,
     parameters: parameters.length === 0 ? undefined : parameters,
     requestBody: body && { required: !(body instanceof z.ZodOptional), content: contentOf(body, components) },

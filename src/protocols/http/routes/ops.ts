@@ -12,7 +12,7 @@ const diskSchema = z.object({
   freeBytes: count,
   totalBytes: count,
   takesPublishes: z.boolean(),
-  heldBytes: z.record(z.string(), count).describe("By the reason they stay."),
+  heldBytes: z.record(z.string(), count).describe("The bytes that cannot be freed, by reason."),
   removedEarly: z.object({ node: count, topic: count }),
 });
 
@@ -21,12 +21,14 @@ const nodeSchema = z
     nodeId: z.string(),
     version: z.string(),
     mqttPort: positive.describe("The port that the node listens on for MQTT."),
-    mqttsPort: positive.optional().describe("With a certificate: the port of MQTT over TLS."),
-    httpsPort: positive.optional().describe("With a certificate: the port of HTTPS and WSS."),
-    mqttAdvertise: z.string().nullable().describe("The `host:port` of `--mqtt-advertise`."),
+    mqttsPort: positive.optional().describe("The port for MQTT over TLS, if the node has a certificate."),
+    httpsPort: positive.optional().describe("The port for HTTPS and WSS, if the node has a certificate."),
+    mqttAdvertise: z.string().nullable().describe("The MQTT `host:port` set with `--mqtt-advertise`."),
     durability: z.enum(["fsync", "os"]),
-    sysIntervalMs: count.describe("0: the node has no `$SYS` topics."),
-    diskFull: z.boolean().describe("Writes are refused with `disk_full`."),
+    sysIntervalMs: count.describe(
+      "The interval between updates of the `$SYS` topics. 0 if they are disabled.",
+    ),
+    diskFull: z.boolean().describe("Whether writes are being refused with `disk_full`."),
   })
   .meta({ id: "Node" });
 
@@ -43,9 +45,12 @@ export const operatorRoutes: readonly Route[] = [
     path: "/overview",
     atOnce: UNLIMITED,
     tag: "operations",
-    summary: "The cluster's problems, its busiest clients and topics, and an hour of this node's rates",
+    summary:
+      "Shows the cluster's problems, its busiest clients and topics, and this node's rates over the last hour",
     requires: "monitor",
-    query: { since: z.int().min(0).optional().describe("Only history after this `at`.") },
+    query: {
+      since: z.int().min(0).optional().describe("Returns only history points whose `at` is later than this."),
+    },
     answer: { status: 200, description: "The overview.", body: overviewSchema },
     async handle({ query: { since = 0 }, request }, context) {
       const rights = await rightsOf(context, request);
@@ -58,12 +63,12 @@ export const operatorRoutes: readonly Route[] = [
     method: "GET",
     path: "/healthz",
     tag: "operations",
-    summary: "Alive",
+    summary: "Checks whether the process is alive (liveness probe)",
     requires: "nothing",
     isAnsweredByEdges: true,
     answer: {
       status: 200,
-      description: "The process answers.",
+      description: "The process is alive.",
       body: z.object({ status: z.string() }).meta({ id: "Status" }),
     },
     handle: () => ({ status: "ok" }),
@@ -74,17 +79,18 @@ export const operatorRoutes: readonly Route[] = [
     method: "GET",
     path: "/readyz",
     tag: "operations",
-    summary: "Serving",
+    summary: "Checks whether the node is ready to serve clients (readiness probe)",
     requires: "nothing",
     isAnsweredByEdges: true,
     answer: {
       status: 200,
-      description: "The node serves. `disk` is present when room is short, or a topic lost messages early.",
+      description:
+        "The node is ready. `disk` is present if free space is low, or if messages were removed before their retention limit.",
       body: z
         .object({
           status: z.string(),
           disk: diskSchema.optional(),
-          damagedFiles: positive.optional().describe("Present while files wait for their repair."),
+          damagedFiles: positive.optional().describe("The number of damaged files awaiting repair, if any."),
         })
         .meta({ id: "Readiness" }),
     },
@@ -107,9 +113,13 @@ export const operatorRoutes: readonly Route[] = [
     path: "/node",
     atOnce: UNLIMITED,
     tag: "operations",
-    summary: "This node's version, MQTT address and disk state",
+    summary: "Shows this node's version, MQTT address and disk state",
     requires: "admission",
-    answer: { status: 200, description: "The node that answers; it needs no leader.", body: nodeSchema },
+    answer: {
+      status: 200,
+      description: "Information about the responding node. It is available even without a leader.",
+      body: nodeSchema,
+    },
     async handle(_call, context) {
       const ofMember = await context.monitoring.memberFacts();
       return { ...context.monitoring.facts(), ...(ofMember && { durability: ofMember.durability }) };
@@ -122,9 +132,9 @@ export const operatorRoutes: readonly Route[] = [
     path: "/metrics",
     atOnce: UNLIMITED,
     tag: "operations",
-    summary: "Metrics in the Prometheus text format",
+    summary: "Returns metrics in the Prometheus text format",
     requires: "monitor",
-    answer: { status: 200, description: "Metrics.", body: { "text/plain": z.string() } },
+    answer: { status: 200, description: "The node's metrics.", body: { "text/plain": z.string() } },
     async handle({ reply }, context) {
       const { text, contentType } = await context.monitoring.expose();
       reply.type(contentType);
@@ -137,10 +147,14 @@ export const operatorRoutes: readonly Route[] = [
     method: "GET",
     path: "/openapi.json",
     tag: "operations",
-    summary: "This document",
+    summary: "Returns the OpenAPI document of this API",
     requires: "nothing",
     isAnsweredByEdges: true,
-    answer: { status: 200, description: "OpenAPI 3.1.", body: { "application/json": z.looseObject({}) } },
+    answer: {
+      status: 200,
+      description: "The OpenAPI 3.1 document.",
+      body: { "application/json": z.looseObject({}) },
+    },
     handle({ reply }, context) {
       reply.type("application/json");
       return context.openApi();

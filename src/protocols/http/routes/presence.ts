@@ -15,10 +15,10 @@ export const presenceRoutes: readonly Route[] = [
     method: "GET",
     path: "/presence/clients",
     tag: "sessions",
-    summary: "Says whether the comings and goings of MQTT clients are published under $clients/",
+    summary: "Shows whether MQTT client connects and disconnects are published under $clients/",
     requires: "monitor",
     query: { consistency },
-    answer: { status: 200, description: "The setting.", body: setting },
+    answer: { status: 200, description: "The current setting.", body: setting },
     errors: ["no_leader"],
     async handle({ query }, context) {
       await awaitConsistency(context, query);
@@ -31,10 +31,10 @@ export const presenceRoutes: readonly Route[] = [
     method: "PUT",
     path: "/presence/clients",
     tag: "sessions",
-    summary: "Turns the messages under $clients/ on or off, for the whole cluster",
+    summary: "Turns client presence messages under $clients/ on or off for the whole cluster",
     requires: "admin",
     body: setting,
-    answer: { status: 200, description: "The setting.", body: setting },
+    answer: { status: 200, description: "The new setting.", body: setting },
     errors: ["upgrade_pending", ...WRITE_ERRORS],
     async handle({ body: { enabled }, request }, context) {
       context.audit.note(request, [enabled ? "on" : "off"]);

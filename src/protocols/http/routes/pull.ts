@@ -17,7 +17,8 @@ import { JSON_ANSWER_TYPE, positive, type Route, route, WRITE_ERRORS } from "./r
 const JSON_TYPE = "application/json";
 const WAIT_SECONDS_MAX = limits.pullWaitMsMax / 1_000;
 const ACK_PATH = "/consumers/:name/ack";
-const WORKERS = "this needs the consumer's user, or the right to read all its filters";
+const WORKERS =
+  "allowed for administrators, the consumer's user, and its `workers` or, without that list, clients that may read all its filters";
 const ERRORS = ["not_authorized", "consumer_not_found", "consumer_pushed", ...WRITE_ERRORS] as const;
 
 const waitMsOf = (text: string): number =>
@@ -29,7 +30,9 @@ const wait = z
     z.number(`?wait= is a number of seconds from 0 to ${WAIT_SECONDS_MAX}`).min(0).max(WAIT_SECONDS_MAX),
   )
   .default(0)
-  .describe("Seconds to wait for the first message. A unit works too: `500ms`, `1m`.");
+  .describe(
+    "How long to wait for the first message (long polling), in seconds or with a unit: `500ms`, `1m`.",
+  );
 
 /** The OpenAPI schema of the JSON that `pulledJson` writes by hand. */
 const pulledSchema = z
@@ -38,16 +41,20 @@ const pulledSchema = z
       z
         .object({
           ...envelopeSchema.shape,
-          receipt: z.string().describe("Opaque; good at every node."),
+          receipt: z
+            .string()
+            .describe("An opaque token for acknowledging the message. It is valid on every node."),
           attempt: positive,
           alone: z
             .literal(true)
             .optional()
-            .describe("Its last lease ran out, so it comes alone: it may be what crashes workers."),
+            .describe(
+              "Present if the message is delivered alone because its last lease expired, which suggests that it may crash workers.",
+            ),
         })
         .meta({ id: "PulledJob" }),
     ),
-    ackWaitSeconds: z.number().describe("The length of the leases."),
+    ackWaitSeconds: z.number().describe("The duration of each message's lease."),
   })
   .meta({ id: "Pulled" });
 
@@ -76,11 +83,15 @@ const failure = z.union(
     z
       .strictObject({
         receipt,
-        afterSeconds: seconds().nullish().describe("For `retry`, in place of the consumer's back-off."),
+        afterSeconds: seconds()
+          .nullish()
+          .describe("The delay before a `retry`. It overrides the consumer's backoff."),
         reason: z
           .string()
           .nullish()
-          .describe(`For the last error and the dead letter; cut at ${limits.reasonLengthMax} characters.`),
+          .describe(
+            `The failure reason, recorded in the consumer's last error and in the dead letter. Truncated to ${limits.reasonLengthMax} characters.`,
+          ),
       })
       .meta({ id: "JobFailure" }),
   ],
@@ -89,17 +100,25 @@ const failure = z.union(
 
 const ackSchema = z
   .strictObject({
-    done: z.array(receipt, LIST).nullish().describe("These never come again."),
+    done: z
+      .array(receipt, LIST)
+      .nullish()
+      .describe("Receipts of completed messages, which are not delivered again."),
     retry: z
       .array(failure, LIST)
       .nullish()
-      .describe("These failed, and come again until `maxAttempts` is reached."),
-    extend: z.array(receipt, LIST).nullish().describe("Their leases begin anew."),
-    dead: z.array(failure, LIST).nullish().describe("These go to `$dead/NAME` at once."),
+      .describe("Receipts of failed messages, which are redelivered until `maxAttempts` is reached."),
+    extend: z.array(receipt, LIST).nullish().describe("Receipts of messages whose leases should be renewed."),
+    dead: z
+      .array(failure, LIST)
+      .nullish()
+      .describe("Receipts of messages to send to the dead-letter topic `$dead/NAME` immediately."),
     release: z
       .array(receipt, LIST)
       .nullish()
-      .describe("These were not worked on: they come again at once, and spend no attempt."),
+      .describe(
+        "Receipts of unprocessed messages, which are redelivered immediately without using up an attempt.",
+      ),
   })
   .meta({ id: "Acknowledgement" });
 
@@ -131,19 +150,25 @@ export const pullRoutes: readonly Route[] = [
     method: "POST",
     path: "/consumers/:name/pull",
     tag: "consumers",
-    summary: `Leases a consumer's next messages; ${WORKERS}`,
+    summary: `Pulls and leases a consumer's next messages; ${WORKERS}`,
     requires: "admission",
     isLenient: true,
     params: consumerParams,
     query: {
-      max: z.int().min(1).max(limits.pullMessagesMax).default(1).describe("The most jobs in the answer."),
+      max: z
+        .int()
+        .min(1)
+        .max(limits.pullMessagesMax)
+        .default(1)
+        .describe("The maximum number of messages to return."),
       wait,
     },
     // Reject any field in the body, because options sent there would be silently ignored.
     body: z.strictObject({}, "a pull has its settings in the query, such as ?max=100&wait=30").optional(),
     answer: {
       status: 200,
-      description: "As soon as there is a message; without any when the wait is over or the node stops.",
+      description:
+        "The leased messages, returned as soon as one is available. The list is empty if the wait times out or the node stops.",
       body: { [JSON_TYPE]: pulledSchema },
     },
     errors: ["quota_exceeded", ...ERRORS],
@@ -163,7 +188,7 @@ export const pullRoutes: readonly Route[] = [
     method: "POST",
     path: ACK_PATH,
     tag: "consumers",
-    summary: `Says what became of pulled messages; ${WORKERS}`,
+    summary: `Acknowledges pulled messages, or extends or releases their leases; ${WORKERS}`,
     requires: "admission",
     isLenient: true,
     params: consumerParams,
@@ -173,12 +198,14 @@ export const pullRoutes: readonly Route[] = [
     bodyEntries: () => ({ max: limits.acksMax + 1, refusal: tooManyReceipts }),
     answer: {
       status: 200,
-      description: "The answers are durable.",
+      description: "The acknowledgements are stored durably.",
       body: z
         .object({
           stale: z
             .array(z.string())
-            .describe("Receipts that did nothing: the message is finished already, or its lease has ended."),
+            .describe(
+              "Receipts that had no effect, because the message was already completed or its lease had ended.",
+            ),
         })
         .meta({ id: "Acknowledged" }),
     },

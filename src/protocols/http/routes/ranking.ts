@@ -29,18 +29,24 @@ function inOrder(one: Place, other: Place): number {
 
 // Schemas of the statistics that several lists return and sort by.
 
-export const rate = z.number().describe("Per second, over the last 5 to 10 seconds.");
+export const rate = z.number().describe("The rate per second, averaged over the last 5 to 10 seconds.");
 export const lagFields = {
-  lag: z.int().min(0).describe("Kept messages that match and are not yet sent or acknowledged."),
-  lagExact: z.boolean().describe("False for an estimate."),
-  lagTrend: z.number().nullable().describe("Growth in messages a second; null while unknown."),
+  lag: z
+    .int()
+    .min(0)
+    .describe("The number of matching stored messages that are not yet sent or acknowledged."),
+  lagExact: z.boolean().describe("Whether `lag` is exact rather than an estimate."),
+  lagTrend: z.number().nullable().describe("The growth of `lag` in messages per second. Null while unknown."),
 };
 
 /**
  * Returns the schema of `?sort=`. `orders` has the list's default order first, then its sortable statistics.
  */
 export function sortBy<const Order extends string>(orders: readonly Order[]): z.ZodType<Order | undefined> {
-  return z.enum(orders).optional().describe("A figure sorts highest first, across pages.");
+  return z
+    .enum(orders)
+    .optional()
+    .describe("The sort order. Statistics sort highest first, across all pages.");
 }
 
 export class Ranking {

@@ -14,20 +14,27 @@ const TEXT_LENGTH_MAX = 100;
 
 const whenFull = z
   .enum(["drop", "refuse"])
-  .describe("Whether a full budget drops its oldest messages or refuses new ones.");
+  .describe("Whether to drop the oldest messages or refuse new ones when the rule's disk budget is full.");
 
 export const ruleBody = z
   .strictObject({
-    age: z.string(`expected ${AGE_RULE}`).max(TEXT_LENGTH_MAX).nullish().describe(`It is ${AGE_RULE}.`),
-    ageMs: positive.nullish().describe("In place of `age`."),
+    age: z
+      .string(`expected ${AGE_RULE}`)
+      .max(TEXT_LENGTH_MAX)
+      .nullish()
+      .describe(`The maximum age of messages: ${AGE_RULE}.`),
+    ageMs: positive.nullish().describe("The maximum age in milliseconds, as an alternative to `age`."),
     bytes: z
       .union([z.string().max(TEXT_LENGTH_MAX), z.int()], `expected ${BYTES_RULE}`)
       .nullish()
-      .describe(`The budget on disk of all its topics together: ${BYTES_RULE}.`),
-    last: positive.nullish().describe("Messages of each topic."),
+      .describe(`The disk budget shared by all of the rule's topics: ${BYTES_RULE}.`),
+    last: positive.nullish().describe("The number of newest messages to keep per topic."),
     whenFull: whenFull.default("drop"),
   })
-  .meta({ id: "RetentionLimits", description: "A limit that is left out or null does not apply." });
+  .meta({
+    id: "RetentionLimits",
+    description: "The limits of a retention rule. A limit that is omitted or null does not apply.",
+  });
 
 /**
  * Parses a maximum age into milliseconds. An ambiguous duration is rejected, because an age that is too short
@@ -67,10 +74,15 @@ export function ruleOf(filter: string, body: z.output<typeof ruleBody>): Retenti
 export const ruleSchema = z
   .object({
     filter: z.string(),
-    age: z.string().nullable().describe('Such as "30d" or "forever". Null where the rule does not say.'),
-    ageMs: positive.nullable().describe("Null for no limit, as in `bytes` and `last`."),
-    bytes: positive.nullable().describe("The budget on disk of all its topics together."),
-    last: positive.nullable().describe("Messages of each topic."),
+    age: z
+      .string()
+      .nullable()
+      .describe('The maximum age of messages, such as "30d" or "forever". Null if the rule sets none.'),
+    ageMs: positive.nullable().describe("The maximum age in milliseconds. Null for no limit."),
+    bytes: positive
+      .nullable()
+      .describe("The disk budget shared by all of the rule's topics. Null for no limit."),
+    last: positive.nullable().describe("The number of newest messages kept per topic. Null for no limit."),
     whenFull,
   })
   .meta({ id: "RetentionRule" });
@@ -86,16 +98,24 @@ export function ruleJson({ filter, ageMs, bytes, last, whenFull }: RetentionRule
 
 export const inForceSchema = z
   .object({
-    age: z.string().describe('Such as "30d" or "forever".'),
-    ageMs: positive.nullable().describe("Null for no limit, as in `bytes` and `last`."),
+    age: z.string().describe('The maximum age of messages, such as "30d" or "forever".'),
+    ageMs: positive.nullable().describe("The maximum age in milliseconds. Null for no limit."),
     ageFrom: z.enum(["topic", "rule", "node"]),
-    bytes: positive.nullable().describe("The topic's own limit on its payloads."),
-    last: positive.nullable().describe("From the rule, unless the topic has a retention of its own."),
-    rule: ruleSchema.nullable().describe("The most specific rule that matches."),
+    bytes: positive
+      .nullable()
+      .describe("The topic's own limit on its total payload size. Null for no limit."),
+    last: positive
+      .nullable()
+      .describe(
+        "The number of newest messages kept. It comes from the rule, unless the topic has its own retention. Null for no limit.",
+      ),
+    rule: ruleSchema.nullable().describe("The most specific retention rule that matches the topic."),
     nodeBytes: positive.describe(
-      "The node's limit, against which the topic counts unless its rule has `bytes`.",
+      "The node's storage limit in bytes. The topic counts against it unless its rule sets `bytes`.",
     ),
-    refusing: z.boolean().describe("The rule's budget is full, and new messages are refused."),
+    refusing: z
+      .boolean()
+      .describe("Whether new messages are being refused because the rule's disk budget is full."),
   })
   .meta({ id: "RetentionInForce" });
 

@@ -17,22 +17,24 @@ const changeQuery = {
   filter: z
     .string("?filter= is missing: /retention?filter=logs/%23")
     .min(1, "?filter= is empty; the # of a filter is written %23")
-    .describe("A topic filter. Its `#` is written `%23`."),
-  dryRun: flag.describe("Only tells what the change would do."),
+    .describe("The rule's topic filter. Encode `#` as `%23`."),
+  dryRun: flag.describe("Reports the effect of the change without applying it."),
 };
 
 const removesSchema = z
-  .object({ topics: count, messages: count, bytes: count.describe("Of payloads.") })
+  .object({ topics: count, messages: count, bytes: count.describe("The total payload size in bytes.") })
   .meta({ id: "Removals" })
-  .describe("The kept messages that go because of this change.");
+  .describe("The stored messages that this change deletes.");
 
 const changeSchema = z
   .object({
     dryRun: z.boolean(),
-    rule: ruleSchema.nullable().describe("Null after a removal."),
+    rule: ruleSchema.nullable().describe("The new rule. Null if the request removes the rule."),
     previous: ruleSchema.nullable().describe("The rule that is replaced or removed."),
-    topics: count.describe("The present topics for which the rule holds, or held until its removal."),
-    messages: count.describe("The messages that those topics had before the change."),
+    topics: count.describe(
+      "The number of existing topics to which the rule applies, or applied before its removal.",
+    ),
+    messages: count.describe("The number of messages in the rule's topics before the change."),
     removes: removesSchema,
     warnings: z.array(z.string()),
   })
@@ -41,14 +43,14 @@ const changeSchema = z
 const listedRule = ruleSchema
   .extend({
     state: z.enum(RULE_STATES),
-    topics: count.describe("Those with messages."),
+    topics: count.describe("The number of the rule's topics that have messages."),
     messages: count,
-    usedBytes: count.describe("On this member's disk."),
-    reachMs: z.number().nullable().describe("The age of the oldest message; null without one."),
+    usedBytes: count.describe("The disk space that the rule's topics use on this member."),
+    reachMs: z.number().nullable().describe("The age of the oldest message. Null if there are no messages."),
     budgetReachMs: z
       .number()
       .nullable()
-      .describe("How far back a full budget would reach at the rate so far."),
+      .describe("The time span of history that the disk budget would hold at the publish rate so far."),
   })
   .meta({ id: "ListedRetentionRule" });
 
@@ -90,7 +92,7 @@ const BOTH_CHANGES = {
   tag: "topics",
   requires: "admin",
   query: changeQuery,
-  answer: { status: 200, description: "What the change does.", body: changeSchema },
+  answer: { status: 200, description: "The effect of the change.", body: changeSchema },
 } as const;
 
 export const retentionRoutes: readonly Route[] = [
@@ -99,12 +101,15 @@ export const retentionRoutes: readonly Route[] = [
     method: "GET",
     path: "/retention",
     tag: "topics",
-    summary: "Lists the retention rules, with what each keeps",
+    summary: "Lists the retention rules and their storage usage",
     requires: "monitor",
-    query: { filter: z.string().optional().describe("Only the rule of exactly this filter."), consistency },
+    query: {
+      filter: z.string().optional().describe("Returns only the rule with exactly this filter."),
+      consistency,
+    },
     answer: {
       status: 200,
-      description: "The rules by their filters, and this member's limits for other topics.",
+      description: "The rules sorted by filter, and this member's default limits for other topics.",
       body: z
         .object({
           rules: z.array(listedRule),
@@ -130,7 +135,7 @@ export const retentionRoutes: readonly Route[] = [
     ...BOTH_CHANGES,
     operationId: "setRetention",
     method: "PUT",
-    summary: "Adds the retention rule of a filter, or replaces it whole",
+    summary: "Creates or replaces the retention rule for a topic filter",
     body: ruleBody,
     errors: ["invalid_filter", "too_many_rules", "upgrade_pending", ...WRITE_ERRORS],
     handle: (call, context) =>
@@ -141,7 +146,8 @@ export const retentionRoutes: readonly Route[] = [
     ...BOTH_CHANGES,
     operationId: "removeRetention",
     method: "DELETE",
-    summary: "Removes a retention rule; its topics fall to the next rule, or to the node's limits",
+    summary:
+      "Removes a retention rule; its topics fall back to the next matching rule, or to the node's limits",
     errors: ["invalid_filter", "rule_not_found", "upgrade_pending", ...WRITE_ERRORS],
     handle: (call, context) =>
       carryOut(call, context, { kind: "remove-retention", filter: call.query.filter }),
@@ -155,16 +161,20 @@ export const retentionRoutes: readonly Route[] = [
     path: "/retention/preview",
     atOnce: 2,
     tag: "topics",
-    summary: "Counts the messages that this retention of a topic's own would remove",
+    summary: "Counts the messages that a change to a topic's own retention would delete",
     requires: "admin",
     query: {
       topic: z.string().min(1).describe("The topic whose retention would change."),
-      ageMs: positive.optional().describe("Left out, the age of its rule or of the node holds."),
-      bytes: positive.optional().describe("The most bytes that the topic would keep."),
+      ageMs: positive
+        .optional()
+        .describe(
+          "The proposed maximum age. If omitted, the age limit of the topic's rule or of the node applies.",
+        ),
+      bytes: positive.optional().describe("The proposed maximum number of bytes to keep."),
     },
     answer: {
       status: 200,
-      description: "As counted by this member.",
+      description: "The messages that would be deleted, as counted by this member.",
       body: z.object({ removes: removesSchema }).meta({ id: "RetentionPreview" }),
     },
     errors: ["invalid_topic", "topic_not_found", "not_ready", "no_leader"],
@@ -182,12 +192,12 @@ export const retentionRoutes: readonly Route[] = [
     path: "/retention/apply",
     tag: "topics",
     summary:
-      "Makes all members remove now what they have postponed after a change of their settings or of the clock",
+      "Ends the grace period that follows a change of retention settings or a clock jump, so that all members delete the affected messages now",
     requires: "admin",
     query: { dryRun: changeQuery.dryRun },
     answer: {
       status: 200,
-      description: "What was postponed.",
+      description: "The deletions that each member had postponed.",
       body: z
         .object({
           dryRun: z.boolean(),
@@ -195,12 +205,14 @@ export const retentionRoutes: readonly Route[] = [
             z.object({
               node: z.string(),
               messages: count,
-              bytes: count.describe("Of payloads."),
-              leftMs: count.describe("The running time after which it would have gone ahead by itself."),
+              bytes: count.describe("The total payload size in bytes."),
+              leftMs: count.describe("The remaining grace period, counted in the member's running time."),
               cause: z.string(),
             }),
           ),
-          unanswered: z.array(z.string()).describe("Members that are down, or of an older release."),
+          unanswered: z
+            .array(z.string())
+            .describe("The members that did not respond, because they are down or run an older release."),
         })
         .meta({ id: "PostponedRemovals" }),
     },
@@ -215,12 +227,15 @@ export const retentionRoutes: readonly Route[] = [
     method: "GET",
     path: "/retention/why",
     tag: "topics",
-    summary: "Tells which retention holds for a topic, and where it comes from",
+    summary: "Explains which retention limits apply to a topic, and where they come from",
     requires: "monitor",
-    query: { topic: z.string().min(1).describe("It need not exist."), consistency },
+    query: {
+      topic: z.string().min(1).describe("The topic name. The topic does not have to exist."),
+      consistency,
+    },
     answer: {
       status: 200,
-      description: "The retention in force.",
+      description: "The topic's effective retention.",
       body: inForceSchema
         .extend({
           topic: z.string(),

@@ -279,7 +279,10 @@ export function route<
   };
 }
 
-export const NO_CONTENT: Answer<undefined> = { status: 204, description: "Done; no body." };
+export const NO_CONTENT: Answer<undefined> = {
+  status: 204,
+  description: "Success. The response has no body.",
+};
 
 /** The errors that any request can return if it writes to the Raft log. */
 export const WRITE_ERRORS: readonly ErrorCode[] = [

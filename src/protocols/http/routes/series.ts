@@ -40,41 +40,62 @@ const SKIPPED_HEADER = "Jangada-Skipped";
 const LINES_MAX = 1_000;
 const TOPICS_PER_STEP = 256;
 
-const skippedSchema = count.describe("Messages of the range that have no number in the field.");
+const skippedSchema = count.describe(
+  "The number of messages in the range that have no numeric value in the field.",
+);
 const pointSchema = z
   .object({
     time: timestamp.describe("The start of the step, in milliseconds since 1970."),
-    count: count.describe("The readings of the step. Only a state has points without any."),
+    count: count.describe("The number of readings in the step. It can be 0 only with `kind=state`."),
     min: z.number(),
     max: z.number(),
-    mean: z.number().describe("That of a state is weighted by time."),
+    mean: z.number().describe("The mean value. With `kind=state`, it is weighted by time."),
     last: z.number(),
-    sum: z.number().optional().describe("Only with `sum=true`."),
+    sum: z.number().optional().describe("The sum of the readings. Present only with `sum=true`."),
     increase: z
       .number()
       .optional()
-      .describe("Only of a counter: its gain since the last reading before the step."),
-    integral: z.number().optional().describe("Only of a state: its value times hours."),
+      .describe("The increase since the last reading before the step. Present only with `kind=counter`."),
+    integral: z
+      .number()
+      .optional()
+      .describe("The value integrated over time, in hours. Present only with `kind=state`."),
   })
   .meta({ id: "SeriesPoint" });
 const lineFields = {
-  points: z.array(pointSchema).describe("Oldest first."),
+  points: z.array(pointSchema).describe("The data points, oldest first."),
   skipped: skippedSchema,
-  hint: z.string().optional().describe("Only if every message was skipped: what the newest one has."),
-  expired: positive.optional().describe("Messages that were left out because they have expired."),
-  unselected: positive.optional().describe("Messages that `where` left out."),
-  badTimes: positive.optional().describe("Readings that were left out because their time is unreadable."),
+  hint: z
+    .string()
+    .optional()
+    .describe("Describes the content of the newest message. Present only if every message was skipped."),
+  expired: positive.optional().describe("The number of messages omitted because they have expired."),
+  unselected: positive
+    .optional()
+    .describe("The number of messages omitted because they do not meet `where`."),
+  badTimes: positive
+    .optional()
+    .describe("The number of readings omitted because their timestamp could not be parsed."),
   keptSince: timestamp
     .optional()
-    .describe("Only if retention has cut the range: when the oldest message was stored."),
+    .describe(
+      "When the oldest remaining message was stored. Present only if retention has removed part of the range.",
+    ),
   warnings: z
     .array(z.string())
     .optional()
-    .describe("What is missing from the points, and why, for a person."),
+    .describe("Human-readable explanations of any data that is missing from the points."),
 };
 const headFields = {
-  stepMs: positive.describe("Days, months and years of the calendar differ from it."),
-  kind: z.enum(KINDS).optional().describe("Left out for a request of only a field, a range and a step."),
+  stepMs: positive.describe(
+    "The nominal length of a step. Calendar days, months and years may be longer or shorter.",
+  ),
+  kind: z
+    .enum(KINDS)
+    .optional()
+    .describe(
+      "How the values were interpreted. May be absent if the request has only a field, a range and a step.",
+    ),
 };
 const seriesSchema = z.object({ ...headFields, ...lineFields }).meta({ id: "Series" });
 const seriesListSchema = z
@@ -82,15 +103,15 @@ const seriesListSchema = z
     ...headFields,
     series: z
       .array(z.object({ topic: z.string(), field: z.string(), ...lineFields }).meta({ id: "SeriesLine" }))
-      .describe("By topic."),
+      .describe("One time series per topic and field, sorted by topic."),
   })
   .meta({ id: "SeriesList" });
 
-const FIELD_TEXT = `It is ${FIELD_RULE}. Without it, the whole payload is the number.`;
+const FIELD_TEXT = `The value to aggregate: ${FIELD_RULE}. If omitted, the whole payload is read as a number.`;
 const oneQuery = { field: z.string().optional().describe(FIELD_TEXT), ...seriesQuery };
 const listQuery = {
   topic: topicsParameter,
-  field: z.array(z.string()).optional().describe(`${FIELD_TEXT} It may be repeated.`),
+  field: z.array(z.string()).optional().describe(`${FIELD_TEXT} May be repeated.`),
   ...seriesQuery,
 };
 type AnyCall = Omit<Call<Record<never, never>, typeof seriesQuery>, "params" | "body">;
@@ -283,21 +304,24 @@ export const seriesRoutes: readonly Route[] = [
     ...BOTH_ROUTES,
     operationId: "series",
     path: "/topics/:topic/series",
-    summary: "Count, minimum, maximum, mean and last value of a topic's numbers, by steps of time",
+    summary:
+      "Aggregates a topic's numeric values into a time series: count, minimum, maximum, mean and last value per step",
     requires: "read",
     params: topicParams,
     query: oneQuery,
     answer: {
       status: 200,
-      description: "The series.",
+      description: "The time series.",
       body: {
         [JSON_TYPE]: seriesSchema,
-        [CSV_TYPE]: z.string().describe("A row for each point. Its time is RFC 3339, in `zone`."),
+        [CSV_TYPE]: z
+          .string()
+          .describe("One row per point. Times are in RFC 3339 format, in the time zone `zone`."),
       },
       headers: {
         [POSITION_HEADER]: z
           .string()
-          .describe("The end of the range, as an event id. A stream can go on from it."),
+          .describe("The end of the range, as an event id from which a stream can resume."),
         [SKIPPED_HEADER]: skippedSchema,
       },
     },
@@ -309,17 +333,17 @@ export const seriesRoutes: readonly Route[] = [
     ...BOTH_ROUTES,
     operationId: "seriesList",
     path: "/series",
-    summary: `A series for each readable topic of filters, and each field; at most ${LINES_MAX}`,
+    summary: `Returns a time series for each field of each readable topic that matches the filters, up to ${LINES_MAX} series`,
     // No topic permission is required here, because the handler restricts the filters to what the client may
     // read.
     requires: "admission",
     query: listQuery,
     answer: {
       status: 200,
-      description: "The lines, all with one step.",
+      description: "The time series, which all have the same step.",
       body: {
         [JSON_TYPE]: seriesListSchema,
-        [CSV_TYPE]: z.string().describe("A row for each point, which begins with its topic and its field."),
+        [CSV_TYPE]: z.string().describe("One row per point, starting with its topic and field."),
       },
       headers: { [SKIPPED_HEADER]: skippedSchema },
     },

@@ -34,22 +34,35 @@ const sessionSchema = z
     clientId: z.string(),
     user: userName,
     connected: z.boolean(),
-    node: z.string().nullable().describe("The node or the edge that it is connected to."),
-    kept: z.boolean().describe("Its subscriptions and progress are replicated: any node goes on with it."),
-    expirySeconds: z.int().nullable().describe("How long it outlives its connection; null for ever."),
-    endsAt: z.int().nullable().describe("When it ends if its client does not return."),
+    node: z.string().nullable().describe("The node or edge that the client is connected to."),
+    kept: z
+      .boolean()
+      .describe(
+        "Whether this is a persistent session. Its subscriptions and progress are then replicated, so it can resume on any node.",
+      ),
+    expirySeconds: z
+      .int()
+      .nullable()
+      .describe(
+        "The session expiry interval: how long the session lasts after a disconnect. Null if it never expires.",
+      ),
+    endsAt: z.int().nullable().describe("When the session expires unless its client reconnects."),
     createdAt: timestamp,
-    since: timestamp.describe("When the present connection began, or the last one ended."),
-    subscriptions: count.describe("Replicated ones; those of a session that is not kept are its node's."),
+    since: timestamp.describe("When the current connection began, or the last one ended."),
+    subscriptions: count.describe(
+      "The number of replicated subscriptions. Those of a non-persistent session are local to its node.",
+    ),
     ...lagFields,
-    inFlight: count.describe("Messages of shares, and of QoS 2 between PUBREC and PUBCOMP."),
+    inFlight: count.describe(
+      "The number of in-flight messages from shared subscriptions, plus QoS 2 messages between PUBREC and PUBCOMP.",
+    ),
     will: z.boolean(),
   })
   .meta({ id: "Session" });
 
 const filterSchema = z
   .object({
-    filter: z.string().describe("With `$share/name/` where it is shared."),
+    filter: z.string().describe("The topic filter, prefixed with `$share/name/` for a shared subscription."),
     qos: count.max(2),
     noLocal: z.boolean(),
     retainAsPublished: z.boolean(),
@@ -114,12 +127,12 @@ export const sessionRoutes: readonly Route[] = [
     method: "GET",
     path: "/sessions",
     tag: "sessions",
-    summary: "Lists the MQTT sessions of the whole group, oldest first",
+    summary: "Lists the MQTT sessions of the whole cluster, oldest first",
     requires: "monitor",
     query: listQuery,
     answer: {
       status: 200,
-      description: "A page.",
+      description: "A page of sessions.",
       body: z.object({ sessions: z.array(sessionSchema), next: nextCursor }).meta({ id: "SessionPage" }),
     },
     errors: ["no_leader"],
@@ -171,7 +184,7 @@ export const sessionRoutes: readonly Route[] = [
     path: "/sessions/:id",
     tag: "sessions",
     summary:
-      "Ends a session: its client is disconnected wherever it is, its subscriptions and messages are forgotten",
+      "Deletes a session with its subscriptions and pending messages, and disconnects its client from any node",
     requires: "admin",
     params: clientParams,
     answer: NO_CONTENT,

@@ -228,54 +228,56 @@ const streamQuery = {
   lastEventId: z
     .string()
     .optional()
-    .describe("Starts after this event id. The Last-Event-ID header is stronger."),
+    .describe("Starts after this event id. The Last-Event-ID header takes precedence."),
   // The alias needs its own Go name, because both spellings would become `LastEventId` in generated code.
   last_event_id: z
     .string()
     .optional()
-    .meta({ description: "Another spelling of `lastEventId`.", "x-go-name": "LastEventIdAlias" }),
+    .meta({ description: "An alias of `lastEventId`.", "x-go-name": "LastEventIdAlias" }),
   from: z
     .string()
     .optional()
-    .describe("`earliest`, or an event id to start after. Without any cursor a stream starts live."),
+    .describe(
+      "Where to start: `earliest`, or after an event id. Without a start position, the stream delivers only new messages.",
+    ),
   ...pastQuery,
   format: z
     .enum(["json", "raw"])
     .optional()
     .describe(
-      "The envelope, which is the default for filters, or the bare payload, which is that for one topic.",
+      "`json` sends each message in a JSON envelope, and is the default for filters. `raw` sends only the payload, and is the default for a single topic.",
     ),
   event: z
     .enum(["name", "topic"])
     .optional()
     .describe(
-      "Names each event as its publisher did, or by its topic. A message without an allowed name comes unnamed.",
+      "Sets each SSE event's name to the name that its publisher gave (`name`) or to its topic (`topic`). A message without an allowed name is sent as an unnamed event.",
     ),
   until: z
     .enum(["end"])
     .optional()
     .describe(
-      "Closes the stream after the first message that was published with `end=true`, and `event: end`.",
+      "Sends `event: end` and closes the stream after the first message that was published with `end=true`.",
     ),
   retained: z
     .boolean()
     .optional()
     .describe(
-      "Matching retained messages come first, without an id of their own; when a client reconnects by header, only if the connection was lost among them.",
+      "Sends the matching retained messages first, without event ids of their own. After a reconnect with Last-Event-ID, they are sent only if the connection was lost while they were being delivered.",
     ),
   retain: flagAlias("retained"),
   presence: z
     .string()
     .optional()
     .describe(
-      "A topic that has the retained message `{user, since, info}` while this stream, or another connection that names it, is open. Needs the right to write it.",
+      "A presence topic. It has the retained message `{user, since, info}` while this stream, or another connection with the same presence, is open. Requires permission to write the topic.",
     ),
-  info: z.string().optional().describe("With `presence`: the `info` of its message, text of up to 1 KiB."),
+  info: z.string().optional().describe("The `info` field of the `presence` message: text of up to 1 KiB."),
   grace: z
     .string()
     .optional()
     .describe(
-      "With `presence`: how long it outlasts the stream, in seconds or with a unit (`2m`); 10 by default.",
+      "How long the `presence` remains after the stream closes, in seconds or with a unit (`2m`). Defaults to 10 seconds.",
     ),
 };
 
@@ -288,23 +290,23 @@ const BOTH_ROUTES = {
     {
       status: 200,
       description:
-        "Events until either side closes the connection. `event: gap` tells of trimmed history, `event: deleted` that the topic is gone, `event: end` that the last message has come, `event: binary` of a payload in base64; an `EventSource` is told its place by `event: position`, without data. Line ends within a bare payload arrive as LF; the envelope keeps every byte.",
+        "A stream of events that lasts until either side closes the connection. `event: gap` reports removed history, `event: deleted` a deleted topic, and `event: end` that the final message was sent. `event: binary` carries a base64 payload. `event: position` has no data, and gives an `EventSource` its resume position. Line endings in a raw payload arrive as LF; the JSON envelope preserves every byte.",
       body: { [EVENT_STREAM_TYPE]: z.string(), [NDJSON_TYPE]: z.string() },
       headers: {
         [APPLIED_HEADER]: z
           .string()
           .optional()
           .describe(
-            "Which of `last`, `since`, `presence` and `until` the query has. An older node ignores them, and sends no such header.",
+            "Lists which of the parameters `last`, `since`, `presence` and `until` were applied. Older nodes ignore those parameters and do not send this header.",
           ),
         [POSITION_HEADER]: z
           .string()
           .describe(
-            "The newest message that this node has applied, as an event id; with `last`, `since` or `presence` and no id of the reader's, the place where the stream begins.",
+            "The event id of the newest message that this node has applied. If the request has `last`, `since` or `presence` but no event id, this is the stream's start position instead.",
           ),
       },
     },
-    { status: 204, description: "With `until=end`: the reader's id is that of the end, so nothing follows." },
+    { status: 204, description: "With `until=end`, the client has already received the final message." },
   ],
   errors: [
     "invalid_topic",
@@ -328,7 +330,7 @@ export const streamRoutes: readonly Route[] = [
     ...BOTH_ROUTES,
     operationId: "topicStream",
     path: "/topics/:topic/stream",
-    summary: "Streams a topic (the payload) or a filter (the envelope)",
+    summary: "Subscribes to a topic (raw payloads) or a filter (JSON envelopes) with Server-Sent Events",
     params: topicParams,
     query: streamQuery,
     serve: (request, reply, context) => open(request, reply, context, true),
@@ -337,17 +339,19 @@ export const streamRoutes: readonly Route[] = [
     ...BOTH_ROUTES,
     operationId: "stream",
     path: "/stream",
-    summary: "Streams several filters (the envelope)",
+    summary: "Subscribes to several topic filters (JSON envelopes) with Server-Sent Events",
     query: {
       topic: z
         .array(z.string())
         .max(limits.streamFiltersMax)
         .optional()
-        .describe("The filters. Only a stream with a presence or a ticket may have none."),
+        .describe(
+          "The topic filters to subscribe to. Required unless the request has `presence` or `ticket`.",
+        ),
       ticket: z
         .string()
         .optional()
-        .describe("From POST /tickets. It stands for the login, `topic` and `presence`."),
+        .describe("A ticket from POST /tickets. It replaces the credentials, `topic` and `presence`."),
       ...streamQuery,
     },
     serve: (request, reply, context) => open(request, reply, context, false),

@@ -38,18 +38,20 @@ const requestSchema = z
     topics: z
       .array(z.string(), FILTERS)
       .default([])
-      .describe("The filters. Only a ticket with a presence may have none."),
+      .describe("The topic filters to subscribe to. Required unless the ticket has a `presence`."),
     presence: z
       .preprocess((given) => (typeof given === "string" ? { topic: given } : given), presenceSchema.nullish())
       .describe(
-        "The presence that the stream holds; a topic alone will do. The holder may add `info` and `grace` where they are left out.",
+        "The presence that the stream announces, as an object or just a topic name. If `info` or `grace` is omitted, the ticket's holder may supply it.",
       ),
     expiresSeconds: z
       .int(SECONDS)
       .min(1, SECONDS)
       .max(SECONDS_MAX, SECONDS)
       .nullish()
-      .describe("A day by default. A ticket never outlasts its login."),
+      .describe(
+        "The ticket's lifetime. Defaults to one day. A ticket never outlasts the credentials that created it.",
+      ),
   })
   .meta({ id: "TicketRequest" });
 
@@ -82,16 +84,20 @@ export const ticketRoute = route({
   method: "POST",
   path: "/tickets",
   tag: "access",
-  summary: "Makes an address that streams these filters to a page of any site, and gives no other right",
+  summary:
+    "Creates a signed URL with which a page on any site can stream the given filters, and do nothing else",
   requires: "admission",
   body: requestSchema,
   answer: {
     status: 201,
-    description: "The ticket. It also ends with the caller's login or right.",
+    description:
+      "The ticket. It becomes invalid early if the caller's credentials or permissions are revoked.",
     body: z
       .object({
-        url: z.string().describe("For `new EventSource(url)`. Keep it as secret as a password."),
-        expires: z.int().describe("Milliseconds since 1970."),
+        url: z
+          .string()
+          .describe("The URL to pass to `new EventSource(url)`. Keep it as secret as a password."),
+        expires: z.int().describe("When the ticket expires, in milliseconds since 1970."),
       })
       .meta({ id: "Ticket" }),
   },

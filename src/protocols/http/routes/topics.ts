@@ -20,10 +20,14 @@ const retentionSchema = z
 const topicSchema = z
   .object({
     name: z.string(),
-    messages: count.describe("How many are kept."),
-    bytes: count.describe("Of the kept messages."),
-    nextOffset: offset.describe("The offset that the next message will have: so many were published in all."),
-    newestId: eventId.nullable().describe("The event id of the newest message; null while there was none."),
+    messages: count.describe("The number of stored messages."),
+    bytes: count.describe("The size of the stored messages in bytes."),
+    nextOffset: offset.describe(
+      "The offset of the next message, which equals the number of messages published so far.",
+    ),
+    newestId: eventId
+      .nullable()
+      .describe("The event id of the newest message. Null if none has been published."),
     createdAt: timestamp,
     retention: retentionSchema,
     retentionInForce: inForceSchema,
@@ -95,14 +99,14 @@ export const topicRoutes: readonly Route[] = [
     summary: "Lists topics by name",
     requires: "admission",
     query: {
-      prefix: z.string().optional().describe("Only names that start so."),
+      prefix: z.string().optional().describe("Lists only topics whose names start with this prefix."),
       sort: sortBy(["name", "messagesIn", "bytesIn", "messages", "bytes"]),
       ...pageQuery,
       consistency,
     },
     answer: {
       status: 200,
-      description: "A page.",
+      description: "A page of topics.",
       body: z.object({ topics: z.array(topicSchema), next: nextCursor }).meta({ id: "TopicPage" }),
     },
     errors: ["no_leader"],
@@ -153,13 +157,13 @@ export const topicRoutes: readonly Route[] = [
     method: "PATCH",
     path: "/topics/:topic",
     tag: "topics",
-    summary: "Changes a topic's retention; null goes back to its rule, or the node's default",
+    summary: "Changes a topic's retention; null reverts a limit to the matching rule or the node's default",
     requires: "admin",
     params: topicParams,
     body: z
       .strictObject({ retention: z.strictObject({ ageMs: positive.nullish(), bytes: positive.nullish() }) })
       .meta({ id: "TopicChange" }),
-    answer: { status: 200, description: "The changed topic.", body: topicSchema },
+    answer: { status: 200, description: "The updated topic.", body: topicSchema },
     errors: ["invalid_topic", "topic_not_found", ...WRITE_ERRORS],
     async handle({ params: { topic }, body: { retention }, request }, context) {
       context.audit.note(request, [`retention ${JSON.stringify(retention)}`]);
@@ -173,7 +177,7 @@ export const topicRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/topics/:topic",
     tag: "topics",
-    summary: "Deletes a topic with its messages; open streams get `event: deleted` and end",
+    summary: "Deletes a topic and its messages; its open streams receive `event: deleted` and close",
     requires: "admin",
     params: topicParams,
     answer: NO_CONTENT,
@@ -188,15 +192,16 @@ export const topicRoutes: readonly Route[] = [
     method: "POST",
     path: "/erasure",
     tag: "topics",
-    summary:
-      "Makes all members erase the payloads of deleted topics from their files now, and says how far they are",
+    summary: "Erases the payloads of deleted topics from all members' files now, and reports the progress",
     requires: "admin",
     query: {
-      through: positive.optional().describe("From the first answer, to ask about the same erasure again."),
+      through: positive
+        .optional()
+        .describe("The `through` value from the first response, to poll the progress of the same erasure."),
     },
     answer: {
       status: 200,
-      description: "Repeat the request with `through` until it has `done`.",
+      description: "The progress of the erasure. Repeat the request with `through` until `done` is true.",
       body: z
         .object({
           through: count,
@@ -207,7 +212,9 @@ export const topicRoutes: readonly Route[] = [
               pending: z.string().nullable().describe("What the member is doing; null once it is done."),
             }),
           ),
-          unanswered: z.array(z.string()).describe("Members that are down, or of an older release."),
+          unanswered: z
+            .array(z.string())
+            .describe("The members that did not respond, because they are down or run an older release."),
         })
         .meta({ id: "Erasure" }),
     },

@@ -24,55 +24,67 @@ const names = (parameter: string): z.ZodType<string[]> =>
   z.array(z.string()).max(NAMES_MAX, `?${parameter}= is given at most ${NAMES_MAX} times`).default([]);
 
 const treeQuery = {
-  branch: z.string().optional().describe("Lists what is beneath this name. Without it, the top of the tree."),
+  branch: z
+    .string()
+    .optional()
+    .describe("The branch whose contents to list. Defaults to the root of the tree."),
   search: z
     .string()
     .max(limits.topicBytesMax, `?search= has at most ${limits.topicBytesMax} characters`)
     .default("")
-    .describe("Lists the topics whose names contain all these words, in any case, or match this filter."),
-  open: names("open").describe("A branch to unfold, with those above it; may be repeated."),
-  closed: names("closed").describe("A branch that stays folded; may be repeated."),
+    .describe(
+      "Lists the topics whose names contain all of these words, ignoring case, or match this topic filter.",
+    ),
+  open: names("open").describe("A branch to expand, together with its ancestors; may be repeated."),
+  closed: names("closed").describe("A branch to keep collapsed; may be repeated."),
   unfold: z
     .int()
     .min(0)
     .max(UNFOLD_MAX)
     .default(0)
     .describe(
-      "Unfolds branches at the top whole, as long as they have at most so many topics together. Branches of discovery topics stay folded.",
+      "Fully expands top-level branches as long as their combined topic count stays within this number. Branches of device discovery topics stay collapsed.",
     ),
-  offset: z.int().min(0).max(OFFSET_MAX).default(0).describe("The number of the first row."),
-  around: z.string().optional().describe("In place of `offset`: the page has this name in its middle."),
+  offset: z.int().min(0).max(OFFSET_MAX).default(0).describe("The index of the first row to return."),
+  around: z
+    .string()
+    .optional()
+    .describe("Centres the page on the row with this name. It overrides `offset`."),
   limit: z
     .int()
     .min(1)
     .max(ROWS_MAX)
     .default(limits.listLimitDefault)
-    .describe("The most rows in the answer."),
+    .describe("The maximum number of rows to return."),
   consistency,
 };
 
 const rowSchema = z
   .object({
     name: z.string(),
-    label: z.string().describe("The end of the name. Levels with a single child are joined into one row."),
-    depth: count.describe("The number of unfolded rows above this one in the tree."),
-    index: count.describe("The place among its siblings, from 0."),
-    siblings: count.describe("The number of children of its parent."),
+    label: z
+      .string()
+      .describe("The name relative to the parent row. Levels with a single child are merged into one row."),
+    depth: count.describe("The row's nesting depth: the number of its ancestor rows."),
+    index: count.describe("The row's index among its siblings, from 0."),
+    siblings: count.describe("The number of children of the row's parent."),
     isTopic: z.boolean(),
-    topics: count.describe("The topics beneath it; above 0 for a branch."),
+    topics: count.describe("The number of topics under this row. It is greater than 0 for a branch."),
     open: z.boolean(),
-    published: count.describe("Messages ever published to it and to the topics beneath it."),
+    published: count.describe("The number of messages ever published to this topic and the topics under it."),
     retained: z.boolean().describe("Whether the topic has a retained message."),
-    value: previewSchema.nullable().describe("The newest kept message, or else the retained one."),
+    value: previewSchema
+      .nullable()
+      .describe("A preview of the newest stored message, or else of the retained message."),
   })
   .meta({ id: "TreeRow" });
 
 const treeSchema = z
   .object({
     rows: z.array(rowSchema),
-    offset: count.describe("The number of the first row."),
-    total: count.describe("The rows of all pages."),
-    topics: count.describe("The topics in the branch, or those that the search found."),
+    offset: count.describe("The index of the first row of this page."),
+    total: count.describe("The total number of rows in all pages."),
+    topics: count.describe("The number of topics in the branch, or in the search results."),
     now: timestamp,
   })
   .meta({ id: "TreePage" });
@@ -139,7 +151,11 @@ export const treeRoutes: readonly Route[] = [
     summary: "Lists or searches the topics as a tree, with their last values",
     requires: "admission",
     query: treeQuery,
-    answer: { status: 200, description: "A page of rows, within the reader's grants.", body: treeSchema },
+    answer: {
+      status: 200,
+      description: "A page of rows, limited to the topics that the client may read.",
+      body: treeSchema,
+    },
     errors: ["no_leader"],
     async handle({ query, request }, context) {
       await awaitConsistency(context, query);

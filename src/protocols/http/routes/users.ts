@@ -11,7 +11,10 @@ import { closedFlag, commit } from "./access.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const chosenPassword = z.string().min(1, "must not be empty").nullish();
-const generatedPassword = z.string().optional().describe("If it was generated; it is never shown again.");
+const generatedPassword = z
+  .string()
+  .optional()
+  .describe("The password, if it was generated. It is never shown again.");
 const userSchema = z
   .object({
     name: z.string(),
@@ -52,13 +55,13 @@ export const userRoutes: readonly Route[] = [
     summary: "Lists users by name",
     requires: "admin",
     query: {
-      prefix: z.string().optional().describe("Only names that start so."),
-      after: z.string().optional().describe("`next` of the page before."),
+      prefix: z.string().optional().describe("Lists only users whose names start with this prefix."),
+      after: z.string().optional().describe("The `next` value from the previous page."),
       limit: pageQuery.limit,
     },
     answer: {
       status: 200,
-      description: "A page.",
+      description: "A page of users.",
       body: z.object({ users: z.array(userSchema), next: z.string().nullable() }).meta({ id: "UserPage" }),
     },
     errors: ["no_leader"],
@@ -76,18 +79,20 @@ export const userRoutes: readonly Route[] = [
     method: "POST",
     path: "/access/users",
     tag: "access",
-    summary: "Adds a user; the first joins @admins and closes the cluster",
+    summary: "Adds a user; the first user joins @admins and turns on authentication for the cluster",
     requires: "admin",
     body: z
       .strictObject({
         name: z.string(),
-        password: chosenPassword.describe("Generated when left out; null for a user of tokens."),
+        password: chosenPassword.describe(
+          "The password. If omitted, one is generated. Use null for a user who authenticates with tokens.",
+        ),
         groups: groupList.optional(),
       })
       .meta({ id: "NewUser" }),
     answer: {
       status: 201,
-      description: "The user.",
+      description: "The new user.",
       body: z
         .object({
           name: z.string(),
@@ -120,29 +125,33 @@ export const userRoutes: readonly Route[] = [
     method: "PATCH",
     path: "/access/users",
     tag: "access",
-    summary: "Changes a user's password or groups, or blocks a name",
+    summary: "Changes a user's password or groups, or blocks a user",
     requires: "admin",
     query: { name: z.string().min(1).describe("The user's name.") },
     body: z
       .strictObject({
-        password: chosenPassword.describe("Null for a user who logs in only with a token or a certificate."),
+        password: chosenPassword.describe(
+          "The new password. Use null for a user who authenticates only with a token or a certificate.",
+        ),
         generatePassword: z
           .boolean()
           .optional()
-          .describe("Makes a new password, which only the answer shows."),
+          .describe("Generates a new password, which is shown only in this response."),
         groups: groupList
           .optional()
-          .describe("All groups of the user, with their `@`. A group exists as soon as it is named."),
+          .describe(
+            "The complete list of the user's groups, each starting with `@`. Groups do not have to be created first.",
+          ),
         blocked: blockedFlag
           .optional()
           .describe(
-            "Ends the user's connections and refuses further logins. It also works for a name that only tokens have.",
+            "If true, closes the user's connections and rejects further authentication. This also works for users who exist only in tokens.",
           ),
       })
       .meta({ id: "UserChange" }),
     answer: {
       status: 200,
-      description: "The user.",
+      description: "The updated user.",
       body: userSchema
         .extend({ password: generatedPassword, closed: closedFlag })
         .meta({ id: "ChangedUser" }),

@@ -23,10 +23,10 @@ export const pinRoutes: readonly Route[] = [
     ...BOTH,
     operationId: "showPins",
     method: "GET",
-    summary: "The charts that the caller has pinned on the dashboard",
+    summary: "Lists the charts that the caller has pinned on the dashboard",
     answer: {
       status: 200,
-      description: "As this node knows them; null if the caller has never stored any.",
+      description: "The pins, read from this node's local state. Null if the caller has never stored any.",
       body: z.object({ pins: pins.nullable() }).meta({ id: "Pins" }),
     },
     async handle({ request }, context) {

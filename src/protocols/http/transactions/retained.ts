@@ -37,7 +37,9 @@ import { commit } from "./commit.js";
 
 const PATH = "/topics/:topic/retained";
 const PATCH_TYPE = "application/merge-patch+json";
-const versionHeader = { ETag: z.string().describe("The version: the message's event id, in quotes.") };
+const versionHeader = {
+  ETag: z.string().describe("The version of the retained message: its event id, in quotes."),
+};
 
 function retainedOf(broker: Broker, topic: string): StoredMessage | undefined {
   return broker.messages.retained(topic)[0];
@@ -162,7 +164,9 @@ const READ = {
   requires: "read",
   params: topicParams,
   query: { consistency },
-  headers: { "If-None-Match": z.string().optional().describe("The version that the client has.") },
+  headers: {
+    "If-None-Match": z.string().optional().describe("The ETag of the version that the client already has."),
+  },
   otherAnswers: [{ status: 304, description: "The client has the current version.", headers: versionHeader }],
   errors: ["invalid_topic", "topic_not_found", "retained_not_found", "no_leader"],
 } as const;
@@ -195,10 +199,10 @@ export const retainedRoutes: readonly Route[] = [
     ...READ,
     operationId: "retained",
     path: PATH,
-    summary: "The retained message",
+    summary: "Returns a topic's retained message",
     answer: {
       status: 200,
-      description: "The message. Its properties come as headers too, up to 4 KiB of them.",
+      description: "The message. Up to 4 KiB of its properties are also sent as headers.",
       body: { [JSON_TYPE]: envelopeSchema },
       headers: READ_HEADERS,
     },
@@ -215,11 +219,13 @@ export const retainedRoutes: readonly Route[] = [
     ...READ,
     operationId: "retainedPayload",
     path: `${PATH}/payload`,
-    summary: "The bare payload of the retained message",
+    summary: "Returns the raw payload of a topic's retained message",
     answer: {
       status: 200,
-      description: "The payload. Its properties come as headers, up to 4 KiB of them.",
-      body: anyBytes("With the content type of its publish; JavaScript comes as `text/plain`."),
+      description: "The payload. Up to 4 KiB of the message's properties are sent as headers.",
+      body: anyBytes(
+        "The payload, with the content type that it was published with. JavaScript is served as `text/plain`.",
+      ),
       headers: READ_HEADERS,
     },
     async handle(call, context) {
@@ -236,13 +242,13 @@ export const retainedRoutes: readonly Route[] = [
     path: PATH,
     tag: "messages",
     summary:
-      "Applies a JSON Merge Patch to the retained message and publishes the result; this needs the right to read too",
+      "Applies a JSON Merge Patch to the retained message and publishes the result; also requires permission to read the topic",
     requires: "write",
     isLenient: true,
     params: topicParams,
     query: {
       expires: publishQuery.expires.describe(
-        "Seconds after which the result expires. Left out, the expiry stays.",
+        "The time to live (TTL) of the patched message, in seconds. If omitted, the current expiry is kept.",
       ),
       qos: publishQuery.qos,
       event: publishQuery.event,
@@ -259,7 +265,8 @@ export const retainedRoutes: readonly Route[] = [
     answers: [
       {
         status: 200,
-        description: "Committed. A repeated answer has no payload once retention has removed the message.",
+        description:
+          "The patched message was committed. The response to an idempotent retry has no payload if retention has since removed the message.",
         body: envelopeSchema,
         headers: { ...versionHeader, ...replayedHeader },
       },

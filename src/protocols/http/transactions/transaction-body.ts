@@ -32,7 +32,15 @@ const job = z.strictObject({ consumer: consumerParams.name, receipt: z.string() 
 const condition = z.union(
   [
     z
-      .strictObject({ topic: z.string(), version: z.string().nullable().describe("null means absent.") })
+      .strictObject({
+        topic: z.string(),
+        version: z
+          .string()
+          .nullable()
+          .describe(
+            "The expected version of the retained message (compare-and-swap). Null requires that there is none.",
+          ),
+      })
       .meta({ id: "VersionCondition" }),
     z.strictObject({ topic: z.string(), absent: z.boolean() }).meta({ id: "AbsenceCondition" }),
     job,
@@ -46,15 +54,28 @@ const message = z
   .strictObject({
     ...envelopeSchema.omit({ id: true, offset: true, timestamp: true }).shape,
     payload: z.string("must be a text: turn JSON into one, as JSON.stringify does").optional(),
-    retain: z.boolean().optional().describe("With an empty payload, it clears the retained message."),
+    retain: z
+      .boolean()
+      .optional()
+      .describe("Whether to retain the message. With an empty payload, this clears the retained message."),
     event: publishQuery.event,
-    end: z.boolean().optional().describe("Ends the streams with `until=end`."),
+    end: z
+      .boolean()
+      .optional()
+      .describe("Marks the message as final, which closes streams that have `until=end`."),
     qos: z.literal([0, 1, 2]).optional(),
-    expires: z.int().min(1).max(EXPIRES_SECONDS_MAX).optional().describe("In seconds."),
+    expires: z
+      .int()
+      .min(1)
+      .max(EXPIRES_SECONDS_MAX)
+      .optional()
+      .describe("The message's time to live (TTL), in seconds."),
     expiresAt: z
       .int()
       .optional()
-      .describe("Of a record that is published again. Only `expires` sets an expiry."),
+      .describe(
+        "Accepted so that a received record can be republished. It sets no expiry; use `expires` for that.",
+      ),
     ...delayQuery,
     delay: numberOrText.describe(delayQuery.delay.description ?? ""),
     at: numberOrText.describe(delayQuery.at.description ?? ""),
@@ -63,12 +84,15 @@ const message = z
 
 export const transactionSchema = z
   .strictObject({
-    if: z.array(condition).nullish().describe("All must hold before the first change."),
+    if: z.array(condition).nullish().describe("Conditions that must all be true before any change is made."),
     publish: z
       .array(message)
       .nullish()
-      .describe("Published in this order, with no other message between them."),
-    done: z.array(job).nullish().describe("These jobs must still be held, and are finished."),
+      .describe("The messages to publish, in this order and with no other message between them."),
+    done: z
+      .array(job)
+      .nullish()
+      .describe("The jobs to acknowledge as completed. Their leases must still be valid."),
   })
   .meta({ id: "Transaction" });
 

@@ -32,7 +32,7 @@ const committed = z
           delayedAnswer,
         ]),
       )
-      .describe("In the order of `publish`."),
+      .describe("The result for each message, in the order of `publish`."),
   })
   .meta({ id: "Committed" });
 
@@ -47,7 +47,7 @@ function assertMaySend({ gate }: HttpContext, login: Login, { headers }: Incomin
   // Allow small bodies, because a worker that is listed in a consumer's settings needs no grant to complete a
   // job and send a reply.
   if (isSmall && gate.admits(login)) return;
-  const remedy = `that needs a grant to write, or a login and an uncompressed body with a Content-Length of at most ${bytesMax}`;
+  const remedy = `that needs a grant to write, or credentials and an uncompressed body with a Content-Length of at most ${bytesMax}`;
   throw refusal(login, "send this transaction", remedy);
 }
 
@@ -112,14 +112,20 @@ export const transactionRoute: Route = route({
   method: "POST",
   path: "/transactions",
   tag: "messages",
-  summary: "Publishes messages and finishes jobs if all conditions hold; each part needs its own right",
+  summary:
+    "Atomically publishes messages and completes jobs if all conditions are met; each part requires its own permission",
   requires: "admission",
   isLenient: true,
   headers: { ...keyHeader, ...traceHeaderSchemas },
   body: transactionSchema,
   bodyBytesMax: limits.batchBytesMax,
   bodyEntries: () => ({ max: limits.bodyEntriesMax, refusal: tooManyParts }),
-  answer: { status: 201, description: "Committed, all of it.", body: committed, headers: replayedHeader },
+  answer: {
+    status: 201,
+    description: "The whole transaction was committed.",
+    body: committed,
+    headers: replayedHeader,
+  },
   errors: [
     "precondition_failed",
     "lease_lost",

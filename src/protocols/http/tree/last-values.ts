@@ -24,15 +24,21 @@ export const previewSchema = z
   .object({
     id: eventId,
     timestamp,
-    bytes: z.int().min(0).describe("The size of the whole payload."),
+    bytes: z.int().min(0).describe("The size of the whole payload in bytes."),
     text: z
       .string()
       .optional()
-      .describe(`The payload's first ${TEXT_BYTES_MAX} bytes at most, if they are text.`),
-    hex: z.string().optional().describe(`Otherwise its first ${HEX_BYTES_MAX} bytes at most.`),
+      .describe(`Up to the first ${TEXT_BYTES_MAX} bytes of the payload, if they are text.`),
+    hex: z
+      .string()
+      .optional()
+      .describe(`Up to the first ${HEX_BYTES_MAX} bytes of the payload in hexadecimal, if it is not text.`),
     truncated: z.boolean(),
     fields: previewFieldsSchema.optional(),
-    image: z.enum(RASTER_FORMATS).optional().describe("The format of a raster image, also of one in base64."),
+    image: z
+      .enum(RASTER_FORMATS)
+      .optional()
+      .describe("The image format, if the payload is a raster image (binary or base64)."),
   })
   .meta({ id: "Preview" });
 

@@ -28,12 +28,14 @@ export const previewFieldsSchema = z
   .array(
     z.object({
       path: z.string(),
-      value: z.string().describe("As JSON. A long one is cut, and ends in an ellipsis."),
-      changes: z.boolean().describe("Whether it had another value in a recent message."),
+      value: z
+        .string()
+        .describe("The field's value as JSON. A long value is truncated and ends with an ellipsis."),
+      changes: z.boolean().describe("Whether the field had a different value in a recent message."),
     }),
   )
   .describe(
-    `Up to ${FIELDS_MAX} fields of a JSON object of at most ${PAYLOAD_BYTES_MAX} bytes; readings that change come first.`,
+    `Up to ${FIELDS_MAX} fields of the payload, if it is a JSON object of at most ${PAYLOAD_BYTES_MAX} bytes. Fields whose values change come first.`,
   );
 
 type Shown = z.output<typeof previewFieldsSchema>;
