@@ -50,7 +50,7 @@ export class Page {
 
   /** The values of the form by their labels. */
   fields(): Record<string, string> {
-    const rows = this.#section("Connecting").matchAll(/^\| (.+?) \| `(.+?)` \|/gm);
+    const rows = this.#section("Connecting Home Assistant").matchAll(/^\| (.+?) \| `(.+?)` \|/gm);
     return Object.fromEntries(
       [...rows].map(([, label, value = ""]) => [
         label,

@@ -267,12 +267,12 @@ it("the scripts of the guide do what it says", async () => {
   await run("Reading the list");
   await seen("online.get('online/ana')").toBe("Ana");
 
-  await run("Several kinds of message");
+  await run("Named events and htmx");
   await expect.poll(() => said, PATIENCE).toContain("Why?");
 
   await publish("topic=answers/42", "forty");
   await publish("topic=answers/42&end=true", "-two");
-  await run("A stream that ends");
+  await run("Streaming job progress or an LLM response");
   await seen("[document.body.textContent, stream.readyState]").toEqual(["forty-two", 2]);
 
   for (const [query, word] of [
@@ -283,11 +283,11 @@ it("the scripts of the guide do what it says", async () => {
     ["end=true", " w1"],
   ] as const)
     await publish(`topic=answers/43&${query}`, word);
-  await run("When the writer fails");
+  await run("When the publisher fails");
   await seen("[document.body.textContent, stream.readyState]").toEqual(["w0 w1", 2]);
 
   await publish("topic=online/bia&retain=true", "here");
-  await run("The past");
+  await run("Replaying history");
   await seen("[...heard.map(JSON.parse), ...messages].map(({ payload }) => payload)").toEqual([
     "Why?",
     "Why?",

@@ -11,7 +11,7 @@ import { launchBrowser, newPage, PATIENCE } from "./support.js";
 
 const GUIDE = readText("docs/live-pages.md");
 const APP = "A page with notifications and presence";
-const PRIVATE = "Making it private";
+const PRIVATE = "Adding authentication";
 
 const firstBlock = (language: string): string =>
   new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "ms").exec(GUIDE)?.[1] ?? "";
@@ -49,7 +49,7 @@ it("the app shows who is online and each user's own notifications, at an open an
 it("the other commands hold a presence and make a ticket", async () => {
   const pages = GUIDE + readText("docs/presence.md") + readText("docs/tickets.md");
   const others = commandsIn(pages).filter(({ section }) => section !== APP && section !== PRIVATE);
-  expect(others.map(({ section }) => section)).toEqual(["Holding a presence", "Making a ticket"]);
+  expect(others.map(({ section }) => section)).toEqual(["Announcing presence", "Creating a ticket"]);
   const [hold, ticket = ""] = others.map(({ text }) => text);
   const shell = await Shell.open();
   const list = "npx jangada sub 'rooms/7/online/+' --retained --count 1";

@@ -62,13 +62,13 @@ async function follow(section: string): Promise<string> {
 }
 
 it("takes a message across three nodes in under ten commands", async () => {
-  expect(commandsOf(manual, "Three encrypted nodes").length).toBeLessThan(10);
-  expect(await follow("Three encrypted nodes")).toMatch(/\nhello\nhello\n$/);
+  expect(commandsOf(manual, "A three-node cluster with TLS").length).toBeLessThan(10);
+  expect(await follow("A three-node cluster with TLS")).toMatch(/\nhello\nhello\n$/);
   expect(nodes).toHaveLength(3);
 });
 
 it("lets jangada, mosquitto_pub, curl, paho and MQTT.js log in by certificate", async () => {
-  [password = ""] = (await follow("Client certificates")).split("\n");
+  [password = ""] = (await follow("Client certificates (mTLS)")).split("\n");
   await follow("Connecting");
   const code = (language: string): string => manual.split(`\`\`\`${language}\n`)[1]?.split("```")[0] ?? "";
   writeFileSync(join(cwd, "device.py"), code("python"));
@@ -107,7 +107,7 @@ it("is refused by Chromium until the CA is in its NSS store", async () => {
 });
 
 it("serves the renewed certificate, as doctor shows", async () => {
-  await follow("Renewing");
+  await follow("Renewing certificates");
   await expect
     .poll(() => follow("The TLS handshake fails"), { timeout: 60_000 })
     .toMatch(

@@ -38,7 +38,7 @@ async function expectBothWays(
 it("every example is run, or the page says that it is not", () => {
   const examples = sections
     .map(titleOf)
-    .filter((title) => !["Logging in", "Keep-alive", "Generated HTTP clients"].includes(title));
+    .filter((title) => !["Authentication", "Keep-alive", "Generated HTTP clients"].includes(title));
   expect(examples.sort()).toEqual([...PROGRAMS, WEB_PAGE, NOT_RUN].sort());
   expect(readText("docs/clients.md")).toContain(`${NOT_RUN}, which is not run`);
 });

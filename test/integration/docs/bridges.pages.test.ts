@@ -32,19 +32,19 @@ it("the commands do what the page says", { timeout: 120_000 }, async (context) =
     return (await promisify(execFile)("sh", ["-ec", lines.join("\n")], options)).stdout;
   };
 
-  expect(await run("Setting up")).toMatch(
+  expect(await run("Creating a bridge")).toMatch(
     /^added cloud\nconnected over MQTT 5.0\n.*link.connected: true\n.*"prefix":"site-7\/"/s,
   );
   await far.hears("site-7/sensors/hall 21.5");
   await far.say("site-7/commands/open now");
   await near.hears("sensors/hall 21.5", "commands/open now");
 
-  expect(await run("Names")).toBe("changed cloud\nconnected over MQTT 5.0\n");
+  expect(await run("Topic mapping")).toBe("changed cloud\nconnected over MQTT 5.0\n");
   await near.say("alarms/fire hall");
   await expect.poll(() => far.heard.at(-1), { timeout: 10_000 }).toBe("all-sites/alarms/fire hall");
   await far.say("time/utc noon");
   await expect.poll(() => near.heard.at(-1), { timeout: 10_000 }).toBe("clock noon");
 
-  expect(await run("Watching and managing")).toBe("paused cloud\nresumed cloud\nremoved cloud\n");
+  expect(await run("Monitoring and managing a bridge")).toBe("paused cloud\nresumed cloud\nremoved cloud\n");
   expect([...left]).toEqual([]);
 });

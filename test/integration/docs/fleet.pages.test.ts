@@ -9,13 +9,13 @@ const PAGE = readText("docs/fleet.md");
 
 /** Each section with commands, and what they print. */
 const SECTIONS: readonly (readonly [string, RegExp])[] = [
-  ["A device with a password", /\ndevices\/dev-17\/heat 21\.5\n$/],
-  ["Grants by pattern", /announcements.*backend.*dev-99/s],
-  ["When a device does not work", /^refused: .*devices\/dev-18\/heat/],
-  ["Commands to a device that is away", /\nreboot\n/],
-  ["Wills", /^\{"interval": 60\}\n.*offline\n$/s],
-  ["Who is online", /"connected":true.*\n.*"connected":false.*"reason":"disconnected"/],
-  ["Devices with certificates", /dev-18\.pem/],
+  ["Adding a device with a password", /\ndevices\/dev-17\/heat 21\.5\n$/],
+  ["Per-device permissions", /announcements.*backend.*dev-99/s],
+  ["Troubleshooting a device", /^refused: .*devices\/dev-18\/heat/],
+  ["Sending commands to an offline device", /\nreboot\n/],
+  ["Detecting disconnects with a last will", /^\{"interval": 60\}\n.*offline\n$/s],
+  ["Tracking which devices are online", /"connected":true.*\n.*"connected":false.*"reason":"disconnected"/],
+  ["Device certificates (mTLS)", /dev-18\.pem/],
 ];
 
 it("the commands do what the page says", { timeout: 120_000 }, async (context) => {

@@ -73,7 +73,7 @@ it("do what the page says", { timeout: 240_000 }, async () => {
     await expect(porch.publishAsync(topic, "x", { qos: 1 })).rejects.toThrow("Not authorized");
   await porch.endAsync();
 
-  await page.type("A chart and an alarm", dataDir);
+  await page.type("Adding a chart and an alarm", dataDir);
   const headers = { authorization: `Basic ${btoa(`admin:${page.variable("ADMIN")}`)}` };
   const read = async (path: string): Promise<string> => (await fetch(url + path, { headers })).text();
   expect(await read(`/topic/series?topic=${stateTopic}`)).toMatch(/"max":21\.5.*"last":1\.5/);

@@ -71,7 +71,7 @@ function shellOf(site: Site, plain: number) {
 
 it("moves a mosquitto with TLS, passwords, an ACL, retained messages and a bridge", async ({ skip }) => {
   const program = mosquittoOr(skip);
-  const commands = commandsOf(readText("docs/mosquitto.md"), "The move");
+  const commands = commandsOf(readText("docs/mosquitto.md"), "Migration steps");
   expect(commands).toHaveLength(5);
   const [dryRun, first, stop, serve, last] = commands;
   const plain = await freePort(3);
