@@ -1,4 +1,4 @@
-/** Puts one question to every member, also to this one. */
+/** Sends a request to every member, including this one, and collects the responses. */
 import type * as z from "zod";
 import type { RaftNode } from "../../cluster/node.js";
 import type { CallParams } from "../../cluster/transport/transport.js";
@@ -6,13 +6,16 @@ import type { CallParams } from "../../cluster/transport/transport.js";
 const TIMEOUT_MS = 5_000;
 
 export interface Answers<Answer> {
-  /** In the order of their ids. */
+  /** The members' responses, ordered by member id. */
   readonly members: readonly (Answer & { readonly node: string })[];
-  /** Members that are down, or of an older release. */
+  /** The ids of the members that did not respond, because they are down or run an older release. */
   readonly unanswered: readonly string[];
 }
 
-/** `here` gives this member's answer, also when a peer asks by the name `call`. */
+/**
+ * Registers `here` as this member's handler for the RPC named `call`. Returns a function that sends that RPC
+ * to all members, including this one, and collects the responses.
+ */
 export function askingMembers<Answer extends CallParams>(
   { nodeId, raft }: { readonly nodeId: string; readonly raft: Pick<RaftNode, "calls" | "peers"> },
   call: string,

@@ -1,6 +1,7 @@
 /**
- * Makes the group adopt the next behaviour (state-machine/behaviour.ts) once every member and every live edge supports it.
- * The leader asks the members, and all have to answer: an absent member may return with its old release.
+ * Raises the cluster version (state-machine/behaviour.ts) once every member and every live edge supports a
+ * newer one. The leader polls the members and needs a response from all, because an absent member may come
+ * back with its old release.
  */
 
 import type { Cancel, Clock } from "../base/runtime/clock.js";
@@ -13,19 +14,27 @@ export interface BehaviourKeeperOptions {
   readonly clock: Clock;
   readonly submit: (command: Command, done: Done) => void;
   readonly isLeader: () => boolean;
-  /** The group's behaviour, as applied here. */
+  /** Returns the current cluster version, as applied on this node. */
   readonly behaviour: () => number;
-  /** The newest behaviour that this node supports, and that --max-cluster-version allows. */
+  /** The highest cluster version that this node supports and `--max-cluster-version` allows. */
   readonly newest: number;
-  /** The newest behaviour that all members support; `null` when one does not answer. */
+  /**
+   * Resolves with the highest cluster version that all members support, or `null` if one does not respond.
+   */
   readonly common: () => Promise<number | null>;
-  /** See `EdgeBehaviours.lacking`. */
+  /**
+   * Resolves with the edges that are not known to support a cluster version, or `null` if more edges may
+   * still connect. See `EdgeBehaviours.lacking`.
+   */
   readonly edgesLacking: (behaviour: number) => Promise<readonly string[] | null>;
   readonly periodMs: number;
   readonly logger: Logger;
 }
 
-/** A forgotten edge holds the upgrade back for good, so the log repeats its name. */
+/**
+ * How often the warning about outdated edges is repeated. An overlooked edge would block the upgrade
+ * indefinitely.
+ */
 const REMINDER_MS = 10 * 60_000;
 
 export class BehaviourKeeper {
@@ -46,7 +55,8 @@ export class BehaviourKeeper {
         "the cluster is already above --max-cluster-version, so it cannot be rolled back to that version",
       );
     this.#cancel = this.#options.clock.every(this.#options.periodMs, () => void this.#look());
-    // A lone node has the newest behaviour before its first client.
+    // Check immediately, so that a single node has the newest cluster version before its first client
+    // connects.
     void this.#look();
   }
 
@@ -87,7 +97,8 @@ export class BehaviourKeeper {
 
   #adopt(behaviour: number): Promise<void> {
     const { submit, logger } = this.#options;
-    // Every new cluster begins at the first behaviour and adopts the newest at once, which is no news to its operator.
+    // Log the step from the first version at debug level only: every new cluster takes it right away, so it
+    // is of no interest to the operator.
     const level = this.#options.behaviour() === FIRST_BEHAVIOUR ? "debug" : "info";
     return new Promise((resolve) => {
       submit({ kind: "adopt-behaviour", behaviour }, (result) => {

@@ -1,4 +1,7 @@
-/** The protocol servers' interface to their node. They hold sockets, and decide nothing durable. */
+/**
+ * The interface through which the protocol servers use their node. The servers own the sockets, but make no
+ * decisions about durable state.
+ */
 
 import type { Login } from "../base/access/model.js";
 import type { Command } from "../state-machine/command.js";
@@ -15,19 +18,19 @@ export type { ListedTopic, NodeFigures, TopicView } from "./topic-reader.js";
 export interface MembershipView {
   readonly id: string;
   readonly role: "leader" | "voter" | "learner";
-  /** Where peers dial it; `null` for a group of one without a peer port. */
+  /** The address at which peers connect to the member, or `null` for a single node without a peer port. */
   readonly peer: string | null;
-  /** This node has heard from it within the last second. */
+  /** Whether this node has received anything from the member within the last second. */
   readonly alive: boolean;
-  /** Highest entry known to be on its disk; 0 where this node does not know. */
+  /** The index of the highest log entry known to be on the member's disk, or 0 if unknown. */
   readonly matchIndex: number;
-  /** Present while the leader brings the member up to date. */
+  /** The member's progress in catching up. Present only while the leader is bringing it up to date. */
   readonly catchUp?:
     | {
         readonly by: "log" | "snapshot";
         readonly bytesLeft: number;
         readonly bytesTotal: number;
-        /** `null` while the member does not gain on the leader. */
+        /** The estimated time until the member is up to date, or `null` while its lag is not shrinking. */
         readonly secondsLeft: number | null;
       }
     | undefined;
@@ -36,22 +39,22 @@ export interface MembershipView {
 /** An edge or a worker as GET /cluster shows it. */
 export interface EdgeView {
   readonly name: string;
-  /** The id of the member that feeds it. */
+  /** The id of the member that the edge is connected to. */
   readonly member: string;
   readonly isWorker: boolean;
   readonly version: string;
-  /** `host:port` of its listeners; "" while it starts. */
+  /** The `host:port` of the edge's MQTT listener. Like `http`, it is "" while the edge is starting. */
   readonly mqtt: string;
   readonly http: string;
   readonly clients: number;
   readonly appliedIndex: number;
-  /** Entries that its member has applied and it has not. */
+  /** The number of log entries that the edge's member has applied but the edge has not. */
   readonly lag: number;
-  /** When it connected to this member. */
+  /** The time at which the edge connected to its current member. */
   readonly sinceMs: number;
 }
 
-/** How this node and its group are doing. */
+/** The Raft status of this node and its cluster. */
 export interface NodeStatus {
   readonly nodeId: string;
   readonly leaderId: string;
@@ -61,84 +64,127 @@ export interface NodeStatus {
   readonly members: readonly MembershipView[];
 }
 
-/** The account of its disk that a node adds to GET /readyz. */
+/** The disk status that a node includes in the response to GET /readyz. */
 export interface DiskNotice {
   readonly state: "ok" | "low" | "full" | "paused";
   readonly freeBytes: number;
   readonly totalBytes: number;
   readonly takesPublishes: boolean;
-  /** By the reason that they stay. */
+  /** The bytes in use on disk, grouped by the reason why they are kept. */
   readonly heldBytes: Readonly<Record<string, number>>;
-  /** Messages since the start, by whose retention was cut short. */
+  /**
+   * The number of messages removed ahead of their retention since startup, by whether the node's or the
+   * topic's retention setting was cut short.
+   */
   readonly removedEarly: { readonly node: number; readonly topic: number };
 }
 
-/** Whether the node takes reads and writes; `reason` is for people. `canRead`: a node without a leader still serves reads. */
+/**
+ * Whether the node accepts reads and writes. `reason` is a human-readable explanation. `canRead` is true if
+ * the node still serves reads, as it does without a leader.
+ */
 export type Readiness =
   | { readonly ready: true }
   | { readonly ready: false; readonly reason: string; readonly canRead: boolean };
 
 /** Receives the effects of committed entries on sessions that are connected to this process. */
 export interface SessionListener {
-  /** The connection of this epoch has lost its session. */
+  /** Called when a connection, identified by its session and epoch, has lost its session. */
   displaced(effect: Extract<Effect, { kind: "session-displaced" }>): void;
-  /** Messages of shares were given to a member that is connected here. */
+  /** Called when messages of a shared subscription are assigned to a client connected to this process. */
   assigned(effect: Extract<Effect, { kind: "shared-assigned" }>): void;
 }
 
-/** `isTouched` is false for a login for which nothing has changed. */
+/**
+ * Called when the access rules change. `isTouched` returns false for identities that the change does not
+ * affect.
+ */
 export type AccessListener = (isTouched: (login: Login) => boolean) => void;
 
-/** The replicated state, as each feature's declaration lets the node read it. `behaviour` numbers the rules in force. */
+/**
+ * Read-only queries on the replicated state, as declared by each feature. `behaviour` is the current cluster
+ * version.
+ */
 export type StateQueries = Queries & { readonly behaviour: number };
 
 export interface Broker {
   /**
-   * Submits a command. `done` is called exactly once: when this node has applied it, or at once with `failed` and `overloaded`,
-   * `disk_full`, `memory_full`, `not_ready` or `shutting_down` when it was not taken. Several `done` calls of one log entry come in one go,
-   * synchronously: a server that answers many of them should gather its bytes until the next tick.
+   * Submits a command. `done` is called exactly once: when this node has applied the command, or immediately
+   * with a `failed` result if it was not accepted (for example `overloaded`, `disk_full`, `memory_full`,
+   * `not_ready` or `shutting_down`). The callbacks of one log entry run synchronously in a row, so a server
+   * that sends many acknowledgements should buffer them until the next tick.
    *
-   * A publish or an act of management comes with the login whose right the server has checked in this turn of the event loop. The command
-   * then fails if that right is revoked before it is applied.
+   * For a publish or a management command, pass the identity whose permission the server checked in this turn
+   * of the event loop. The command fails if that permission is revoked before it is applied.
    */
   submit(command: Command, done: (result: CommandResult) => void, login?: Login): void;
 
-  /** True while so much waits for commit that servers should stop reading from publishers. */
+  /**
+   * Whether so many commands are waiting to be committed that the servers should stop reading from publishers
+   * (backpressure).
+   */
   readonly saturated: boolean;
-  /** Most of what waits is another user's. A flood over HTTP may never let the queue drain, so this user must not wait for that. */
+  /**
+   * Returns whether a different user owns most of the pending commands. If so, `user` must not be made to
+   * wait for the queue to drain, because a flood over HTTP may keep it full indefinitely.
+   */
   isFloodedByOther?(user: string): boolean;
-  /** Calls `listener` once, when the node is not saturated any more. */
+  /** Calls `listener` once, when backpressure ends (`saturated` becomes false). */
   onceDrained(listener: () => void): void;
 
-  /** A snapshot replaces this object and its views, so do not keep them. */
+  /**
+   * Read access to the replicated state. Do not keep a reference to it or its views, because installing a
+   * snapshot replaces them.
+   */
   readonly state: StateQueries;
   readonly topics: TopicReader;
   readonly messages: MessageReader;
-  /** The memory for what clients need of this node alone: event streams, unreplicated filters, and lists. */
+  /**
+   * Memory accounting for client resources that are not replicated: event streams, node-local subscriptions
+   * and lists of retained messages.
+   */
   readonly memory: Pick<MemoryWatch, "takesClients" | "lackFor" | "reserveList">;
 
   /** Position of the newest applied message. */
   readonly head: number;
-  /** The event id of a position: opaque to users, printable ASCII without spaces. */
+  /**
+   * Returns the event id of a stream position. It is opaque to users, and consists of printable ASCII without
+   * spaces.
+   */
   eventId(position: number): string;
-  /** The position that an event id names. Throws `JangadaError` `invalid_cursor` for a foreign, malformed or future id. */
+  /**
+   * Returns the stream position of an event id. Throws `JangadaError` `invalid_cursor` if the id is
+   * malformed, belongs to another stream or lies in the future.
+   */
   positionOf(eventId: string): number;
 
   subscribe(request: SubscribeRequest): Subscription;
 
-  /** The listener hears of each change of the rules, by an entry or a snapshot, before any later message can be delivered. */
+  /**
+   * Adds a listener for changes to the access rules, whether made by a log entry or a snapshot. It is called
+   * before any later message can be delivered.
+   */
   listenToAccess(listener: AccessListener): void;
-  /** Sets the only listener; called before any client connects. */
+  /** Sets the single listener for session events. Call this before any client connects. */
   listenToSessions(listener: SessionListener): void;
-  /** `host:port` of the MQTT server of another node that is up, for Server Reference; `null` when none is known. */
+  /**
+   * Returns the MQTT `host:port` of another running node, for the MQTT 5 Server Reference property, or `null`
+   * if none is known.
+   */
   otherNode(): string | null;
 
   readiness(): Readiness;
   status(): NodeStatus;
-  /** The log's time, in which all times are stored. A client gives and gets dates, so `state.calendar` has to convert them. */
+  /**
+   * Returns the current log time, the cluster-wide time in which all timestamps are stored. Clients send and
+   * receive wall-clock dates, so convert with `state.calendar`.
+   */
   nowMs(): number;
-  /** The date that a message would get now. */
+  /** Returns the wall-clock timestamp that a message published now would get. */
   dateMs(): number;
-  /** The log's time at which a request that is read now may have arrived: earlier than `nowMs` if the process has just stood still. */
+  /**
+   * Returns the earliest log time at which a request being read now may have arrived. This is earlier than
+   * `nowMs` if the process has just been stalled.
+   */
   arrivalMs(): number;
 }

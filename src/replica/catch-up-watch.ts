@@ -1,4 +1,7 @@
-/** Follows this node's own catching up, for its log and GET /readyz. Only the leader knows how much is left, so it is asked. */
+/**
+ * Tracks this node's progress in catching up with the leader, for logging and GET /readyz. It polls the
+ * leader, because only the leader knows how much is left.
+ */
 import type { CatchUp } from "../../cluster/catch-ups.js";
 import type { RaftNode } from "../../cluster/node.js";
 import { RestingTimer } from "../../common/resting-timer.js";
@@ -7,12 +10,12 @@ import type { Logger } from "../base/runtime/logger.js";
 import { approximateBytes } from "../config/units.js";
 
 const ASK_MS = 500;
-/** A node that has been up to date for this long asks only once in this time. */
+/** The slower polling interval, used once the node has been up to date for this long. */
 const REST_MS = 5_000;
-/** One answer in this many is logged. */
+/** The number of progress responses per log line. */
 const ANSWERS_PER_LINE = 10;
 
-/** For example `120MiB of 400MiB left by log, about 3 s`. */
+/** Formats catch-up progress, for example as `120MiB of 400MiB left by log, about 3 s`. */
 export function catchUpText({ by, bytesLeft, bytesTotal, secondsLeft }: CatchUp): string {
   const bytes = `${approximateBytes(bytesLeft)} of ${approximateBytes(bytesTotal)} left by ${by}`;
   if (secondsLeft === null) return bytes;
@@ -24,9 +27,9 @@ export class CatchUpWatch {
   readonly #nodeId: string;
   readonly #logger: Pick<Logger, "info">;
   #current: CatchUp | undefined;
-  /** Answers since this node fell behind. */
+  /** The number of progress responses received since this node fell behind. */
   #answers = 0;
-  /** Consecutive answers of this leader that showed the node up to date. */
+  /** The number of consecutive responses from the current leader that showed this node as up to date. */
   #calmAnswers = 0;
   #timer: RestingTimer | null = null;
 
@@ -45,13 +48,13 @@ export class CatchUpWatch {
     this.#timer?.stop();
   }
 
-  /** Called when the node may have fallen behind. */
+  /** Resumes fast polling. Call this when the node may have fallen behind. */
   wake(): void {
     this.#calmAnswers = 0;
     this.#timer?.wake();
   }
 
-  /** The sentence, followed by the progress if there is any. */
+  /** Returns `sentence` with the catch-up progress appended, if the node is catching up. */
   addTo(sentence: string): string {
     return this.#current === undefined ? sentence : `${sentence}: ${catchUpText(this.#current)}`;
   }

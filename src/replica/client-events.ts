@@ -1,6 +1,6 @@
 /**
- * Notifies the protocol servers of changes to the access rules and to their connected sessions, whether an entry or a snapshot
- * made them.
+ * Notifies the protocol servers of changes to the access rules and to their connected sessions, whether the
+ * changes came from a log entry or a snapshot.
  */
 import type { AccessRules } from "../base/access/rules.js";
 import {
@@ -22,7 +22,10 @@ export class AccessEvents {
     this.#listeners.push(listener);
   }
 
-  /** Must be called after every change of state, before any of its messages is delivered. */
+  /**
+   * Notifies the listeners if the access rules have changed. Call this after every state change, before any
+   * of its messages is delivered.
+   */
   notice(rules: AccessRules): void {
     const before = this.#revision;
     if (rules.revision === before) return;
@@ -31,7 +34,7 @@ export class AccessEvents {
   }
 }
 
-/** The effects that are about one connection. */
+/** The state machine effects that concern a single client connection. */
 export type SessionEffect = Extract<Effect, { kind: "session-displaced" | "shared-assigned" }>;
 
 export class SessionEvents {
@@ -44,7 +47,7 @@ export class SessionEvents {
     this.#incarnation = incarnation;
   }
 
-  /** This process. */
+  /** The node id and incarnation that identify this process as the owner of a session. */
   get owner(): SessionOwner {
     return { node: this.#nodeId, incarnation: this.#incarnation() };
   }
@@ -53,7 +56,10 @@ export class SessionEvents {
     this.#listener = listener;
   }
 
-  /** A snapshot replaced the state `before`: reports the effects that the skipped entries had on this process's connections. */
+  /**
+   * Called after a snapshot has replaced the state `before`. Reports the effects that the skipped log entries
+   * had on this process's connections.
+   */
   restored(before: Remnant, now: Machine): void {
     for (const effect of skippedEffects(before, now, this.owner)) this.#tell(effect);
   }
@@ -69,7 +75,10 @@ export class SessionEvents {
   }
 }
 
-/** Derives the effects on one process's connections from two states. Shared messages of QoS 0 leave no state and are lost. */
+/**
+ * Reconstructs the effects on one process's connections by comparing the states before and after a snapshot.
+ * QoS 0 messages of shared subscriptions leave no trace in the state, and are lost.
+ */
 function skippedEffects(before: Remnant, now: Machine, owner: SessionOwner): readonly SessionEffect[] {
   return before.sessionsAt(owner).flatMap((session): SessionEffect[] => {
     const { number, epoch, clientId } = session;
@@ -78,13 +87,18 @@ function skippedEffects(before: Remnant, now: Machine, owner: SessionOwner): rea
       const reason = reasonOf(session, now);
       return [{ kind: "session-displaced", session: number, epoch, clientId, owner, reason }];
     }
-    // A connection must not get the same shared message twice.
+    // Report only newly assigned messages, so that a connection never receives a shared subscription's
+    // message twice.
     const items = asGiven(itemsBeyond(present.shared, session.shared));
     return items.length === 0 ? [] : [{ kind: "shared-assigned", session: number, epoch, owner, items }];
   });
 }
 
-/** The state does not record why a connection ended. Without a takeover, a node this far behind was most likely declared down. */
+/**
+ * Infers why a connection lost its session during the log entries that a snapshot skipped, since the state
+ * does not record it. Unless another connection took the session over, a node this far behind was most likely
+ * declared down.
+ */
 function reasonOf({ number, clientId, epoch }: Session, now: Machine): DisplacedReason {
   const present = now.sessions.byClientId(clientId);
   if (present === undefined) return "node_down";
@@ -92,22 +106,22 @@ function reasonOf({ number, clientId, epoch }: Session, now: Machine): Displaced
 }
 
 export interface Watched {
-  /** This process. */
+  /** Identifies this process, whose connected sessions are to be compared after a snapshot. */
   readonly owner: SessionOwner;
-  /** The names that are the only filter of a subscriber. */
+  /** The topic names that some subscriber has as its only filter. */
   readonly topics: Iterable<string>;
 }
 
 /**
- * The part of the state that a node keeps while a snapshot replaces it, to tell its own clients what has changed. It
- * answers only for what was watched.
+ * The part of the old state that a node keeps while it installs a snapshot, so that it can notify its clients
+ * of what changed. It covers only the sessions and topics listed in `Watched`.
  */
 export type Remnant = Pick<Machine, "sessionsAt"> & { readonly topics: Pick<Machine["topics"], "byName"> };
 
 export function remnantOf(machine: Machine, watched: Watched | undefined): Remnant {
   const sessions = watched === undefined ? [] : machine.sessionsAt(watched.owner);
   const topics = new Map<string, Topic | undefined>();
-  // No closure may mention the machine, or it would stay in memory.
+  // Copy the topics out. A closure that referred to the old state machine would keep all of it in memory.
   for (const name of watched?.topics ?? []) topics.set(name, machine.topics.byName(name));
   return { topics: { byName: (name) => topics.get(name) }, sessionsAt: () => sessions };
 }

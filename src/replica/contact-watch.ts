@@ -1,6 +1,7 @@
 /**
- * Finds out whether this process still takes part in its cluster. Knowing a leader does not show that: the link may work in one
- * direction only, the disk may stand still, or an edge's member may be far behind. A read barrier fails in each of these cases.
+ * Detects whether this process is cut off from its cluster, by running periodic read barriers. Knowing a
+ * leader is not enough: the network may work in only one direction, the disk may be stalled, or an edge's
+ * member may be far behind. A read barrier fails in each of these cases.
  */
 import { RestingTimer } from "../../common/resting-timer.js";
 import type { Clock } from "../base/runtime/clock.js";
@@ -11,14 +12,14 @@ export interface ContactWatchOptions {
   /** Resolves when this process has applied all that was committed before the call. */
   readonly barrier: () => Promise<unknown>;
   readonly submitter: Pick<Submitter, "submit">;
-  /** The cluster has no other member to which clients could turn. */
+  /** Returns whether the cluster has no other member that clients could connect to. */
   readonly isAlone: () => boolean;
   readonly lifecycle: {
     readonly isPaused: boolean;
     readonly knowsLeader: boolean;
     cutOffIs(isCutOff: boolean): void;
   };
-  /** `FeedLimits.beatMs`, which grows with the election timeout. */
+  /** The heartbeat interval (`FeedLimits.beatMs`), which scales with the election timeout. */
   readonly beatMs: number;
   readonly clock: Clock;
   readonly logMs: () => number;
@@ -26,19 +27,34 @@ export interface ContactWatchOptions {
 }
 
 const BEATS_PER_PERIOD = 2;
-/** A barrier needs quick round trips. Where those are slow, a command that is applied in time serves as the proof. */
+/**
+ * The number of check periods without confirmed contact after which a `tick` command is submitted too. A read
+ * barrier needs fast round trips, so on a slow network an applied command serves as the confirmation.
+ */
 const TICK_PERIODS = 2;
-/** Early enough for an edge to reach another member before the leader declares it down. */
+/**
+ * The number of check periods without confirmed contact after which a member warns its edges. This leaves an
+ * edge time to reach another member before the leader declares it down.
+ */
 const DOUBT_PERIODS = 3;
-/** Several elections fit in, and so does a tick with all its patience. */
+/**
+ * The number of check periods without confirmed contact after which the node counts as cut off. This allows
+ * for several elections, and for the full timeout of a `tick` command.
+ */
 const CUT_OFF_PERIODS = 15;
-/** Streams still open on a node that is cut off, so its clients are sent away again and again. */
+/**
+ * How often, in check periods, a cut-off node disconnects its clients. It has to repeat this because clients
+ * can still open new event streams.
+ */
 const REPEAT_PERIODS = 5;
 const REST_MS = 10_000;
 
 export class ContactWatch {
   readonly #options: ContactWatchOptions;
-  /** Periods are counted, not time, so that a process which was frozen gets the chance to catch up. */
+  /**
+   * The number of check periods since contact with the cluster was last confirmed. Counting periods instead
+   * of time gives a process that was frozen the chance to catch up.
+   */
   #unconfirmedPeriods = 0;
   #isTicking = false;
   #currentAtMs = 0;
@@ -48,12 +64,15 @@ export class ContactWatch {
     this.#options = options;
   }
 
-  /** The last confirmation is overdue. */
+  /** Whether confirmation of contact with the cluster is overdue. */
   get isInDoubt(): boolean {
     return this.#unconfirmedPeriods >= DOUBT_PERIODS;
   }
 
-  /** The log's time at which the last barrier that has passed began; 0 before the first. */
+  /**
+   * The log time at which the last successful read barrier began, or 0 before the first. This node has
+   * applied everything committed before then.
+   */
   get currentAtMs(): number {
     return this.#options.isAlone() ? this.#options.logMs() : this.#currentAtMs;
   }
@@ -74,7 +93,8 @@ export class ContactWatch {
 
   #look(): void {
     const { barrier, isAlone, lifecycle, logger } = this.#options;
-    // A paused member has sent its clients away already, and gives its own reason.
+    // Skip the check on a single node, and on a member paused by a full disk. A paused member has already
+    // disconnected its clients, with a more specific reason.
     if (isAlone() || lifecycle.isPaused) {
       this.#reset();
       return;

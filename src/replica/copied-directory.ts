@@ -1,7 +1,7 @@
 /**
- * A node that starts from a copied directory may have lost its writes since the copy. A single node would reuse
- * positions, so it renews the stream's tag to keep event ids unique. A cluster member cannot repair this and warns the
- * operator.
+ * Handles startup from a copied data directory, which may lack the writes made after the copy. A single node
+ * would reuse message positions, so it changes the stream tag to keep event ids unique. A member of a larger
+ * cluster cannot repair this, and warns the operator.
  */
 import type { RaftNode } from "../../cluster/node.js";
 import type { Logger } from "../base/runtime/logger.js";
@@ -13,12 +13,17 @@ export interface CopiedDirectoryParts {
   readonly raft: Pick<RaftNode, "status">;
   readonly replica: Pick<Replica, "machine">;
   readonly logger: Logger;
-  /** Proposes a replacement for the tag; resolves when it is applied or should be retried. */
+  /**
+   * Proposes replacing `streamTag` with a new tag. Resolves when the change is applied or should be retried.
+   */
   readonly renew: (streamTag: string) => Promise<void>;
   readonly isStarting: () => boolean;
 }
 
-/** Runs after the log is applied and before any client is served. */
+/**
+ * If the data directory is a copy, changes the stream tag (single node) or logs a warning (cluster). Call
+ * this after the log is applied and before any client is served.
+ */
 export async function settleCopy(parts: CopiedDirectoryParts): Promise<void> {
   const { directory, raft, replica, logger, renew, isStarting } = parts;
   if (!directory.isCopy) return;

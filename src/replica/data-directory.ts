@@ -1,6 +1,7 @@
 /**
- * Layout and ownership of the data directory: a lock admits one process, node.json binds it to one node id for ever,
- * and each Raft group has a subdirectory. node.json also holds the directory's unique tag and its incarnation.
+ * The layout and ownership of the data directory. A lock restricts it to one process, node.json binds it
+ * permanently to one node id, and each Raft group has a subdirectory. node.json also holds the directory's
+ * unique tag and the incarnation, which increases at every startup.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -22,24 +23,32 @@ import {
 } from "./node-identity.js";
 import { removeLeftoversIfRunOut, spendReserveIfRunOut } from "./reserve.js";
 
-/** The one Raft group of today; directories, frames and event ids carry its number. */
+/**
+ * The number of the only Raft group that exists so far. It appears in directory names, frames and event ids.
+ */
 export const GROUP = 0;
 
-/** Names in the data directory, and from `log` on in a group's directory. */
+/**
+ * The names of files and folders in the data directory. The entries from `log` onward are inside a Raft
+ * group's subdirectory.
+ */
 export const NAMES = {
   identity: "node.json",
   groups: "groups",
-  /** Becomes `groups` when a restore is complete. */
+  /** The directory that a restore writes to. It is renamed to `groups` when the restore is complete. */
   restoring: "groups.restoring",
-  /** Exists while a recovery is incomplete. */
+  /** A marker file that exists while `jangada recover` has not finished. */
   recovering: "recovering",
-  /** Exists after members of another cluster have claimed this node; see wiped-founder.ts. */
+  /**
+   * A marker file written when members of another cluster report that this node belongs to them. See
+   * wiped-founder.ts.
+   */
   disputed: "disputed",
   log: "log",
   snapshots: "snapshots",
-  /** Identifies the backup from which the group was restored. */
+  /** The file that identifies the backup from which the data was restored. */
   restored: "restored",
-  /** See postponement.ts. */
+  /** The file that holds the state of retention's grace period. See postponement.ts. */
   retention: "retention.json",
 } as const;
 
@@ -50,38 +59,52 @@ export interface DataDirectory {
   readonly logDir: string;
   readonly snapshotDir: string;
   readonly storeDir: string;
-  /** Drawn when the directory was made: peers know this node by it. */
+  /** A random identifier generated when the directory was created. Peers use it to recognize this node. */
   readonly tag: string;
-  /** Higher than at every earlier start on this directory, even if the clock went back. */
+  /**
+   * A number that is higher than at every earlier startup on this directory, even if the clock was set back.
+   */
   readonly incarnation: number;
-  /** A Raft log was begun here. */
+  /** Whether the directory already contained a Raft log at startup. */
   readonly hasLog: boolean;
-  /** As it was at the start. */
+  /** The stored response to this node's join request, as read at startup, or `null` if it had not joined. */
   readonly ticket: JoinTicket | null;
-  /** The retention settings in the ticket, also if the node has joined since its start. */
+  /**
+   * Returns the retention settings received when this node joined its cluster, even if it joined after
+   * startup.
+   */
   inheritedRetention?(): JoinTicket["retention"];
-  /** Identifies a restored state that is still to found its cluster; otherwise "". */
+  /**
+   * The identifier of the restored backup if the node has yet to bootstrap a cluster from it, otherwise "".
+   */
   readonly restoredFrom: string;
-  /** The directory is a copy and may lack writes that this node acknowledged. Stays set across starts until `keepSettled`. */
+  /**
+   * Whether the directory is a copy, and so may lack writes that this node acknowledged. It stays set across
+   * restarts until `keepSettled` is called.
+   */
   readonly isCopy: boolean;
-  /** A sentence for each feature that its file system lacks. */
+  /** One warning for each feature that the directory's file system lacks. */
   readonly warnings: readonly string[];
-  /** As it was at the start; "" without one. */
+  /** The contents of retention.json at startup, or "" if the file did not exist. */
   readonly retentionNote: string;
-  /** Durable when it resolves. */
+  /** Replaces the contents of retention.json, and resolves once they are on disk. */
   keepRetentionNote(text: string): Promise<void>;
-  /** Durable when it resolves. */
+  /** Saves the response to this node's join request, and resolves once it is on disk. */
   keepTicket(ticket: JoinTicket): Promise<void>;
-  /** Raft has begun its log here. Durable when it resolves. */
+  /** Records that Raft has started its log in this directory, and resolves once that is on disk. */
   keepHasRun(): Promise<void>;
-  /** Records that the copy was dealt with. Durable when it resolves. */
+  /**
+   * Clears the stored `isCopy` flag after a copied directory has been handled, and resolves once that is on
+   * disk.
+   */
   keepSettled(): Promise<void>;
   unlock(): Promise<void>;
 }
 
 /**
- * Makes the directory (mode 0700) when it is missing and locks it. Throws `ClusterError` `directory_locked`, `FatalError`
- * `wrong_node_id`, `data_version`, `directory_unusable`, `directory_unfinished`, or `log_corrupt` where a log was and is no more.
+ * Creates the data directory (mode 0700) if it is missing, and locks it. Throws `ClusterError`
+ * `directory_locked`, or `FatalError` with `wrong_node_id`, `data_version`, `directory_unusable`,
+ * `directory_unfinished`, or `log_corrupt` if the Raft log has disappeared.
  */
 export async function openDataDirectory(
   dataDir: string,
@@ -164,7 +187,10 @@ function assertFinished(root: string): void {
   }
 }
 
-/** A directory belongs to the node that made it: two ids on one history would let one node vote twice. */
+/**
+ * Reads or creates node.json, verifies that it belongs to `nodeId`, and stores a new incarnation. A directory
+ * is bound to one id, because using the same history under two ids would let one node vote twice.
+ */
 async function claim(path: string, nodeId: string, nowMs: number): Promise<Identity> {
   const text = await readFile(path, "utf8").catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return null;
@@ -179,7 +205,8 @@ async function claim(path: string, nodeId: string, nowMs: number): Promise<Ident
       `the data directory belongs to node ${known.nodeId}; start with --node-id ${known.nodeId} or another --data-dir`,
     );
   }
-  // On disk before anything is proposed under it: the clock may go back, this number does not.
+  // Store the new incarnation before anything is proposed under it. It must increase even if the clock was
+  // set back.
   const incarnation = Math.max(nowMs, known.incarnation + 1);
   const isCopy = known.isCopy || (known.place !== "" && known.place !== (await placeOf(path)));
   const identity = { ...known, version: IDENTITY_VERSION, tag: known.tag || newTag(), incarnation, isCopy };
@@ -201,7 +228,7 @@ function newTag(): string {
 async function keep(path: string, identity: Identity): Promise<void> {
   try {
     const place = await writeDurably(path, (there) => encodeIdentity({ ...identity, place: there }));
-    // Copies cannot be detected on a file system where a rename changes the file's place.
+    // Disable copy detection if this file system changes a file's inode number or birth time on rename.
     if (place !== (await placeOf(path)))
       await writeDurably(path, () => encodeIdentity({ ...identity, place: "" }));
   } catch (error) {
@@ -209,7 +236,10 @@ async function keep(path: string, identity: Identity): Promise<void> {
   }
 }
 
-/** Inode number and birth time, which no copy shares with its original; "" if the file system has no birth times. */
+/**
+ * Returns a file's inode number and birth time, which distinguish it from any copy. Returns "" if the file
+ * system has no birth times.
+ */
 async function placeOf(file: string | FileHandle): Promise<string> {
   const options = { bigint: true } as const;
   const { ino, birthtimeNs } = await (typeof file === "string" ? stat(file, options) : file.stat(options));
@@ -221,7 +251,10 @@ function unwritable(path: string, error: NodeJS.ErrnoException): FatalError {
   return new FatalError(code, `cannot write ${path}: ${asError(error).message}`, { cause: error });
 }
 
-/** Passes the new file's place (see `placeOf`) to `textAt`, and returns it. */
+/**
+ * Replaces a file atomically and syncs it. `textAt` builds the contents from the new file's inode number and
+ * birth time (see `placeOf`), and that value is also returned.
+ */
 async function writeDurably(path: string, textAt: (place: string) => string): Promise<string> {
   const aside = `${path}.tmp`;
   const file = await open(aside, "w", 0o600);

@@ -1,21 +1,23 @@
-/** Computes each user's disk quota. The last free space is kept for the users that write little. */
+/** Computes each user's disk quota. The last of the free space is reserved for users that write little. */
 import { COPIES } from "../../cluster/disk-pressure.js";
 import type { Machine } from "../state-machine/machine.js";
 import { THRESHOLDS } from "./admission/thresholds.js";
 
 export interface DiskRoom {
-  /** What is left before the member's disk is full. */
+  /** The bytes that can still be written before the member's disk counts as full. */
   readonly spareBytes: number;
-  /** See `DiskBounds.shared`. */
+  /** The free space that the user who writes the most must leave to other users. See `DiskBounds.shared`. */
   readonly sharedBytes: number;
-  /** The members and edges, at each of which one user may submit at the same moment. */
+  /** The number of members and edges. A user may submit commands at all of them at the same time. */
   readonly processes: number;
 }
 
 export interface DiskSharesOptions {
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
+   */
   readonly machine: () => Pick<Machine, "access" | "holdings">;
-  /** `undefined` on an edge whose member does not say. */
+  /** Returns the member's free disk space, or `undefined` on an edge whose member does not report it. */
   readonly room: () => DiskRoom | undefined;
 }
 
@@ -29,12 +31,15 @@ export class DiskShares {
     this.#options = options;
   }
 
-  /** See `DiskSharesOptions.room`. */
+  /** The member's free disk space, or `undefined` on an edge whose member does not report it. */
   get room(): DiskRoom | undefined {
     return this.#options.room();
   }
 
-  /** The bytes that the user's commands in flight at this process may have. */
+  /**
+   * Returns how many bytes of commands the user may have in flight at this process without exceeding its disk
+   * quota.
+   */
   roomOf(user: string, marginRatio = 1): number {
     const { room } = this;
     if (room === undefined) return Number.POSITIVE_INFINITY;

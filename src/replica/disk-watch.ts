@@ -1,6 +1,7 @@
 /**
- * Refuses writes before the disk is full: a failed log append stops the node, while a refused publisher only has to
- * wait. Commands that free space are still accepted. Also fills and spends the reserve.
+ * Monitors free disk space, and rejects writes before the disk is full: a failed log append stops the node,
+ * whereas a rejected publisher only has to wait. Commands that free space are still accepted. It also fills
+ * and releases the reserve file (reserve.ts).
  */
 import type { Floor } from "../../cluster/disk-pressure.js";
 import { RestingTimer } from "../../common/resting-timer.js";
@@ -20,15 +21,24 @@ export interface DiskWatchOptions {
 }
 
 const PERIOD_MS = 500;
-/** A node that writes nothing measures again before another program could fill the disk at this rate, about 2 GiB a second. */
+/**
+ * The assumed maximum write rate of other programs, about 2 GiB per second. An idle node measures the disk
+ * again before it could fill up at this rate.
+ */
 const FOREIGN_BYTES_PER_MS = 2 * 1024 ** 2;
 const REST_MS_MAX = 5_000;
 /** The disk is also measured whenever the node has written this fraction of the free space. */
 const WRITTEN_SHARE = 1 / 32;
-/** With this much free, the reserve waits for a minute, so that a short-lived node does not pay for it. */
+/**
+ * The free space above which creating the reserve file is delayed by a minute, so that a short-lived node
+ * avoids the cost.
+ */
 const AMPLE_BYTES = 2 * 1024 ** 3;
 const AMPLE_PERIODS = 120;
-/** It then grows by this much in each period: written at once, it would delay the log's syncs. */
+/**
+ * How much the reserve file grows per period when there is plenty of free space. Writing it all at once would
+ * delay syncs of the Raft log.
+ */
 const AMPLE_STEP_BYTES = 1024 ** 2;
 
 export class DiskWatch {
@@ -37,7 +47,7 @@ export class DiskWatch {
   #bounds = diskBounds(Number.POSITIVE_INFINITY);
   #full = false;
   #isTight = false;
-  /** Since the last measurement began. */
+  /** The bytes that this node has written since the last free space measurement began. */
   #writtenBytes = 0;
   #looking: Promise<void> | null = null;
   #periods = 0;
@@ -52,7 +62,9 @@ export class DiskWatch {
     return this.#full;
   }
 
-  /** As last measured; `null` when the system does not say. */
+  /**
+   * The disk's size and free space as last measured, or `null` if the operating system does not report them.
+   */
   get space(): DiskSpace | null {
     return this.#space;
   }
@@ -65,12 +77,15 @@ export class DiskWatch {
     return this.#options.reserve.bytes;
   }
 
-  /** Free bytes while room is tight, otherwise `null`. */
+  /** The free bytes if disk space is low, otherwise `null`. */
   get leftBytes(): number | null {
     return this.#isTight ? this.freeBytes : null;
   }
 
-  /** A lower bound, as far as this node's own writes go. */
+  /**
+   * The measured free space minus what this node has written since. It is a lower bound, unless other
+   * programs write to the disk.
+   */
   get freeBytes(): number {
     return (this.#space?.freeBytes ?? Number.POSITIVE_INFINITY) - this.#writtenBytes;
   }
@@ -84,13 +99,16 @@ export class DiskWatch {
     return this.bytesAbove("last") < 0 ? !freesRoom(command) : needsRoom(command);
   }
 
-  /** Counts a write of this node: publishers can fill a small disk between two periodic measurements. */
+  /**
+   * Records a write by this node, and measures the disk early if needed. Publishers can fill a small disk
+   * between two periodic measurements.
+   */
   wrote(bytes: number): void {
     this.#writtenBytes += bytes;
     if (this.#timer?.wake() || this.#writtenBytes > this.freeBytes * WRITTEN_SHARE) void this.look();
   }
 
-  /** Looks once, then periodically. */
+  /** Measures the free space now, and then periodically. */
   async start(clock: Clock): Promise<void> {
     await this.#options.reserve.open();
     await this.look();
@@ -154,7 +172,7 @@ export class DiskWatch {
     const dueBytes =
       this.freeBytes > AMPLE_BYTES ? (this.#periods - AMPLE_PERIODS) * AMPLE_STEP_BYTES : reserveBytes;
     if (dueBytes <= reserve.bytes) return;
-    // The reserve itself must not make the disk full.
+    // Limit the size of the reserve file, so that it does not itself make the disk full.
     await reserve.fill(Math.min(reserveBytes, dueBytes, reserve.bytes + this.bytesAbove("resume")));
     await this.look();
   }

@@ -1,6 +1,7 @@
 /**
- * Finds room on the disks for what becomes due: delayed messages, wills, alarms, the ends of presences. The machine cannot look at a disk, so
- * the leader marks each entry for which it has none. The mark holds for that entry alone, so none is left over or missing after a restart.
+ * Holds back timed messages (delayed messages, will messages, alarms and presence expiries) while there is no
+ * disk space for them. The state machine cannot inspect a disk, so the leader flags each log entry for which
+ * space is lacking. The flag applies to that entry only, so it cannot be stale or missing after a restart.
  */
 
 import type { Logger } from "../base/runtime/logger.js";
@@ -12,21 +13,26 @@ import type { DiskStatus } from "./admission/check.js";
 import { diskTakesGrowth } from "./admission/disk-checks.js";
 
 export interface DueRoomOptions {
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
+   */
   readonly machine: () => Pick<
     Machine,
     "behaviour" | "appliedIndex" | "delays" | "sessions" | "nextDueMs" | "schedules"
   >;
   readonly disk: () => DiskStatus;
   readonly isLeader: () => boolean;
-  /** The log's time. */
+  /** Returns the current log time, the cluster-wide time recorded in log entries. */
   readonly nowMs: () => number;
   readonly logger: Logger;
 }
 
 export class DueRoom {
   readonly #options: DueRoomOptions;
-  /** Entries without the mark that were not applied at `#appliedIndex`. Each may yet publish its most. */
+  /**
+   * The number of entries appended without the no-space flag that were not yet applied at `#appliedIndex`.
+   * Each may still publish the maximum amount of due messages.
+   */
   #unmarked = 0;
   #appliedIndex = 0;
   #isWaiting = false;
@@ -35,7 +41,9 @@ export class DueRoom {
     this.#options = options;
   }
 
-  /** The envelope as the leader appends it. */
+  /**
+   * Returns the payload for the leader to append, flagged if there is no disk space to publish due messages.
+   */
   marked(payload: Uint8Array): Uint8Array {
     const { appliedIndex } = this.#options.machine();
     this.#unmarked = Math.max(0, this.#unmarked - (appliedIndex - this.#appliedIndex));
@@ -45,14 +53,18 @@ export class DueRoom {
     return payload;
   }
 
-  /** `Machine.nextDueMs` without what waits for room, for which ticks would only fill the disk. */
+  /**
+   * Returns the time at which something is next due, like `Machine.nextDueMs`, but ignores work that is
+   * waiting for disk space. Submitting ticks for that work would only fill the disk further.
+   */
   nextDueMs(): number {
     const { machine, nowMs, isLeader } = this.#options;
     const dueMs = machine().nextDueMs();
     const isDue = (dueMs !== 0 && dueMs <= nowMs()) || machine().schedules.holdsDelays();
     const isHeld = isDue && isLeader() && !this.#hasRoomFor(1);
     const otherMs = isHeld ? machine().nextDueMs(false) : dueMs;
-    // The end of a lease or a session needs no room, and tells nothing about the others.
+    // Do not report waiting for disk space if the due item needs none, such as an expiring lease or session.
+    // It says nothing about whether other items are waiting.
     if (!isHeld || otherMs !== dueMs || dueMs === 0) this.#tell(isHeld);
     return otherMs;
   }
@@ -60,9 +72,10 @@ export class DueRoom {
   #hasRoomFor(entries: number): boolean {
     const { machine, disk } = this.#options;
     const { behaviour, delays, sessions } = machine();
-    // No command asks for the room of these when their time comes.
+    // Count delayed and will messages, because no admission check runs when they are published.
     const owedBytes = delays.bytes + sessions.willBytes;
-    // A command's bytes count at least twice, for the log and the store. Here the two are the delays and the wills of an entry.
+    // Halve the total, because `diskTakesGrowth` counts its argument at least twice (for the log and the
+    // store). Here that factor covers an entry's delayed messages plus its will messages.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, owedBytes / 2);
     return behaviour < ADMISSION_SINCE || diskTakesGrowth(disk(), pendingBytes);
   }

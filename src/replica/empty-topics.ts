@@ -1,6 +1,7 @@
 /**
- * Finds the topics in which no member has messages. Each member runs retention by its own settings, so a topic
- * that is empty at the leader may still have its history elsewhere, and ending it would delete that history.
+ * Finds the topics in which no member has messages. Each member applies its own retention settings, so a
+ * topic that is empty on the leader may still have history elsewhere, and removing the topic would delete
+ * that history.
  */
 import * as z from "zod";
 import type { RaftNode } from "../../cluster/node.js";
@@ -12,26 +13,30 @@ import { askingMembers } from "./ask-members.js";
 export interface EmptyTopicsOptions {
   readonly nodeId: string;
   readonly raft: Pick<RaftNode, "calls" | "peers">;
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
+   */
   readonly machine: () => Pick<Machine, "topics">;
   readonly store: Pick<MessageStore, "stats">;
-  /** False while damage or a pending snapshot can make a topic look empty. */
+  /** Returns false while corrupt files or a pending snapshot could make a topic look empty. */
   readonly hasReliableCounts: () => boolean;
 }
 
-/** Each topic is its id and the position of its newest message. */
+/** The request schema. Each topic is given as its id and the position of its newest message. */
 const request = z.object({ topics: z.array(z.tuple([z.number(), z.number()])) });
 const response = z.object({ isEmpty: z.array(z.boolean()) });
 
 /**
- * Answers the leader's requests from now on, and returns the function that makes them. That function keeps the
- * topics that are empty on every member. It gives `null` if a member is down, or runs release 1.0.0 or older.
+ * Registers the handler for the leader's empty-topic requests, and returns the function that sends them. That
+ * function resolves with the given topics that are empty on every member, or with `null` if a member is down
+ * or runs release 1.0.0 or older.
  */
 export function createEmptyTopicsCheck(
   options: EmptyTopicsOptions,
 ): (topics: readonly EmptyTopic[]) => Promise<readonly EmptyTopic[] | null> {
   const { machine, store, hasReliableCounts } = options;
-  // A member that is behind may be about to store the topic's newest message.
+  // Also compare the newest position, because a lagging member may be about to store the topic's newest
+  // message.
   const isEmptyHere = ([id, newestPosition]: [number, number]): boolean =>
     hasReliableCounts() &&
     machine().topics.byId(id)?.newestPosition === newestPosition &&

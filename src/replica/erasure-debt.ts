@@ -1,6 +1,7 @@
 /**
- * What one copy of the data has yet to erase. It is no replicated state, because it describes files: it is stored beside the mark of
- * the messages, and so travels with those files in snapshots and backups.
+ * Tracks the deleted data that has not yet been erased from this member's files. It describes files, so it is
+ * not part of the replicated state. It is stored with the message store's checkpoint position, and therefore
+ * accompanies those files in snapshots and backups.
  */
 import { limits } from "../base/limits/limits.js";
 import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
@@ -10,25 +11,30 @@ import type { Machine } from "../state-machine/machine.js";
 import type { DeletedNames } from "../store/erased-letters.js";
 
 export interface StoredDebt {
-  /** The log's time of the first deletion that is not erased. */
+  /** The log time of the oldest deletion whose data has not been erased from disk. */
   readonly sinceMs: number;
   readonly names: readonly (readonly [name: string, position: number])[];
 }
 
-/** The debt at the beginning of an erasure. */
+/** The deletions that were pending when an erasure run began. */
 export interface Owed {
   readonly index: number;
   readonly deleted: DeletedNames;
 }
 
 export class ErasureDebt {
-  /** The topics whose dead letters still have their payloads on the disk. */
+  /**
+   * The deleted topics whose dead letters still have payloads on disk, each with the stream position at its
+   * deletion.
+   */
   readonly names: Map<string, number>;
-  /** All deletions up to this entry of the log are erased, as far as this process has seen. */
+  /** The log index up to which all deleted data has been erased, as far as this process has observed. */
   erasedThrough = 0;
   readonly #machine: Machine;
   #sinceMs: number;
-  /** The same, for the deletions since an erasure began. */
+  /**
+   * The log time of the oldest deletion since the latest erasure run began, or `Infinity` if there is none.
+   */
   #laterSinceMs = Number.POSITIVE_INFINITY;
   #hasLetters = false;
 
@@ -43,7 +49,10 @@ export class ErasureDebt {
     return Number.isFinite(this.#sinceMs) ? { sinceMs: this.#sinceMs, names: [...this.names] } : undefined;
   }
 
-  /** Whether a deletion at this time or before is not erased. Too many names do not wait, since each checkpoint writes them all. */
+  /**
+   * Returns whether an erasure is due because a deletion at or before `timeMs` is still pending. Also returns
+   * true if too many topic names are pending, since every checkpoint writes them all.
+   */
   reachesBackTo(timeMs: number): boolean {
     return this.#sinceMs <= timeMs || this.names.size > limits.erasureNamesMax;
   }

@@ -1,6 +1,7 @@
 /**
- * Event ids, the public form of a position: `<position>-<group>-<stream tag>`. The random tag exposes ids of another
- * stream. It is renewed when a stream continues from an older copy, because positions are then reused.
+ * Event ids are the public form of a stream position: `<position>-<group>-<stream tag>`. The random tag makes
+ * ids from another stream detectable. It changes when a stream resumes from an older copy, because positions
+ * are then reused.
  */
 import { JangadaError } from "../base/errors.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -12,10 +13,10 @@ export class EventIds {
   readonly #group: number;
   readonly #stream: Pick<Machine, "streamTag" | "formerTags">;
   readonly #suffix: string;
-  /** The last position under a former tag; -1 without one. */
+  /** The last position published under a previous stream tag, or -1 if the tag has never changed. */
   readonly #formerThrough: number;
 
-  /** A tag is four characters of [a-z0-9]. */
+  /** Creates the event id formatter and parser for a stream. Its tags must be four characters of [a-z0-9]. */
   constructor(group: number, stream: Pick<Machine, "streamTag" | "formerTags">) {
     this.#group = group;
     this.#stream = { streamTag: stream.streamTag, formerTags: stream.formerTags };
@@ -23,15 +24,19 @@ export class EventIds {
     this.#formerThrough = stream.formerTags.at(-1)?.through ?? -1;
   }
 
-  /** Printable ASCII, no spaces. A message keeps the tag under which it was published. */
+  /**
+   * Returns the event id of a position, as printable ASCII without spaces. The id uses the stream tag that
+   * was current when the message was published.
+   */
   format(position: number): string {
     if (position > this.#formerThrough) return position + this.#suffix;
     return `${position}-${this.#group}-${tagAt(this.#stream, position)}`;
   }
 
   /**
-   * Throws `invalid_cursor` for an id that is malformed, of another stream or above `head`. An id with a former tag is
-   * clamped to the end of the copy from which the stream continued.
+   * Returns the position of an event id. Throws `invalid_cursor` if the id is malformed, belongs to another
+   * stream or is above `head`. An id with a previous stream tag is clamped to the last position of the copy
+   * from which the stream resumed.
    */
   parse(eventId: string, head: number): number {
     const [, digits = "", group = "", tag = ""] = PATTERN.exec(eventId) ?? [];
@@ -47,7 +52,10 @@ export class EventIds {
     return Math.min(position, end);
   }
 
-  /** The newest position that ids with this tag lead to. */
+  /**
+   * Returns the highest valid position for event ids with this stream tag, or `undefined` if the tag is
+   * unknown.
+   */
   #endOf(tag: string, head: number): number | undefined {
     const { streamTag, formerTags } = this.#stream;
     return tag === streamTag ? head : formerTags.find((former) => former.tag === tag)?.through;

@@ -1,6 +1,7 @@
 /**
- * The message store as clients and consumers read it: each expiry is reduced by the downtime that the log's time
- * has missed since the message was stored. The feed reads the store itself, because an edge has its own view.
+ * A view of the message store for clients and consumers. It moves each message's expiry earlier by any
+ * downtime that log time has not counted since the message was stored. Reads for edges bypass this view,
+ * because an edge makes the same adjustment itself.
  */
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore, ReadPage } from "../store/message-store.js";
@@ -36,7 +37,10 @@ export function expiryView(store: ReadStore, replica: Holder): ReadStore {
   };
 }
 
-/** Returns a check for after each entry or snapshot, which calls `onChange` if the view's expiries have changed. */
+/**
+ * Returns a function to call after each log entry or snapshot. That function calls `onChange` if newly
+ * recorded downtime has changed the messages' expiry times.
+ */
 export function watchExpiries(replica: Holder, onChange: () => void): () => void {
   let seenMs = 0;
   return () => {

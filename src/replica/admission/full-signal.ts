@@ -1,6 +1,7 @@
 /**
- * The one signal that this process refuses writes for lack of disk space, whether the disk is full or a
- * user's quota of it. The log, the overview, the metrics and the silence alarms all follow it.
+ * Tracks whether this process is rejecting writes for lack of disk space, either because the disk is full or
+ * because a user has reached its quota. Logging, the overview, the metrics and silence alarms all rely on
+ * this one signal.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -21,20 +22,23 @@ export interface FullSignalOptions extends Pick<Resources, "machine" | "disk" | 
   readonly submit: (command: RestartSilencesCommand) => void;
 }
 
-/** The latest refusal of one user. */
+/** The most recent write that was rejected with `disk_full` for one user. */
 interface Refusal {
   atMs: number;
   bytes: number;
-  /** It has been refused for its quota, while the disk still took the writes of others. */
+  /** Whether the write was rejected because of the user's quota, while other users could still write. */
   isQuota: boolean;
-  /** The user, and the creators of the watched topics that it wrote to. Alarms know no publishers. */
+  /**
+   * The users whose silence alarms are affected: the rejected user, and the creators of the monitored topics
+   * that it wrote to. Alarms track a topic's creator, not its publishers.
+   */
   readonly owners: Set<string>;
 }
 
 export class FullSignal {
   readonly #options: FullSignalOptions;
   readonly #refusals = new Map<string, Refusal>();
-  /** The topics of the writes that were refused since the last review. */
+  /** The topics of the writes rejected since the last periodic check. */
   readonly #topics = new Map<string, Refusal>();
   #nextRestartMs = 0;
   #cancelTimer: Cancel | null = null;
@@ -52,7 +56,7 @@ export class FullSignal {
     return [...this.#refusals.values()].filter(({ isQuota }) => isQuota).length;
   }
 
-  /** Notes that a client's command got `disk_full`. */
+  /** Records that a client's command was rejected with `disk_full`. */
   refused({ user, needs, reservation }: Candidate): void {
     const { clock, disk, logger } = this.#options;
     const known = this.#refusals.get(user);
@@ -97,7 +101,8 @@ export class FullSignal {
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
     const ended = [...this.#refusals].filter(([user, refusal]) => this.#hasEnded(user, refusal, nowMs));
-    // A last restart gives the devices time for their next message.
+    // Also restart the silence alarm timers when a user's rejections end, to give its devices time to send
+    // their next message.
     if (ended.length > 0 || nowMs >= this.#nextRestartMs) this.#restartSilences(nowMs);
     for (const [user, { isQuota }] of ended) {
       this.#refusals.delete(user);
@@ -106,14 +111,20 @@ export class FullSignal {
     if (this.#refusals.size === 0) this.stop();
   }
 
-  /** A refusal ends when the write would fit, or when the user has stopped trying. */
+  /**
+   * Returns whether a user no longer counts as rejected, because its write would now fit or it has stopped
+   * retrying.
+   */
   #hasEnded(user: string, { atMs, bytes }: Refusal, nowMs: number): boolean {
     const { disk, diskShares } = this.#options;
     if (nowMs - atMs < holdMsMin) return false;
     return nowMs - atMs >= holdMsMax || (disk().refuses === "nothing" && diskShares.roomOf(user) >= bytes);
   }
 
-  /** A device whose messages are refused is not silent, and only this process knows of the refusals. */
+  /**
+   * Restarts the timers of the silence alarms that rejected writes affect. A device whose messages are
+   * rejected is not silent, but only this process knows about the rejections.
+   */
   #restartSilences(nowMs: number): void {
     const { alarms, behaviour } = this.#options.machine();
     if (behaviour < RESTARTED_SILENCES_SINCE) return;

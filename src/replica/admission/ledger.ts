@@ -1,6 +1,7 @@
 /**
- * The ledger of this process's commands in flight. The state does not show them yet, so every check adds them
- * to what it finds there. Otherwise one burst would pass any limit.
+ * Tracks the resources reserved by this process's commands in flight. The replicated state does not include
+ * them yet, so every admission check adds them to the current usage. Otherwise a single burst could exceed
+ * any limit.
  */
 import { Holdings } from "../../state-machine/holdings.js";
 import type { Demand, Pool } from "../../state-machine/needs.js";
@@ -8,18 +9,30 @@ import { THRESHOLDS } from "./thresholds.js";
 
 const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
 
-/** What one admitted command holds. The checks fill it in, and the submitter enters it in the ledger. */
+/**
+ * The resources that one admitted command holds. The admission checks fill it in, and the submitter adds it
+ * to the ledger.
+ */
 export class Reservation {
   readonly kind = "reserved";
-  /** `null` if no quota applies: the cluster has only one user, or the command is the node's own. */
+  /**
+   * The user whose quotas the command counts against. `null` if no quota applies, because the cluster has
+   * only one user or the command is internal.
+   */
   readonly user: string | null;
   /** The encoded size of the command. */
   bytes = 0;
-  /** See `Needs.causedBytes`. */
+  /**
+   * The bytes that the command writes to disk beyond its own size, such as the result of a patch. See
+   * `Needs.causedBytes`.
+   */
   causedBytes = 0;
-  /** An upper bound on the growth of the state. */
+  /** An upper bound on the memory that the command adds to the replicated state. */
   memoryBytes = 0;
-  /** The memory that all commands in flight could take when this one was admitted, if it takes any. */
+  /**
+   * The memory that was available to all commands in flight when this command was admitted, or `null` if it
+   * needs no memory.
+   */
   memoryCapacityBytes: number | null = null;
   demands: readonly Demand[] = NO_DEMANDS;
 
@@ -28,22 +41,30 @@ export class Reservation {
   }
 }
 
-/** A user's part of the queue. The bytes include those that its commands cause. */
+/**
+ * One user's usage of the queue of pending commands. `bytes` includes the additional data that the commands
+ * will write.
+ */
 interface QueueUse {
   bytes: number;
   commands: number;
 }
 
-/** A reservation passes through `add`, then through `releaseGrowth` and `dequeue` in either order. */
+/**
+ * Sums the resources reserved by commands in flight. For each reservation, call `add`, and later both
+ * `releaseGrowth` and `dequeue` in either order.
+ */
 export class Ledger {
   #commands = 0;
   #bytes = 0;
   #causedBytes = 0;
   #memoryBytes = 0;
-  /** The reserved memory at which backpressure ends; `null` while memory causes none. */
+  /**
+   * The level of reserved memory at which backpressure ends, or `null` while memory causes no backpressure.
+   */
   #resumeAtBytes: number | null = null;
   readonly #queueByUser = new Map<string, QueueUse>();
-  /** The user that held most of the queue when a command was last added. */
+  /** The user with the largest part of the command queue, as of the last added command. */
   #heaviestUser = "";
   readonly #demands = new Holdings();
   readonly #newTopics = new Set<string>();
@@ -81,7 +102,7 @@ export class Ledger {
     return this.#newTopics.has(name);
   }
 
-  /** See `Broker.isFloodedByOther`. */
+  /** Returns whether a different user owns most of the pending commands. See `Broker.isFloodedByOther`. */
   isFloodedByOther(user: string): boolean {
     const total = weightOf({ bytes: this.#bytes + this.#causedBytes, commands: this.#commands });
     const heaviest = weightOf(this.queueOf(this.#heaviestUser));
@@ -99,13 +120,19 @@ export class Ledger {
     if (weightOf(this.queueOf(user)) > weightOf(this.queueOf(this.#heaviestUser))) this.#heaviestUser = user;
   }
 
-  /** Releases memory and counted limits when the caller gets its result, which may be a timeout. */
+  /**
+   * Releases a command's reserved memory and quotas. Called when the command's caller gets its result, which
+   * may be a timeout.
+   */
   releaseGrowth(reservation: Reservation): void {
     this.#countGrowth(reservation, -1);
     if (this.#resumeAtBytes !== null && this.#memoryBytes <= this.#resumeAtBytes) this.#resumeAtBytes = null;
   }
 
-  /** Releases the place in the queue. A command that has timed out keeps it until its batch is applied. */
+  /**
+   * Releases a command's space in the queue. A command that has timed out keeps that space until its batch is
+   * applied.
+   */
   dequeue(reservation: Reservation): void {
     this.#countQueue(reservation, -1);
   }

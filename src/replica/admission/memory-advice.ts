@@ -1,4 +1,7 @@
-/** Names the kind of thing that takes most memory, and the way to free it. */
+/**
+ * Builds the advice in memory warnings and errors: which kind of data uses the most memory, and how to free
+ * it.
+ */
 import { formatBytes } from "../../config/units.js";
 import type { Holding, MemoryParts } from "../../state-machine/holdings.js";
 
@@ -28,7 +31,10 @@ const KINDS = [
   ["ruleMemory", "users and grants", "replace many grants by one for a group"],
 ] as const;
 
-/** `holdings` adds the user that has most of it, which takes a look at every user and is not for other users' eyes. */
+/**
+ * Returns a sentence that names what uses the most memory and how to free it. With `holdings`, it also names
+ * the user with the highest usage. That requires a scan of all users, and must not be shown to other users.
+ */
 export function memoryAdvice(
   parts: MemoryParts,
   clientBytes: number,

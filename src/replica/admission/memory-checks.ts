@@ -1,4 +1,7 @@
-/** The checks of memory. Every member holds the whole state, so the fullest member decides. */
+/**
+ * Admission checks for memory. Every member holds the whole state, so the member with the fullest memory sets
+ * the limit.
+ */
 import { formatBytes } from "../../config/units.js";
 import type { Failed } from "../../state-machine/effects.js";
 import type { Candidate, Resources } from "./check.js";
@@ -8,13 +11,15 @@ import { THRESHOLDS } from "./thresholds.js";
 const { allowances, largeCommandBytes, inFlightRatio, quotaInFlightRatio, quotaBurstRatio } =
   THRESHOLDS.memory;
 
-/** Refuses a session if this process has no memory for its connection. */
+/** Rejects a new session if this process has no memory for its connection. */
 export function checkClientMemory({ command, user }: Candidate, { memory }: Resources): Failed | null {
   const detail = command.kind === "open-session" ? memory.lackFor(user) : null;
   return detail === null ? null : memoryFull(detail);
 }
 
-/** Refuses growth of the state beyond a member's memory or the user's quota of it. */
+/**
+ * Rejects a command that would grow the state beyond any member's memory limit or the user's memory quota.
+ */
 export function checkStateMemory(
   candidate: Candidate,
   { memory, ledger, machine }: Resources,
@@ -24,8 +29,8 @@ export function checkStateMemory(
   const { kind, bytes, leavesNothing } = needs.memory;
   if (leavesNothing === true && memory.hasFewClients) return null;
 
-  // One member's many clients must not stop shared subscriptions and idempotent publishes in the whole
-  // cluster.
+  // For short-lived growth, ignore part of the memory that clients use. Otherwise one member with many
+  // clients would block shared subscriptions and idempotent publishes in the whole cluster.
   const uses = memory.uses(kind === "passing" ? allowances.session - allowances.passing : 0);
   const fullest = uses.reduce((one, other) => (usedRatioOf(other) > usedRatioOf(one) ? other : one));
   const isFull = usedRatioOf(fullest) >= allowances[kind];
@@ -40,7 +45,8 @@ export function checkStateMemory(
     );
 
   const quotaBytes = leavesNothing ? Number.POSITIVE_INFINITY : memory.quotaLeft(uses, kind, user);
-  // One user's large commands at all members at once must not fill the memory between them.
+  // Divide the user's burst allowance among the members, so that large commands sent to all of them at once
+  // cannot fill the memory together.
   const burstBytes = (quotaBytes + quotaBurstRatio * fullest.limitBytes) / uses.length;
   if (bytes > Math.min(quotaBytes, burstBytes)) return memoryFull(memory.quotaDetail(user));
 
@@ -48,9 +54,10 @@ export function checkStateMemory(
     quotaBytes + quotaInFlightRatio * fullest.limitBytes,
     ...uses.map((use) => (allowances[kind] + inFlightRatio) * use.limitBytes - use.usedBytes),
   );
-  // Every member and every edge may have as much in flight as this process.
+  // Divide the capacity among all members and edges, since each may have as much in flight as this process.
   const capacityBytes = clusterBytes / (uses.length + machine().nodes.edgeCount);
-  // The code is not `memory_full`, because reservations are upper bounds and a retry may succeed.
+  // Fail with `overloaded` rather than `memory_full`, because reservations are upper bounds and a retry may
+  // succeed.
   if (ledger.memoryBytes > capacityBytes || ledger.memoryBytes + bytes > burstBytes)
     return { kind: "failed", code: "overloaded" };
   reservation.memoryBytes = bytes;

@@ -1,6 +1,7 @@
 /**
- * Measures the memory of this process and of the members, and each user's quota of it (limits/fair-share.ts).
- * Admission control refuses commands by these figures, and the protocol servers refuse clients.
+ * Tracks the memory usage of this process and of the members, and each user's memory quota
+ * (limits/fair-share.ts). Admission control uses it to reject commands, and the protocol servers to reject
+ * clients.
  */
 
 import type { MemberMemory } from "../../../cluster/disk-pressure.js";
@@ -23,21 +24,28 @@ import { THRESHOLDS } from "./thresholds.js";
 export interface MemoryWatchOptions {
   readonly nodeId: string;
   readonly limitBytes: number;
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
+   */
   readonly machine: () => Pick<Machine, "size" | "appliedIndex" | "access" | "holdings" | "memoryParts">;
-  /** See `DiskPressure.memories`. */
+  /** Returns the memory usage that each other member last reported. See `DiskPressure.memories`. */
   readonly peers: () => ReadonlyMap<string, MemberMemory>;
   readonly logger: Logger;
 }
 
 const { clientsRatioMin, userClientsRatioMin, shortListLength, recoveredRatio } = THRESHOLDS.memory;
-/** Below this part of the limit no warning needs advice, which takes a look at every user. */
+/**
+ * The fraction of the memory limit from which usage reports include advice. No warning needs advice below it,
+ * and computing advice scans all users.
+ */
 const ADVISED_SHARE = 0.5;
-/** A retained message in the list of a reader that has not got it yet. */
+/** The memory counted for each retained message that is queued for delivery to a subscriber. */
 const LISTED_BYTES = 20;
 
 export class MemoryWatch {
-  /** The memory of this node's clients; set when the protocol servers exist. */
+  /**
+   * Returns the memory that this node's clients use. It is assigned when the protocol servers are created.
+   */
   clientBytes: () => number = () => 0;
   clientBytesOf: (user: string) => number = () => 0;
   readonly #options: MemoryWatchOptions;
@@ -48,7 +56,7 @@ export class MemoryWatch {
     this.#options = options;
   }
 
-  /** For the peers. */
+  /** Returns this node's memory usage and limit, as reported to its peers. */
   report(): MemberMemory {
     const { limitBytes, machine } = this.#options;
     const { size, appliedIndex } = machine();
@@ -60,12 +68,16 @@ export class MemoryWatch {
     };
   }
 
-  /** This node first, then the members that have reported. Clients count only beyond `sparedShare` of a member's limit. */
+  /**
+   * Returns the memory usage of this node, followed by that of each member that has reported. Client memory
+   * counts only where it exceeds the fraction `sparedShare` of a member's limit.
+   */
   uses(sparedShare = 0): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
     const { nodeId, peers } = this.#options;
     const own = this.report();
     const useOf = (node: string, member: MemberMemory): MemoryUse => {
-      // A node that lags has not seen the latest growth; an older report has not seen the latest deletions.
+      // Use the state size with the higher applied index: this node may lag behind recent growth, and an old
+      // report may predate recent deletions.
       const { stateBytes } = member.appliedIndex > own.appliedIndex ? member : own;
       const clientBytes = Math.max(0, member.clientBytes - sparedShare * member.limitBytes);
       return { node, usedBytes: stateBytes + clientBytes, limitBytes: member.limitBytes };
@@ -73,7 +85,9 @@ export class MemoryWatch {
     return [useOf(nodeId, own), ...Array.from(peers(), ([node, member]) => useOf(node, member))];
   }
 
-  /** `uses` for operators, with what is large and whose it is. */
+  /**
+   * Returns each member's memory usage for operators, with advice on which data and which user take the most.
+   */
   advisedUses(): readonly MemoryUse[] {
     const { holdings } = this.#options.machine();
     return this.uses().map((use) =>
@@ -81,7 +95,7 @@ export class MemoryWatch {
     );
   }
 
-  /** Whether every member has room for something of this user that stays. */
+  /** Returns whether every member has memory for more long-lived state of this user, such as a topic. */
   hasRoomFor(user: string): boolean {
     const uses = this.uses();
     return (
@@ -89,12 +103,16 @@ export class MemoryWatch {
     );
   }
 
-  /** What the fullest member has left for things that stay. */
+  /** Returns the memory that the fullest member has left for long-lived state. */
   spareBytes(): number {
     return Math.min(...this.uses().map((use) => ALLOWANCES.lasting * use.limitBytes - use.usedBytes));
   }
 
-  /** Why there is no memory for another event stream or unreplicated filter of this user, or `null`. `filters` are taken and not counted yet. */
+  /**
+   * Returns the reason why there is no memory for another event stream or node-local subscription of this
+   * user, or `null` if there is enough. `filters` is the number of topic filters that were accepted but are
+   * not counted yet.
+   */
   lackFor(user: string, filters = 0): string | null {
     if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;
     const moreBytes = clientBytesOf({ sockets: 0, tlsSockets: 0, clients: 0, filters });
@@ -104,14 +122,17 @@ export class MemoryWatch {
       : this.quotaDetail(user);
   }
 
-  /** Whether this node takes another connection, stream or filter. */
+  /** Whether this node has memory for another connection, event stream or topic filter. */
   get takesClients(): boolean {
     const { limitBytes, machine } = this.#options;
     const usedBytes = chargedBytesOf(machine().size) + this.clientBytes() + this.#listBytes;
     return usedBytes < ALLOWANCES.connection * limitBytes || this.hasFewClients;
   }
 
-  /** Counts a reader's list of so many retained messages, until the returned function is called. `null` when there is no room for it. */
+  /**
+   * Reserves memory for a subscriber's list of `length` retained messages. Returns a function that releases
+   * it, or `null` if there is not enough memory.
+   */
   reserveList(length: number): (() => void) | null {
     if (length > shortListLength && !this.takesClients) return null;
     const bytes = LISTED_BYTES * length;
@@ -121,12 +142,19 @@ export class MemoryWatch {
     };
   }
 
-  /** A state from an earlier release or a larger node may be far over the limit, and an operator must still get in. */
+  /**
+   * Whether clients use less than their guaranteed minimum of memory. The minimum lets an operator connect
+   * even if the state is far over the limit, as it can be if it comes from an earlier release or a larger
+   * node.
+   */
   get hasFewClients(): boolean {
     return this.clientBytes() + this.#listBytes < clientsRatioMin * this.#options.limitBytes;
   }
 
-  /** The bytes that a user may still take on every member of `uses`, the first of which is this node. */
+  /**
+   * Returns the user's remaining memory quota in bytes: the minimum over the members in `uses`, whose first
+   * element must be this node.
+   */
   quotaLeft(uses: readonly MemoryUse[], kind: keyof typeof ALLOWANCES, user: string): number {
     const { access, holdings, size } = this.#options.machine();
     if (!access.hasSeveralUsers) return Number.POSITIVE_INFINITY;
@@ -141,12 +169,12 @@ export class MemoryWatch {
     return Math.min(...rooms);
   }
 
-  /** The detail of `memory_full` when a member is full. */
+  /** Returns the detail text of a `memory_full` error when a member's memory is full. */
   fullDetail(use: MemoryUse): string {
     return `node ${use.node}: the memory is full; ${this.#advice(use)}, or give the node more memory`;
   }
 
-  /** The detail of `memory_full` when a user is at its quota. */
+  /** Returns the detail text of a `memory_full` error when a user has reached its quota. */
   quotaDetail(user: string): string {
     const holding = this.#options.machine().holdings.of(user);
     const clientBytes = this.clientBytesOf(user);
@@ -160,7 +188,7 @@ export class MemoryWatch {
     return memoryAdvice(memoryParts, usedBytes - chargedBytesOf(size), holdings);
   }
 
-  /** Logs when the memory first refuses a command, and when it has recovered. */
+  /** Logs the first command rejected for lack of memory, and logs again once memory usage has recovered. */
   logChange(fullest: MemoryUse, isRefused: boolean): void {
     const { logger } = this.#options;
     if (isRefused && !this.#hasWarned) {

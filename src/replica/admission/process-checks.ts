@@ -1,4 +1,4 @@
-/** The checks of whether this process can get a command into the log now. */
+/** Admission checks for whether this process can currently get a command into the Raft log. */
 import { fairRoom, GROWTH_SHARE, limits } from "../../base/limits/limits.js";
 import type { Failed } from "../../state-machine/effects.js";
 import { PUBLISH, rulesOf } from "../../state-machine/features.js";
@@ -18,12 +18,18 @@ const QUEUE_QUOTA_USED: Failed = Object.freeze({
     "this user has its fair share of the writes that wait for their commit, where a patch counts as much as the message that it changes; send fewer at once",
 });
 
-/** Refuses a command that an older member could not read. */
+/**
+ * Rejects a command that the current cluster version does not support, because an older member could not
+ * decode it.
+ */
 export function checkClusterVersion({ command, login }: Candidate, { machine }: Resources): Failed | null {
   return machine().supports(command, login) ? null : { kind: "failed", code: "upgrade_pending" };
 }
 
-/** Refuses a request that may have passed its deadline in a socket while the process was stalled. */
+/**
+ * Rejects a request that may have exceeded its deadline while it waited in a socket, unread because the
+ * process was stalled.
+ */
 export function checkStall({ command, login }: Candidate, { unreadMs }: Resources): Failed | null {
   const isExempt =
     command.kind === "publish" ? PUBLISH.outlivesStall?.(command) : rulesOf(command).outlivesStall?.(command);
@@ -36,13 +42,17 @@ export function checkAvailability({ command }: Candidate, { unavailability }: Re
   return code === null ? null : { kind: "failed", code };
 }
 
-/** Bounds the commands that wait for their commit. A full queue refuses the user that fills it. */
+/**
+ * Limits the commands that are waiting to be committed. When the queue fills up, the user that is filling it
+ * is rejected first.
+ */
 export function checkQueue({ needs, reservation }: Candidate, resources: Resources): Failed | null {
   const { ledger } = resources;
   const { submitBytesMax, submitCommandsMax } = resources.queueLimits;
   const { user } = reservation;
   reservation.causedBytes = Math.min(needs.causedBytes, THRESHOLDS.queue.causedRatioMax * submitBytesMax);
-  // Without users to tell apart, waiting patches hold up only further patches.
+  // Without per-user quotas, count the output of pending patches only against further patches, so that they
+  // do not block other commands.
   const usedBytes = ledger.bytes + (user === null && needs.causedBytes === 0 ? 0 : ledger.causedBytes);
   const fullness = Math.max(usedBytes / submitBytesMax, ledger.commands / submitCommandsMax);
   if (user === null) return fullness < 1 ? null : QUEUE_FULL;

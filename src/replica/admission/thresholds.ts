@@ -7,80 +7,128 @@ const MIB = 1024 * KIB;
 export const THRESHOLDS = {
   /** Each ratio is a fraction of a member's memory limit. */
   memory: {
-    /** The use up to which each kind of growth is admitted. */
+    /** For each kind of memory growth, the multiple of the memory limit up to which it is admitted. */
     allowances: ALLOWANCES,
-    /** Commands in flight may exceed an allowance by this much, all processes together. */
+    /**
+     * The fraction of the memory limit by which commands in flight may exceed an allowance, summed over all
+     * processes.
+     */
     inFlightRatio: 0.05,
-    /** Commands in flight may exceed a user's quota by this much, all processes together. */
+    /**
+     * The fraction of the memory limit by which commands in flight may exceed a user's quota, summed over all
+     * processes.
+     */
     quotaInFlightRatio: 0.02,
-    /** The same for one large command at each member. It is less than a user at its quota leaves free. */
+    /**
+     * The fraction of the memory limit by which a user may exceed its quota by sending one large command to
+     * each member. It is smaller than the memory that remains free when a user is at its quota.
+     */
     quotaBurstRatio: 0.08,
-    /** A smaller command is admitted while any memory is left. One SUBSCRIBE can be larger than the heap. */
+    /**
+     * The size above which a command must fit into the remaining memory, since a single SUBSCRIBE can need
+     * more than the whole heap. Smaller commands are admitted while any memory is left.
+     */
     largeCommandBytes: 4 * MIB,
-    /** Clients get this much however large the state is, so that an operator can still connect. */
+    /**
+     * The fraction of the memory limit that clients can use however large the state is, so that an operator
+     * can still connect.
+     */
     clientsRatioMin: ALLOWANCES.connection - ALLOWANCES.passing,
-    /** The same for the clients of one user. */
+    /** The fraction of the memory limit that one user's clients can use even if the user is at its quota. */
     userClientsRatioMin: 0.025,
-    /** A connected client gets this many retained messages even on a full node. */
+    /**
+     * The number of retained messages that a connected client can receive even when the node's memory is
+     * full.
+     */
     shortListLength: 100,
-    /** The log reports free memory again only below this, so that a node at its limit does not flood it. */
+    /**
+     * The fraction of the memory limit below which recovery is logged. The gap to the limit keeps a node that
+     * hovers there from flooding the log.
+     */
     recoveredRatio: 0.95,
   },
 
   disk: {
-    /** The margins of a disk allow for this much from each command in flight. */
+    /** The bytes per command in flight that the disk's safety margins already cover. */
     smallCommandBytes: 4 * KIB,
     /**
-     * The fraction of a user's margin that applies to a command which stores nothing yet. A user at its quota
-     * can therefore connect to read and to delete, but cannot fill the disk with wills.
+     * The fraction of a user's disk safety margin that applies to commands that store nothing yet, such as
+     * connecting. A user at its quota can therefore connect to read and delete, but cannot fill the disk with
+     * will messages.
      */
     connectMarginRatio: 0.5,
     /**
-     * The copies for which space is set aside in advance, because nothing can refuse them later: those in the
-     * old and the new snapshot, and the message that becomes due.
+     * The number of copies for which disk space is reserved in advance, because those writes cannot be
+     * rejected later: one each in the old and the new snapshot, and one more when a delayed or will message
+     * is published.
      */
     reservedCopies: { retainedBytes: 2, delayedBytes: 3, willBytes: 3 },
   },
 
   fullSignal: {
-    /** How often the signal is reviewed while it is on. */
+    /** How often the node checks whether rejected users can write again. */
     periodMs: 250,
     /**
-     * It stays on for this long after a refusal, so that a user at the edge of its quota does not flood the
-     * log.
+     * The minimum time for which a user counts as rejected after a `disk_full` error, so that a user hovering
+     * at its quota does not flood the log.
      */
     holdMsMin: 5_000,
-    /** It ends this long after the last refusal in any case. Devices back off for up to two minutes. */
+    /**
+     * The maximum time for which a user counts as rejected after its last `disk_full` error. It exceeds the
+     * retry backoff of devices, which is up to two minutes.
+     */
     holdMsMax: 300_000,
-    /** The longest time between two restarts of silences. */
+    /** The longest interval between restarts of the silence alarm timers while writes are rejected. */
     restartPeriodMsMax: 60_000,
-    /** With more refused users than this, all users count as refused. */
+    /** The maximum number of rejected users tracked individually. Above it, all users count as rejected. */
     usersMax: 1_000,
-    /** The refused topics whose creators are looked up at one review. */
+    /**
+     * The maximum number of topics with rejected writes whose creators are looked up in one periodic check.
+     */
     topicsPerPeriodMax: 256,
   },
 
-  /** The commands that wait for their commit. */
+  /** Thresholds for the queue of commands that are waiting to be committed. */
   queue: {
-    /** Users within their quotas are admitted up to this multiple of the limits, which another may exceed. */
+    /**
+     * The multiple of the queue limits up to which users within their quotas are admitted. It is above 1
+     * because another user may already have exceeded those limits.
+     */
     sharedFactor: 2,
-    /** The most of the byte limit that one command's effects count as, so that it cannot block all users. */
+    /**
+     * The largest fraction of the queue's byte limit that one command's output is counted as, so that a
+     * single command cannot block all users.
+     */
     causedRatioMax: 0.5,
-    /** A user floods the queue if it holds this fraction of it. */
+    /** The fraction of the queued work above which one user is considered to be flooding the queue. */
     floodRatio: 0.75,
-    /** The weight of a command beside its bytes: roughly the byte limit divided by the command limit. */
+    /**
+     * The fixed weight added to each command's size when users' queue usage is compared. It is roughly the
+     * queue's byte limit divided by its command limit.
+     */
     commandBytes: 320,
   },
 
-  /** When the protocol servers stop reading from publishers, so that nothing has to be refused. */
+  /**
+   * Thresholds at which the protocol servers stop reading from publishers, so that commands need not be
+   * rejected.
+   */
   backpressure: {
-    /** It begins at this fraction of the queue's limits, or of the memory for commands in flight. */
+    /**
+     * Backpressure starts at this fraction of the queue's limits, or of the memory for commands in flight.
+     */
     startRatio: 0.5,
-    /** Backpressure that is due to memory ends at this fraction. */
+    /** Backpressure caused by memory ends at this fraction of the memory for commands in flight. */
     memoryEndRatio: 0.25,
-    /** It also begins when more bytes wait than were applied in this time, or deadlines would be missed. */
+    /**
+     * Backpressure starts when more bytes are queued than were applied within this time, because commands
+     * would otherwise miss their deadlines.
+     */
     queueMs: 2_000,
-    /** This many bytes may always wait, which keeps a slow link busy. */
+    /**
+     * The bytes that may be queued however slowly commands are applied, so that a slow network link stays
+     * busy.
+     */
     queueBytesMin: 2 * MIB,
   },
 } as const;

@@ -1,4 +1,7 @@
-/** Finds the edges that the next behaviour would end. Only its member knows an edge's release, so the leader asks all members. */
+/**
+ * Finds the edges that do not support the next cluster version, and would be stopped by it. Only an edge's
+ * own member knows its release, so the leader asks all members.
+ */
 import type { Calls } from "../../../cluster/calls.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { isEdge, nodeOfWorker } from "../../state-machine/effects.js";
@@ -7,20 +10,20 @@ import type { Feeds } from "./feeds.js";
 export interface EdgeBehavioursOptions {
   readonly feeds: Pick<Feeds, "behaviours">;
   readonly calls: Pick<Calls, "call" | "handle">;
-  /** All other members. */
+  /** Returns the ids of all other members. */
   readonly peers: () => readonly string[];
-  /** The members, edges and workers that the state counts as up. */
+  /** Returns the members, edges and workers that the replicated state lists as running. */
   readonly nodesUp: () => readonly { readonly node: string }[];
-  /** This member takes no edges yet. */
+  /** Returns whether this member is still starting and does not accept edges yet. */
   readonly isStarting: () => boolean;
-  /** An edge that is alive finds a serving member within this time. */
+  /** The time within which a running edge reconnects to an available member. */
   readonly returnMs: number;
   readonly clock: Clock;
 }
 
 type Fed = {
   readonly behaviours: ReturnType<Feeds["behaviours"]>;
-  /** The member's edges have had time to return after its start. */
+  /** Whether the member has been running long enough for all its edges to have reconnected. */
   readonly isComplete: boolean;
 };
 
@@ -29,7 +32,7 @@ const TIMEOUT_MS = 1_000;
 
 export class EdgeBehaviours {
   readonly #options: EdgeBehavioursOptions;
-  /** When this member was first seen to take edges, on the monotonic clock. */
+  /** The monotonic time at which this member was first seen to accept edges. */
   #servingSinceMs: number | null = null;
 
   constructor(options: EdgeBehavioursOptions) {
@@ -38,8 +41,9 @@ export class EdgeBehaviours {
   }
 
   /**
-   * The names of the edges that are not known to support `behaviour`; `null` while further ones may turn up. An edge between
-   * two members counts until it has a member again, or is declared down.
+   * Resolves with the names of the edges that are not known to support the given cluster version, or with
+   * `null` if there are none but more edges may still connect. An edge that is switching members is listed
+   * until it reconnects or is declared down.
    */
   async lacking(behaviour: number): Promise<readonly string[] | null> {
     const { peers, nodesUp } = this.#options;
@@ -47,10 +51,12 @@ export class EdgeBehaviours {
     const answers = [this.#own(), ...ofPeers];
     const known = new Map(answers.flatMap(({ behaviours }) => behaviours));
     const names = new Set([...known.keys(), ...nodesUp().map(({ node }) => node)]);
-    // A worker runs its node's release.
+    // Skip workers, because they always run the same release as their node.
     const edges = [...names].filter((name) => isEdge(name) && nodeOfWorker(name) === null);
     const lacking = edges.filter((name) => (known.get(name) ?? 0) < behaviour).sort();
-    // While a member restarts, the others declare down the edges that reach only that one. A lone node has no such others.
+    // Trust an empty list only once every member's edges have had time to reconnect. While a member restarts,
+    // the others declare down the edges that can reach only that member. This cannot happen with a single
+    // node.
     const isComplete = ofPeers.length === 0 || answers.every((answer) => answer.isComplete);
     return lacking.length > 0 || isComplete ? lacking : null;
   }

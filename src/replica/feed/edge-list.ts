@@ -1,4 +1,7 @@
-/** The edges of the whole cluster. Only its member hears from an edge, so the members vouch for their edges to the leader. */
+/**
+ * Lists the edges of the whole cluster. An edge talks only to its own member, so the leader relies on the
+ * members to report which edges are alive.
+ */
 import type { Calls } from "../../../cluster/calls.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { EdgeView } from "../broker.js";
@@ -18,14 +21,20 @@ interface Vouched {
   readonly atMs: number;
 }
 
-/** A member's word counts for so many beats, and it has as long to give it. */
+/**
+ * The number of heartbeat intervals for which a member's list of its edges stays valid. It is also the
+ * timeout for requesting that list.
+ */
 const VALID_BEATS = 3;
 
 export class EdgeList {
-  /** While this member does not take edges yet, their silence says nothing: the whole cluster may have restarted. */
+  /**
+   * Whether this member is still starting and does not accept edges yet. All edges are then assumed to be
+   * alive, because the whole cluster may have restarted.
+   */
   isStarting = false;
   readonly #options: EdgeListOptions;
-  /** By member. */
+  /** The edges that each member last reported as connected, keyed by member id. */
   readonly #vouched = new Map<string, Vouched>();
   #askedMs = Number.NEGATIVE_INFINITY;
 
@@ -34,7 +43,10 @@ export class EdgeList {
     options.calls.handle("edges", async () => ({ params: { edges: options.feeds.list() } }));
   }
 
-  /** The edges of the members that answer, by name. One that has just moved is listed with its new member. */
+  /**
+   * Returns the edges of all members that respond, sorted by name. An edge that has just switched members is
+   * listed with its new member.
+   */
   async all(): Promise<readonly EdgeView[]> {
     const { feeds, peers } = this.#options;
     const lists = await Promise.all(peers().map((peer) => this.#ask(peer)));
@@ -44,7 +56,10 @@ export class EdgeList {
     );
   }
 
-  /** Asks the members only while it is called, so a cluster without edges pays nothing. */
+  /**
+   * Returns whether some member has recently reported the edge as connected. Only calls to this method poll
+   * the members, so a cluster without edges has no overhead.
+   */
   isVouchedFor(name: string): boolean {
     const { feeds, peers, clock, beatMs } = this.#options;
     if (this.isStarting || feeds.has(name)) return true;
@@ -58,7 +73,10 @@ export class EdgeList {
     );
   }
 
-  /** A member of a release without edges answers with an error. */
+  /**
+   * Requests and records a peer's list of edges. Any error gives an empty list, including the error from a
+   * release that does not support edges.
+   */
   async #ask(peer: string): Promise<readonly EdgeView[]> {
     const { calls, clock, beatMs } = this.#options;
     const answer = await calls.call(peer, "edges", {}, { timeoutMs: VALID_BEATS * beatMs }).catch(() => null);

@@ -1,7 +1,7 @@
 /**
- * A member's side of one link. An edge is a cursor in the Raft log, as a subscriber is one in the stream: the member keeps no
- * queue for it. An edge at the end of the log gets entries as they are applied, one that is behind gets them from the log, and
- * one whose entries were compacted gets the state again.
+ * A member's side of the connection to one edge. The member keeps no queue for the edge, only its index in
+ * the Raft log. An up-to-date edge receives entries as they are applied, a lagging edge receives them from
+ * the log, and an edge whose entries have been compacted receives the whole state again.
  */
 import { isCommand } from "../../../cluster/base/types.js";
 import type { LogStore } from "../../../cluster/log/log-store.js";
@@ -33,7 +33,7 @@ import {
   type SentTopics,
 } from "./protocol.js";
 
-/** What feeding needs of the member. */
+/** The parts of a member that are needed to stream its state and log to an edge. */
 export interface FeedSource {
   readonly replica: Pick<Replica, "machine" | "appliedIndex" | "needsSnapshot" | "view" | "canRead">;
   readonly log: Pick<LogStore, "firstIndex" | "term" | "entries" | "isCached" | "load">;
@@ -51,10 +51,13 @@ export interface FeedSource {
   readonly limits: FeedLimits;
 }
 
-/** What a feed tells the list of all feeds. */
+/** The callbacks from one edge's `Feed` to `Feeds`, which manages all of a member's edges. */
 export interface FeedEvents {
   onWelcomed(feed: Feed): void;
-  /** The frames with all floors. */
+  /**
+   * Returns the frames that hold every topic's floor: the position up to which retention has removed its
+   * messages.
+   */
   floors(): readonly Uint8Array[];
   onProposal(): void;
   onLeaving(feed: Feed): void;
@@ -63,27 +66,41 @@ export interface FeedEvents {
 
 const NO_DATA = new Uint8Array(0);
 const LOG_READ_BYTES = 1024 * 1024;
-/** An edge loads the state in one turn, and says nothing meanwhile. Even a slow one loads this much in a beat. */
+/**
+ * The amount of state that even a slow edge can load in one heartbeat interval. It is used to extend the
+ * timeout, because an edge loads the state synchronously and sends no heartbeats meanwhile.
+ */
 const LOADED_BYTES_PER_BEAT = 1024 * 1024;
 
 export class Feed {
   readonly link: Link;
-  /** A worker runs this member's own build, so its proposals need no check. */
+  /**
+   * Whether the edge is one of this node's workers. A worker runs the same build, so its proposals need no
+   * validation.
+   */
   readonly isWorker: boolean;
   name = "";
-  /** The newest that the edge's build knows. */
+  /** The highest cluster version that the edge's build supports. */
   behaviour = 0;
   facts: EdgeFacts = { version: "", mqtt: "", http: "", clients: 0 };
-  /** As of the edge's last beat. */
+  /** The edge's applied log index, as of its last heartbeat. */
   appliedIndex = 0;
   sinceMs = 0;
   readonly #source: FeedSource;
   readonly #events: FeedEvents;
-  /** The last entry that the edge has or that is on its way; `null` while it needs the state. */
+  /**
+   * The index of the last log entry that the edge has or was sent, or `null` while it needs the whole state.
+   */
   #sentIndex: number | null = null;
-  /** The index of the state that is on its way, until the edge says that it has loaded it. */
+  /**
+   * The log index of the state being sent to the edge. It is reset to `null` when the edge reports having
+   * loaded it.
+   */
   #stateIndex: number | null = null;
-  /** A lower bound of the edge's monotonic clock minus this node's; `null` if the edge does not send it. */
+  /**
+   * A lower bound on the edge's monotonic clock minus this node's, or `null` if the edge does not send its
+   * time.
+   */
   #edgeClockOffsetMs: number | null = null;
   #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
   #isWelcomed = false;
@@ -110,19 +127,25 @@ export class Feed {
     });
   }
 
-  /** As of the last beat, because the entries since then are not lag. It grows while beats are overdue. */
+  /**
+   * The number of log entries by which the edge was behind at its last heartbeat. Entries applied since then
+   * count as lag only if heartbeats are overdue.
+   */
   get lag(): number {
     const { replica, clock, limits } = this.#source;
     const isOverdue = clock.monotonicMs() - this.#lastBeat.atMs > 2 * limits.beatMs;
     return Math.max(0, isOverdue ? replica.appliedIndex - this.appliedIndex : this.#lastBeat.lag);
   }
 
-  /** The next entry that the edge will be sent; infinity while that is open. */
+  /** The index of the next log entry to send to the edge, or `Infinity` while that is not yet known. */
   get neededFrom(): number {
     return (this.#sentIndex ?? this.#stateIndex ?? Number.POSITIVE_INFINITY) + 1;
   }
 
-  /** Sends entries that are about to be applied, if they are the edge's next ones and it keeps up. */
+  /**
+   * Sends the edge the entries that are about to be applied, if they are next in order and the connection has
+   * capacity. Otherwise starts catching the edge up from the log.
+   */
   offer(firstIndex: number, lastIndex: number, frame: () => readonly Uint8Array[]): void {
     if (this.#isCatchingUp) return;
     if (this.#sentIndex === firstIndex - 1 && this.link.hasRoom) {
@@ -131,7 +154,10 @@ export class Feed {
     } else this.catchUp();
   }
 
-  /** Begins in a later microtask, when the entries that are being applied count. */
+  /**
+   * Starts sending the edge everything that it is missing. The work begins in a later microtask, so that it
+   * includes the entries now being applied.
+   */
   catchUp(): void {
     if (this.#isCatchingUp) return;
     this.#isCatchingUp = true;
@@ -174,7 +200,8 @@ export class Feed {
     const { replica, barrier, clock } = this.#source;
     if (!isEdge(hello.name)) return this.link.close("it gave no valid name");
     this.name = hello.name;
-    // After a barrier this member has every entry that an edge of its cluster can have.
+    // If the edge is ahead, run a read barrier. Afterwards this member has every entry that an edge of the
+    // same cluster can have.
     const isCurrent =
       replica.appliedIndex >= hello.index ||
       (await barrier().then(
@@ -244,7 +271,7 @@ export class Feed {
 
   async #sendFromLog(from: number): Promise<void> {
     const { replica, log, logger } = this.#source;
-    // Entries beyond it may still be replaced.
+    // Send only applied entries, because later ones may still be overwritten.
     const through = replica.appliedIndex;
     try {
       const read = log.isCached(from)
@@ -260,7 +287,7 @@ export class Feed {
       this.#sentIndex = from + entries.length - 1;
       this.link.write([entriesFrame(entries)]);
     } catch (error) {
-      // Compacted meanwhile: the next round sends the state.
+      // If the entries were compacted during the read, the caller's next iteration sends the whole state.
       if (from < log.firstIndex()) return;
       logger.warn(
         { name: this.name, reason: asError(error).message },
@@ -307,7 +334,8 @@ export class Feed {
 
   #proposed({ kind, content }: WireFrame): void {
     const { replica, propose } = this.#source;
-    // An entry that cannot be read would stop every member, at each of its starts.
+    // Validate the proposal first: a log entry that cannot be decoded would stop every member, and again at
+    // each restart.
     if (!this.#isWelcomed || kind !== WireKind.Proposal || !(this.isWorker || replica.canRead(content))) {
       this.link.close("it sent a malformed frame");
       return;
@@ -316,7 +344,10 @@ export class Feed {
     this.#events.onProposal();
   }
 
-  /** Each answer has the applied index, which the edge waits for: it then knows of every deletion that the answer reflects. */
+  /**
+   * Registers the handlers for the edge's RPCs. Each response includes the member's applied index. The edge
+   * waits until it has reached that index, so it knows of every deletion that the response reflects.
+   */
   #handleCalls(): void {
     const { replica, store, barrier } = this.#source;
     const handle = (
@@ -330,7 +361,8 @@ export class Feed {
     handle("barrier", () => barrier().then(() => undefined));
     handle("admit", () => this.#admit());
     handle("read", async (params) => {
-      // Pages whose calls have timed out may still be queued. The edge asks again.
+      // Reject the read while the send queue is full, as it may still hold responses to calls that timed out.
+      // The edge retries.
       if (!this.link.hasRoom) throw new JangadaError("not_ready", "the link to this edge is full");
       const query = this.#queryOf<ReadQuery>(params);
       const {
@@ -344,7 +376,8 @@ export class Feed {
     });
     handle("past", async (params) => {
       const query = this.#queryOf<PastQuery>(params);
-      // JSON has no infinity. With a finite number the search would read every message since the time.
+      // Restore `Infinity`, which JSON cannot carry. With a finite `last`, the search would read every
+      // message since the start time.
       const last = query.last < Number.MAX_SAFE_INTEGER ? query.last : Number.POSITIVE_INFINITY;
       return {
         params: { start: await store.startOfPast({ ...query, last, isWanted: () => this.link.isOpen }) },
@@ -370,7 +403,10 @@ export class Feed {
     return { ...params, topics } as Query;
   }
 
-  /** Without its messages a member would answer with an empty page, and the edge's reader would pass over them. */
+  /**
+   * Throws `not_ready` unless this member has the messages up to `position`. It would otherwise return an
+   * empty page, and the edge's subscriber would skip those messages.
+   */
   #assertHas(position: number): void {
     const { replica, store } = this.#source;
     if (replica.needsSnapshot || store.lastPosition < position) throw new JangadaError("not_ready", PAUSED);

@@ -1,4 +1,7 @@
-/** The edges that one member feeds, and what is the same for all of them: new entries, the member's status, and the floors. */
+/**
+ * Manages the edges connected to one member, and broadcasts what they all need: new log entries, the member's
+ * status, and each topic's floor (the position up to which retention has removed its messages).
+ */
 import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import type { CallParams } from "../../../cluster/transport/transport.js";
 import type { EdgeView } from "../broker.js";
@@ -6,20 +9,26 @@ import { Feed, type FeedEvents, type FeedSource } from "./feed.js";
 import type { Answer, FeedSocket } from "./link.js";
 import { entriesFrame, floorsFrame, type MemberStatus } from "./protocol.js";
 
-/** Answers a question of an edge, whose name is `from`. */
+/** Handles an RPC from the edge named `from`. */
 export type EdgeQuestion = (params: CallParams, from: string) => Promise<Partial<Answer>>;
 
 export interface FeedsOptions extends FeedSource {
   readonly nodeId: string;
-  /** The cheap part of `status`. */
+  /**
+   * Returns which commands are rejected for lack of disk space. This is cheaper than building the whole
+   * `status`.
+   */
   readonly refuses: () => MemberStatus["refuses"];
   readonly spareBytes: () => number;
 }
 
-/** Keeps a frame far below the ceiling. */
+/**
+ * The maximum count of numbers (topic ids and retention positions) per frame. It keeps frames far below the
+ * size limit.
+ */
 const FLOOR_NUMBERS_MAX = 2 ** 17;
 
-/** The edges hear of the room on the disk again when it has shrunk to this part. */
+/** The edges are sent a new status when the free disk space falls to this fraction of its previous value. */
 const STALE_ROOM_SHARE = 0.875;
 
 export class Feeds {
@@ -27,10 +36,13 @@ export class Feeds {
   readonly #all = new Set<Feed>();
   readonly #byName = new Map<string, Feed>();
   readonly #questions = new Map<string, EdgeQuestion>();
-  /** By topic id, as the edges were told; `null` without edges. */
+  /**
+   * The position up to which retention has trimmed each topic, by topic id, as last sent to the edges. `null`
+   * while no edge is connected.
+   */
   #floors: Map<number, number> | null = null;
   #refuses: MemberStatus["refuses"] = "nothing";
-  /** The most that the disk has had to spare since a proposal last made the edges hear of it. */
+  /** The highest free disk space seen since a proposal last triggered a status update to the edges. */
   #spareBytes = 0;
   #isStopped = false;
 
@@ -38,7 +50,7 @@ export class Feeds {
     this.#options = options;
   }
 
-  /** Takes the connection of an edge, or of one of this node's workers. */
+  /** Accepts the connection of an edge, or of one of this node's workers. */
   attach(socket: FeedSocket, isWorker = false): void {
     if (this.#isStopped) socket.close();
     else this.#all.add(new Feed(this.#options, this.#events, socket, isWorker));
@@ -56,37 +68,46 @@ export class Feeds {
     });
   }
 
-  /** The newest behaviour that each edge knows. */
+  /** Returns the highest cluster version that each connected edge supports. */
   behaviours(): readonly (readonly [name: string, behaviour: number])[] {
     return Array.from(this.#byName.values(), ({ name, behaviour }) => [name, behaviour]);
   }
 
-  /** The lowest entry that an edge has yet to get; `null` for none. */
+  /** Returns the lowest log index that still has to be sent to some edge, or `null` if there is none. */
   neededFrom(): number | null {
     const lowest = Math.min(...Array.from(this.#byName.values(), (feed) => feed.neededFrom));
     return Number.isFinite(lowest) ? lowest : null;
   }
 
-  /** Ends the connections that an edge or a worker still has in the state, without waiting for the leader to miss it. */
+  /**
+   * Marks an edge or a worker as down in the replicated state, which disconnects its sessions without waiting
+   * for the leader's timeout.
+   */
   end(name: string): void {
     const { replica, submit } = this.#options;
     const { incarnation } = replica.machine.origins.lastOf(name);
     if (incarnation !== 0) submit({ kind: "node-down", node: name, incarnation }, () => undefined);
   }
 
-  /** Puts a question to an edge, which answers it with `Uplink.handle`. Rejects if there is no answer in time. */
+  /**
+   * Sends an RPC to an edge, which handles it through `Uplink.handle`. Rejects if there is no response in
+   * time.
+   */
   async ask(name: string, method: string, params: CallParams = {}, timeoutMs?: number): Promise<Answer> {
     const feed = this.#byName.get(name);
     if (feed === undefined) throw new Error(`${name} is no edge of this member`);
     return feed.link.call(method, params, timeoutMs);
   }
 
-  /** Answers the edges' `Uplink.call`. Set before any edge is attached. */
+  /** Registers a handler for RPCs that edges send with `Uplink.call`. Call this before any edge connects. */
   handle(method: string, answer: EdgeQuestion): void {
     this.#questions.set(method, answer);
   }
 
-  /** See `ReplicaOptions.onEntries`. */
+  /**
+   * Forwards committed entries to the edges just before this member applies them. See
+   * `ReplicaOptions.onEntries`.
+   */
   applying(entries: readonly CommittedEntry[]): void {
     if (this.#byName.size === 0) return;
     const first = entries[0]?.index ?? 0;
@@ -95,25 +116,25 @@ export class Feeds {
     for (const feed of this.#byName.values()) feed.offer(first, first + entries.length - 1, frame);
   }
 
-  /** A snapshot has replaced the member's state and its messages. */
+  /** Brings the edges up to date after a snapshot has replaced the member's state and messages. */
   restored(): void {
     for (const feed of this.#byName.values()) feed.catchUp();
     this.retained();
   }
 
-  /** The leader has changed. */
+  /** Sends the member's status to all edges now, for example after a change of leader. */
   tellStatus(): void {
     for (const feed of this.#byName.values()) feed.tellStatus();
   }
 
-  /** Tells the edges of the floors that a round of retention has moved. */
+  /** Notifies the edges of the topics that a retention run has trimmed, and up to which position. */
   retained(): void {
     if (this.#floors === null) return;
     const frames = framesOf(this.#updateFloors(this.#floors));
     if (frames.length > 0) for (const { link } of this.#byName.values()) link.write(frames);
   }
 
-  /** The edges take another member. */
+  /** Closes all edge connections. The edges then connect to another member. */
   stop(): void {
     this.#isStopped = true;
     for (const { link } of [...this.#all]) link.close("this member stops");
@@ -137,7 +158,8 @@ export class Feeds {
       for (const [id, floor] of this.#floors) numbers.push(id, floor);
       return framesOf(numbers);
     },
-    // A flood can fill the disk between two beats.
+    // Check the disk after each proposal and notify the edges of changes, because a burst of writes can fill
+    // it between two heartbeats.
     onProposal: () => {
       const before = this.#refuses;
       this.#refuses = this.#options.refuses();
@@ -157,7 +179,10 @@ export class Feeds {
     },
   };
 
-  /** Gives the ids and floors that have moved, in turns. It passes over all topics, so it builds nothing for the others. */
+  /**
+   * Updates `floors`, the position up to which retention has trimmed each topic. Returns the changes as
+   * alternating topic ids and positions. It scans all topics, so it avoids allocating for unchanged ones.
+   */
   #updateFloors(floors: Map<number, number>): readonly number[] {
     const { replica, store } = this.#options;
     const moved: number[] = [];
@@ -165,7 +190,7 @@ export class Feeds {
     let trimmed = 0;
     for (const { id } of replica.machine.topics.all()) {
       one.ids[0] = id;
-      // Without the holes, because an edge hides all messages below a floor.
+      // Exclude gaps caused by corruption, because an edge hides all messages below this position.
       const floor = store.trimmedThrough(one, 0, 0);
       if (floor === 0) continue;
       trimmed += 1;

@@ -1,6 +1,6 @@
 /**
- * One end of the connection between an edge and its member: the peers' frames and calls on a stream of bytes. A link that
- * has heard nothing for long closes itself.
+ * One end of the connection between an edge and its member. It carries frames and RPCs in the format that
+ * Raft peers use, over a byte stream. It closes itself if it receives nothing for too long.
  */
 import { Calls } from "../../../cluster/calls.js";
 import {
@@ -18,19 +18,25 @@ import type { CallParams } from "../../../cluster/transport/transport.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Notice } from "./protocol.js";
 
-/** Port: a connection whose other end has proved that it belongs to the cluster. Bytes arrive in order, or it closes. */
+/**
+ * A connection whose other end has been authenticated as part of the cluster. It either delivers bytes in
+ * order or closes.
+ */
 export interface FeedSocket {
-  /** Called once, in the turn in which the socket is handed over or soon after; no bytes are lost before. */
+  /**
+   * Registers the event handlers. Call this once, as soon as the socket is handed over. No bytes are lost
+   * before the call.
+   */
   listen(events: {
     onData(chunk: Uint8Array): void;
-    /** `queuedBytes` has fallen to 0 after it was large. */
+    /** Called when a large send queue has drained, so that `queuedBytes` is 0. */
     onDrain(): void;
     onClose(reason: string): void;
   }): void;
-  /** The parts do not change afterwards. */
+  /** Queues bytes for sending. The caller must not modify `parts` afterwards. */
   write(parts: readonly Uint8Array[]): void;
   readonly queuedBytes: number;
-  /** Leaves further bytes with the sender. Some may still arrive. */
+  /** Stops reading, to apply backpressure to the sender. Some data may still arrive. */
   pause?(): void;
   resume?(): void;
   /** Tries to send what is queued, and closes. */
@@ -38,17 +44,25 @@ export interface FeedSocket {
 }
 
 export interface FeedLimits {
-  /** How often each side says that it is there. */
+  /** The interval at which an edge and its member send each other heartbeats. */
   readonly beatMs: number;
-  /** An edge takes another member after so many beats without a byte. */
+  /** The number of heartbeat intervals without data after which an edge switches to another member. */
   readonly memberSilenceBeats: number;
-  /** A member stops vouching for an edge after so many. */
+  /**
+   * The number of heartbeat intervals without data after which a member disconnects an edge and stops
+   * reporting it as alive.
+   */
   readonly edgeSilenceBeats: number;
-  /** Above this many queued bytes a member stops sending entries, and later reads them from its log. */
+  /**
+   * The send queue size above which a member stops sending entries to an edge. It later reads the skipped
+   * entries from its log.
+   */
   readonly queueBytesMax: number;
-  /** How long a call waits for its answer, and a read for a member. */
+  /**
+   * How long an RPC waits for its response, and how long an edge's read waits for a member to be available.
+   */
   readonly patienceMs: number;
-  /** An edge's newest messages in memory. */
+  /** The size of an edge's in-memory cache of recent messages. */
   readonly recentBytesMax: number;
 }
 
@@ -58,29 +72,32 @@ export interface LinkOptions {
   readonly limits: FeedLimits;
   readonly silenceBeats: number;
   readonly onNotice: (notice: Notice) => void;
-  /** A proposal, entries, records or floors. */
+  /** Called for each binary frame: a proposal, log entries, state records or retention positions. */
   readonly onFrame: (frame: WireFrame) => void;
   readonly onBeat: () => void;
   readonly onDrain?: () => void;
-  /** Called once, also after `close`. */
+  /** Called exactly once when the link closes, even if it was closed locally with `close`. */
   readonly onClose: (reason: string) => void;
 }
 
-/** A call's answer: small facts, and bytes for messages or a long text. */
+/** The response to an RPC: small JSON fields, plus bytes for messages or long text. */
 export type Answer = Awaited<ReturnType<Calls["call"]>>;
 
-/** `Calls` is made for many peers, and a link has one. */
+/** A placeholder peer id. `Calls` addresses peers by id, but a link has only one peer. */
 const OTHER_END = "at the other end";
 
 export class Link {
-  /** The other end may be silent for so many beats longer. */
+  /** The number of extra heartbeat intervals for which the other end may be silent before the link closes. */
   excusedBeats = 0;
   readonly #options: LinkOptions;
   readonly #calls: Calls;
   readonly #decoder = new FrameDecoder(BODY_BYTES_MAX);
   #cancelBeats: Cancel;
   #beatMs: number;
-  /** Beats are counted, not time, so that a pause of this process is not taken for the other's silence. */
+  /**
+   * The number of heartbeat intervals since data was last received. Counting intervals instead of time keeps
+   * a stall of this process from being mistaken for silence of the other end.
+   */
   #silentBeats = 0;
   #isOpen = true;
   #isResting = false;
@@ -111,7 +128,10 @@ export class Link {
     return this.#options.socket.queuedBytes < this.#options.limits.queueBytesMax;
   }
 
-  /** Both ends must use the same period, or one would take the other for dead. */
+  /**
+   * Changes the heartbeat interval. Both ends must use the same interval, or one would consider the other
+   * dead.
+   */
   beatEvery(beatMs: number): void {
     if (beatMs === this.#beatMs || !this.#isOpen) return;
     this.#beatMs = beatMs;
@@ -127,7 +147,10 @@ export class Link {
     this.write([encodeLinkFrame(WireKind.Notice, Buffer.from(JSON.stringify(notice)))]);
   }
 
-  /** Rejects with a `ClusterError`: `shutdown` when the link closes, `call_timeout`, or that of the other side. */
+  /**
+   * Sends an RPC to the other end. Rejects with a `ClusterError`: `shutdown` if the link closes,
+   * `call_timeout`, or the remote handler's error.
+   */
   call(
     method: string,
     params: CallParams = {},
@@ -140,7 +163,10 @@ export class Link {
     this.#calls.handle(method, (_from, params) => handler(params));
   }
 
-  /** Takes no further frame until `work` has run in a later turn. It does not run if the link closes first. */
+  /**
+   * Pauses reading frames, runs `work` in a later event loop turn, and then resumes. `work` is skipped if the
+   * link closes first.
+   */
   restBefore(work: () => void): void {
     const { socket, clock } = this.#options;
     this.#isResting = true;

@@ -1,4 +1,4 @@
-/** An edge's messages: the newest are in memory, and older ones are read from its member. */
+/** An edge's message store. Recent messages are in memory, and older ones are read from the edge's member. */
 
 import type { CallParams } from "../../../cluster/transport/transport.js";
 import { FairQueue } from "../../../common/fair-queue.js";
@@ -20,23 +20,34 @@ import type { Answer } from "./link.js";
 import { decodePage, type SentTopics } from "./protocol.js";
 
 export interface MirrorStoreOptions {
-  /** A getter, because loading the state replaces the machine. */
+  /**
+   * Returns the current state machine. This is a getter because reloading the state replaces the instance.
+   */
   readonly machine: () => Machine;
-  /** See `Uplink.ask`. */
+  /** Sends an RPC to the edge's member, with retries. See `Uplink.ask`. */
   readonly ask: (method: string, params: CallParams) => Promise<Answer>;
   readonly recentBytesMax: number;
 }
 
 interface InMemory {
   readonly recent: RecentMessages;
-  /** Its floors are the member's. Its counts are only of the messages since the state was loaded. */
+  /**
+   * Per-topic metadata. The positions trimmed by retention come from the member. The counts cover only
+   * messages received since the state was loaded.
+   */
   readonly table: TopicTable;
   readonly reader: RecentReader;
 }
 
-/** Bounds the pages that the member holds for one edge. */
+/**
+ * The maximum number of concurrent reads from the member. It bounds the pages that the member buffers for one
+ * edge.
+ */
 const READS_AT_ONCE_MAX = 16;
-/** A search of the past may take long, and must not hold up the readers that catch up. */
+/**
+ * The maximum number of concurrent history searches. They have their own queue because they can be slow, and
+ * must not block subscribers that are catching up.
+ */
 const SEARCHES_AT_ONCE_MAX = 4;
 const UNKNOWN: TopicStats = { messages: 0, bytes: 0, firstPosition: 0 };
 
@@ -52,7 +63,10 @@ export class MirrorStore {
     this.#inMemory = this.#emptyAt(0);
   }
 
-  /** The state was loaded, and its newest message has this position. */
+  /**
+   * Clears the store after the state has been loaded. `head` is the position of the newest message in that
+   * state.
+   */
   reset(head: number): void {
     this.#inMemory = this.#emptyAt(head);
   }
@@ -68,7 +82,10 @@ export class MirrorStore {
     this.#inMemory.table.forget(topicId);
   }
 
-  /** Takes the member's floors, in which ids and floors alternate. */
+  /**
+   * Applies the member's retention. `floors` alternates topic ids and the positions up to which those topics
+   * were trimmed.
+   */
   trim(floors: Float64Array): void {
     this.#inMemory.table.restoreFloors(floors, this.lastPosition);
   }
@@ -83,11 +100,13 @@ export class MirrorStore {
     if (after + 1 >= recent.firstPosition) {
       const page = reader.read(query);
       if (page?.messages.some(({ topic }) => !isCacheable(topic))) return null;
-      // Floors may come ahead of the newer messages that they made room for. The member's answer waits for those.
+      // If all messages appear trimmed, ask the member instead. A retention update can arrive before the
+      // newer messages that caused it, and a read from the member waits for those messages.
       const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
       return isAllTrimmed && page.next === recent.lastPosition ? null : page;
     }
-    // A fleet that comes back has old cursors, and mostly topics in which nothing has happened.
+    // Return an empty page without asking the member if none of the topics has a newer message. This is the
+    // common case when many devices reconnect with old cursors.
     const machine = this.#options.machine();
     if (!("ids" in topics) || topics.ids.some((id) => (machine.topics.byId(id)?.newestPosition ?? 0) > after))
       return null;
@@ -98,7 +117,10 @@ export class MirrorStore {
     };
   }
 
-  /** Rejects with `not_ready` when no member answers for long. */
+  /**
+   * Reads a page of messages from memory, or else from the member. Rejects with `not_ready` if no member
+   * responds in time.
+   */
   async read(query: ReadQuery): Promise<ReadPage> {
     const page = this.readRecent(query);
     if (page !== null) return page;
@@ -106,7 +128,7 @@ export class MirrorStore {
       after: query.after,
       messagesMax: finite(query.messagesMax),
       bytesMax: finite(query.bytesMax),
-      // A member of 1.0.0 ignores this, and skips nothing.
+      // A member running 1.0.0 ignores `isBacklog`, and skips no messages.
       ...(query.isBacklog && { isBacklog: true }),
     });
     const messages = decodePage(bytes, this.#resolve);
@@ -150,7 +172,8 @@ export class MirrorStore {
   }
 
   #ask(method: "read" | "past", query: ReadQuery | PastQuery, more: CallParams): Promise<Answer> {
-    // The member may be ahead, and a reader must not get a message before this edge has applied it.
+    // Limit the query to this edge's last position. The member may be ahead, and a subscriber must not
+    // receive a message before this edge has applied it.
     const params = {
       ...more,
       topics: sent(query.topics),
@@ -158,10 +181,11 @@ export class MirrorStore {
     };
     const before = this.#failures[method];
     return this.#calls[method].run("", async () => {
-      // A call fails only after long without a member. Those that waited fail with it, instead of waiting as long one after the other.
+      // Fail immediately if another call failed while this one was queued. Calls only fail after a long time
+      // without a member, and each queued call would otherwise wait that long in turn.
       const failure = this.#failures[method];
       if (failure !== before) throw failure?.error;
-      // A search whose reader has left while it waited may end with any position.
+      // Skip a search that was cancelled while it was queued. Its result is unused, so any position will do.
       const isGivenUp = "isWanted" in query && query.isWanted?.() === false;
       return isGivenUp
         ? { params: { start: params.through }, bytes: new Uint8Array() }
@@ -179,7 +203,7 @@ function sent(topics: TopicSelection): SentTopics {
   return { filters: topics.filters };
 }
 
-/** JSON has no infinity. */
+/** Clamps a number to the safe integer range, because JSON cannot represent `Infinity`. */
 function finite(number: number): number {
   return Math.max(Number.MIN_SAFE_INTEGER, Math.min(number, Number.MAX_SAFE_INTEGER));
 }

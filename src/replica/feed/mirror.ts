@@ -1,4 +1,7 @@
-/** An edge's copy of the state: the machine without a log or a disk, loaded from a member's records and fed with its entries. */
+/**
+ * An edge's copy of the replicated state: a state machine without a log or a disk. It is loaded from a
+ * member's state records, and then updated with the member's log entries.
+ */
 import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import { assertInvariant, FatalError } from "../../base/errors.js";
 import { canHold, type GivenMemory } from "../../base/limits/limits.js";
@@ -25,35 +28,44 @@ interface Waiter {
 
 export class Mirror {
   readonly accessEvents = new AccessEvents();
-  /** Messages that are not in memory come from the member, which has them or refuses. */
+  /**
+   * Always false on an edge. It reads messages that are not in memory from its member, which rejects the read
+   * if it lacks them.
+   */
   readonly needsSnapshot = false;
   readonly #options: MirrorOptions;
   readonly #waiters = new Set<Waiter>();
   #machine = new Machine();
   #term = 0;
-  /** See `addedBytes`; since the last step ended. */
+  /**
+   * The bytes that entries have produced beyond their own size (see `addedBytes`) since applying last
+   * yielded.
+   */
   #stepBytes = 0;
 
   constructor(options: MirrorOptions) {
     this.#options = options;
   }
 
-  /** Another object after the state was loaded: do not keep it. */
+  /** The current state machine. Do not keep a reference, because `load` replaces it. */
   get machine(): Machine {
     return this.#machine;
   }
 
-  /** Of the last entry; 0 if none has followed the state. */
+  /** The Raft term of the last applied entry, or 0 if no entry was applied since the state was loaded. */
   get term(): number {
     return this.#term;
   }
 
-  /** Replaces the state, and empties `chunks`. Throws `FatalError` as `Machine.load` does. */
+  /**
+   * Replaces the state with the records in `chunks`, and empties that array. Throws `FatalError` as
+   * `Machine.load` does.
+   */
   load(chunks: Buffer[]): void {
     const { store, ceilings, memory, watched, onRestored } = this.#options;
     const { head, appliedIndex } = this.#machine;
     const before = remnantOf(this.#machine, watched());
-    // The old state and the new one might not fit into memory together.
+    // Drop the old state first, because the old and the new state might not fit into memory together.
     this.#machine = new Machine();
     this.#machine = Machine.load(recordsOf(chunks), ceilings, memory);
     if (this.#machine.head < head || this.#machine.appliedIndex < appliedIndex)
@@ -68,7 +80,11 @@ export class Mirror {
     this.#wake();
   }
 
-  /** Returns the entries that are left when a step has added `stepBytesMax` (see `addedBytes`), perhaps none; otherwise `null`. */
+  /**
+   * Applies committed entries. Stops once entries have produced `stepBytesMax` additional bytes (see
+   * `addedBytes`), and returns the remaining entries, possibly none, so that the caller can yield. Returns
+   * `null` if that limit was not reached.
+   */
   apply(entries: readonly CommittedEntry[], stepBytesMax: number): readonly CommittedEntry[] | null {
     const { store, memory, onEffect, onApplied } = this.#options;
     const machine = this.#machine;
@@ -100,7 +116,7 @@ export class Mirror {
     return left;
   }
 
-  /** Calls `resolve` once the entry is applied here, unless the returned function is called first. */
+  /** Calls `resolve` once the entry at `index` has been applied. Returns a function that cancels the wait. */
   whenApplied(index: number, resolve: () => void): () => void {
     const waiter = { index, resolve };
     if (index <= this.#machine.appliedIndex) resolve();
@@ -108,7 +124,10 @@ export class Mirror {
     return () => this.#waiters.delete(waiter);
   }
 
-  /** The machine lists its changes for a checkpoint. An edge writes none, so it must drop them from time to time. */
+  /**
+   * Clears the list of changes that the state machine keeps for the next checkpoint. An edge writes no
+   * checkpoints, so it must call this periodically.
+   */
   dropChanges(): void {
     this.#machine.dropChanges();
   }
