@@ -1,4 +1,7 @@
-/** What a damaged member asks of the others, and their answers: blocks of messages, and whether they are fit to lead. */
+/**
+ * The peer RPCs used by a member with corrupt files: fetching intact message blocks from other members, and
+ * asking whether another member is healthy enough to become the leader.
+ */
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { isCount } from "../../../cluster/log/snapshot-meta.js";
 import type { RaftNode } from "../../../cluster/node.js";
@@ -14,7 +17,9 @@ const IS_DAMAGED_TIMEOUT_MS = 2_000;
 export interface RepairPeersOptions {
   readonly nodeId: string;
   readonly raft: RaftNode;
-  /** `undefined` while this member lacks its messages. */
+  /**
+   * Returns the message store's repair interface, or `undefined` while this member is missing its messages.
+   */
   readonly repairs: () => Repairs | undefined;
   readonly isDamaged: () => boolean;
 }
@@ -31,14 +36,17 @@ export class RepairPeers {
     raft.calls.handle(BLOCKS, async (_from, params) => {
       const before = repairs();
       const page = await before?.blocks(queryOf(params));
-      // An empty answer would say that retention has removed the messages.
+      // Fail instead of returning an empty page, which would mean that retention has removed the messages.
       if (page === undefined || repairs() !== before)
         throw new ClusterError("call_failed", "this member is replacing its messages");
       return { params: { next: page.next, isDamaged: page.isDamaged }, bytes: page.bytes };
     });
   }
 
-  /** One for each other member. One that is down counts too, because it may return with the only sound copy. */
+  /**
+   * Returns a source of message blocks for each other member. Members that are down are included, because one
+   * of them may come back with the only intact copy.
+   */
   sources(): BlockSource[] {
     const { raft, nodeId } = this.#options;
     const { voters, learners } = raft.status();
@@ -53,13 +61,16 @@ export class RepairPeers {
     });
   }
 
-  /** Only a voter with sound files and room takes over, so the leadership does not circle when all have trouble. Never rejects. */
+  /**
+   * Transfers leadership away from this member. The target must be a voter with intact files and free disk
+   * space, so that leadership does not keep moving when every member is unhealthy. Never rejects.
+   */
   async handOver(): Promise<void> {
     const { raft, nodeId } = this.#options;
     if (!raft.isLeader || this.#isHandingOver) return;
     this.#isHandingOver = true;
     const { voters, progress, commit } = raft.status();
-    // A transfer holds up all writes until its target has caught up.
+    // Skip voters that are catching up, because a transfer blocks all writes until its target has caught up.
     const isCurrent = (voter: string): boolean =>
       (progress.get(voter)?.match ?? 0) >= commit || raft.catchUps.of(voter) === undefined;
     const match = (voter: string): number => progress.get(voter)?.match ?? 0;
@@ -87,7 +98,8 @@ export class RepairPeers {
     if (!this.#isAlive(voter) || (diskPressure.diskOf(voter)?.state ?? "ok") !== "ok") return false;
     return calls.call(voter, IS_DAMAGED, {}, { timeoutMs: IS_DAMAGED_TIMEOUT_MS }).then(
       ({ params }) => params["isDamaged"] === false,
-      // An older release does not know the call, and never hands the leadership back.
+      // Accept a member on an older release that does not support this call. It never transfers leadership
+      // back.
       (error: unknown) => systemCode(error) === "call_failed",
     );
   }

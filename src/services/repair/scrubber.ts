@@ -1,4 +1,7 @@
-/** Runs the passes in which a member reads its files to find damage: at a bounded rate, and with long rests in between. */
+/**
+ * Schedules scrubbing: rate-limited background passes that read a member's files to detect corruption, with
+ * long pauses in between.
+ */
 import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -6,7 +9,10 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 export interface ScrubLimits {
   readonly firstAfterMs: number;
   readonly bytesPerSecond: number;
-  /** A rest is this many times as long as the pass before it, within the two bounds. */
+  /**
+   * The pause after a scrub pass, as a multiple of the pass's duration, clamped to `restMsMin` and
+   * `restMsMax`.
+   */
   readonly restFactor: number;
   readonly restMsMin: number;
   readonly restMsMax: number;
@@ -15,27 +21,33 @@ export interface ScrubLimits {
 export interface ScrubberOptions {
   readonly clock: Clock;
   readonly limits: ScrubLimits;
-  /** `followsStart`: the pass may leave out the files that a start reads. */
+  /**
+   * Runs one scrub pass. If `followsStart` is true, the pass may skip the files that were just read at
+   * startup.
+   */
   readonly pass: (pace: Pace, followsStart: boolean) => Promise<void>;
   readonly onFailed: (error: Error) => void;
 }
 
-/** Shorter waits are added up. */
+/** The shortest sleep used for rate limiting. Shorter delays accumulate until they reach this value. */
 const WAIT_MS_MIN = 25;
 
 export class Scrubber {
-  /** Read since the start. */
+  /** The number of bytes scrubbed since startup. */
   bytes = 0;
-  /** The end of the last complete pass, by the wall clock. */
+  /** The wall-clock time at which the last complete scrub pass finished, or `null` if none has. */
   checkedAt: number | null = null;
   readonly #options: ScrubberOptions;
   #running: Promise<void> | null = null;
-  /** Calls of `ask`, and how many of them came before the beginning of the last pass that has ended. */
+  /**
+   * The number of scrub passes requested through `ask`. `#answered` counts the requests made before the start
+   * of the most recently finished pass.
+   */
   #asked = 0;
   #answered = 0;
   #isStopped = true;
   #owedMs = 0;
-  /** Cancels a rest, or ends a wait within a pass. */
+  /** Cancels the pause between scrub passes, or ends a rate-limiting sleep within a pass. */
   #interrupt: Cancel = () => undefined;
 
   constructor(options: ScrubberOptions) {
@@ -51,7 +63,7 @@ export class Scrubber {
     this.#rest(this.#options.limits.firstAfterMs);
   }
 
-  /** A whole pass begins now, or after the one that is under way. */
+  /** Requests a full scrub pass. It starts now, or after the pass in progress. */
   ask(): void {
     this.#asked += 1;
     if (this.#running !== null) return;

@@ -1,6 +1,7 @@
 /**
- * A member's answer to damaged files, whichever read has found them: it reports them, hands over the leadership and replaces them.
- * Messages come from the other members. A damaged snapshot is taken again, and a damaged part of the log is cut off behind one.
+ * Handles a member's corrupt files, whichever read detected them: reports them, transfers leadership away,
+ * and replaces them. Messages are fetched from other members. A corrupt snapshot is retaken, and a corrupt
+ * part of the log is dropped once a snapshot covers it.
  */
 
 import { basename } from "node:path";
@@ -45,10 +46,10 @@ export interface SelfRepairOptions {
   readonly scrub: ScrubLimits;
 }
 
-/** The pause between two attempts doubles from the first of these to the second. */
+/** The initial and maximum delays of the exponential backoff between repair attempts. */
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 5_000;
-/** A reader that meets damage waits this long for the first attempt, which usually succeeds. */
+/** How long a read that hits corruption waits for the first repair attempt, which usually succeeds. */
 const READER_PATIENCE_MS = 3_000;
 const HOLES_NAMED_MAX = 100;
 const GROUP_DIR = `${NAMES.groups}/${GROUP}`;
@@ -65,18 +66,24 @@ const STATES: Readonly<Record<RepairOutcome["kind"], DamageState>> = {
 
 export class SelfRepair implements DamageControl, Service {
   readonly scrubber: Scrubber;
-  /** Damaged files that have been replaced since the start, by whether messages were given up. */
+  /**
+   * The number of corrupt files replaced since startup, either fully repaired or with some messages
+   * abandoned.
+   */
   readonly totals = { repaired: 0, given_up: 0 };
   readonly #options: SelfRepairOptions;
   readonly #peers: RepairPeers;
   readonly #warnings: RateLimitedLog;
-  /** By the name of a file of messages, the outcome of the last attempt. */
+  /** The outcome of the last repair attempt for each message file, keyed by file name. */
   readonly #attempts = new Map<string, RepairOutcome>();
-  /** By path, the state that the log has last told of. */
+  /** The last logged state of each corrupt file, keyed by path. */
   #told = new Map<string, DamageState>();
-  /** `null` for one that the start could not open. */
+  /**
+   * The snapshot found to be corrupt. `null` means that it could not be opened at startup, and `undefined`
+   * that no corrupt snapshot has been found.
+   */
   #damagedSnapshot: SnapshotSource | null | undefined;
-  /** The newest snapshot may still link a file that has been replaced. */
+  /** Whether the newest snapshot may still link to a corrupt file that has since been replaced. */
   #hasStaleLinks = false;
   #isStateDamaged = false;
   #repairedAt: number | null = null;
@@ -86,7 +93,7 @@ export class SelfRepair implements DamageControl, Service {
   #retries = 0;
   #cancelRetry: Cancel | null = null;
 
-  /** To be made before the stores are opened, so that they open despite damage. */
+  /** Must be called before the stores are opened, so that they open even if they contain corrupt files. */
   constructor(options: SelfRepairOptions) {
     this.#options = options;
     const { nodeId, raft, storage, clock, logger } = options;
@@ -164,13 +171,16 @@ export class SelfRepair implements DamageControl, Service {
     this.scrubber.ask();
   }
 
-  /** A backup or a snapshot could not read the state store. */
+  /** Marks the state store as corrupt. Called when a backup or a snapshot could not read it. */
   stateIsDamaged(): void {
     this.#isStateDamaged = true;
     this.#wake();
   }
 
-  /** Before a backup, which would hold the repair up and then fail. Rejects with `not_ready`. */
+  /**
+   * Waits briefly for any repair of corrupt messages, and rejects with `not_ready` if corruption remains.
+   * Called before a backup, which would otherwise block the repair and then fail.
+   */
   async assertSoundMessages(): Promise<void> {
     if (!this.hasSoundMessages) await this.#attempted();
     if (!this.hasSoundMessages) throw messagesDamaged();
@@ -236,7 +246,8 @@ export class SelfRepair implements DamageControl, Service {
   async #scrub(pace: Pace, followsStart: boolean): Promise<void> {
     await this.#repairs?.scrub(pace);
     await this.#turn;
-    // A snapshot shares its files of messages with the store, so their damage would be reported twice.
+    // Skip the snapshot while message files are corrupt. It shares those files, so they would be reported
+    // twice.
     if (this.hasSoundMessages) await this.#scrubSnapshot(pace);
     if (!followsStart) {
       await this.#options.storage.log.repairs?.scrub(pace);
@@ -246,7 +257,10 @@ export class SelfRepair implements DamageControl, Service {
     await this.#turn;
   }
 
-  /** It does not hold the snapshot, whose room a full disk may need. The files of one that is replaced meanwhile go missing. */
+  /**
+   * Verifies the newest snapshot. The snapshot is not pinned, because a full disk may need its space, so its
+   * files may disappear if it is replaced during the check.
+   */
   async #scrubSnapshot(pace: Pace): Promise<void> {
     const { raft, storage } = this.#options;
     const newest = raft.isRenewingSnapshot ? null : storage.snapshots.latest();
@@ -256,7 +270,8 @@ export class SelfRepair implements DamageControl, Service {
 
   async #scrubState(pace: Pace): Promise<void> {
     const { replica, storage } = this.#options;
-    // LMDB reuses no page while a view is open, so its file may grow.
+    // Skip the check if disk space is low: LMDB reuses no pages while a read view is open, so its file may
+    // grow.
     if (storage.space.leftBytes() !== null && !this.#isStateDamaged) return;
     const { records: view } = await replica.view();
     try {
@@ -309,7 +324,8 @@ export class SelfRepair implements DamageControl, Service {
     await this.#repairs?.examine();
     this.#tell();
     if (this.damagedFiles > 0) void this.#peers.handOver();
-    // Messages that the retention of all other members has removed are gone for the cluster, and need no operator's word.
+    // Abandon messages that retention has already removed on all other members. The cluster no longer has
+    // them, so no confirmation from the operator is needed.
     const givesUp: Shortfall[] = replica.machine.behaviour < HOLES_SINCE ? [] : ["removed"];
     for (const { name } of this.#repairs?.damaged ?? []) {
       if (this.#isRunning) await this.#attempt(name, givesUp).catch((error: unknown) => this.#failed(error));
@@ -332,7 +348,7 @@ export class SelfRepair implements DamageControl, Service {
       givesUp,
       mayPack: replica.machine.behaviour >= PACKING_SINCE,
       sources: this.#peers.sources(),
-      // The other half is for the log.
+      // Use at most half of the free disk space, leaving the rest for the Raft log.
       roomBytes: storage.space.freeBytes() / 2,
       atCheckpoint: (work) => replica.atCheckpoint(work),
     })) ?? { kind: "busy" };
@@ -340,7 +356,7 @@ export class SelfRepair implements DamageControl, Service {
     return outcome;
   }
 
-  /** Logs and counts what has changed since the last call. */
+  /** Logs and counts the files that became corrupt, changed state or were replaced since the last call. */
   #tell(): void {
     const { logger, clock, storage } = this.#options;
     const files = this.#files();

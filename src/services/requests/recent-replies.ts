@@ -1,19 +1,25 @@
 /**
- * The first replies to the latest requests that had an idempotency key. A process cannot tell a reply from a publish to an invented
- * name, so the user who has sent most loses first.
+ * Caches the first reply to each recent request that had an idempotency key. A process cannot distinguish a
+ * real reply from a publish to a made-up reply topic, so eviction starts with the user who has sent the most.
  */
 import { packed, unpacked } from "../../base/codec/owned-copy.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { bodyBytes, type Reply } from "../../state-machine/effects.js";
 
-/** An entry with its topic, beside the reply's own bytes. */
+/** The estimated memory overhead of a cache entry and its topic, excluding the reply itself. */
 const ENTRY_BYTES = 256;
-/** Users whose replies differ by less count as equal, so that age decides among many devices. */
+/**
+ * The granularity at which eviction compares users' cached bytes, so that among many small users the oldest
+ * replies are evicted first.
+ */
 const STEP_BYTES = 4_096;
-/** Older replies go first, or users that have long been silent would keep their shares. */
+/**
+ * The age after which a reply is evicted before all others. Otherwise inactive users would keep their part of
+ * the cache forever.
+ */
 const WANTED_MS = 10 * 60_000;
-/** A full table frees this share at once, so that the ranking is rare. */
+/** The fraction of a full cache that is evicted at once, so that entries rarely need to be ranked. */
 const FREED_SHARE = 1 / 8;
 
 interface Kept extends Readonly<Record<keyof Reply, string>> {
@@ -24,7 +30,7 @@ interface Kept extends Readonly<Record<keyof Reply, string>> {
 
 export class RecentReplies {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  /** By topic, the oldest first. */
+  /** The cached replies, keyed by reply topic, oldest first. */
   readonly #kept = new Map<string, Kept>();
   #bytes = 0;
 
@@ -32,7 +38,10 @@ export class RecentReplies {
     this.#clock = clock;
   }
 
-  /** `user` is the responder. */
+  /**
+   * Caches a reply, unless it is too large or its topic already has one. `user` is the user who sent the
+   * reply.
+   */
   add(topic: string, reply: Reply, user: string): void {
     const { payload, contentType, properties } = reply;
     const bytes = ENTRY_BYTES + user.length + contentType.length + bodyBytes(reply);
@@ -53,8 +62,8 @@ export class RecentReplies {
   }
 
   /**
-   * Evicts replies until they fit. Expired ones go first, then the oldest of the user who stores most, so that one busy user cannot
-   * evict the others'.
+   * Evicts replies until the cache fits in `bytesMax`. Expired replies are evicted first, then the oldest
+   * replies of the user with the most cached bytes, so that one busy user cannot evict everyone else's.
    */
   #shrinkTo(bytesMax: number, nowMs: number): void {
     const sent = new Map<string, number>();

@@ -1,22 +1,31 @@
-/** Scans a message once for the `match` fields of all the requests whose reply filters cover its topic. */
+/**
+ * Extracts the payload fields by which replies are matched to requests (the `match` option). Each message is
+ * scanned once for all requests whose reply filter matches its topic.
+ */
 import { FieldScanner } from "../../base/fields/scanner.js";
 import type { FieldPath } from "../../base/fields/syntax.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 
-/** The canonical values of a message's fields, by `fieldNameOf`. */
+/** The canonical values of a message's payload fields, keyed by `fieldNameOf`. */
 type Values = ReadonlyMap<string, string>;
 type Reader = (payload: Uint8Array) => Values;
 
-/** The fields that the requests with one reply filter match by. */
+/** The payload fields used to match replies, for all pending requests that share one reply filter. */
 interface FilterFields {
   readonly filter: string;
   readonly byName: Map<string, { readonly path: FieldPath; requests: number }>;
-  /** The version at which the latest field was added. An earlier scan may lack it. */
+  /**
+   * The value of the version counter when a field was last added. Scans with a lower version may lack that
+   * field.
+   */
   version: number;
 }
 
-/** Bounds the cache of readers, each of which may repeat all the fields of a wide filter. */
+/**
+ * The maximum number of cached payload scanners. It is small because each may duplicate all fields of a broad
+ * filter.
+ */
 const READERS_MAX = 8;
 
 export function fieldNameOf(path: FieldPath): string {
@@ -26,12 +35,14 @@ export function fieldNameOf(path: FieldPath): string {
 export class ReplyFields {
   readonly #byFilter = new Map<string, FilterFields>();
   readonly #trie = new TopicTrie<FilterFields>();
-  /** By the versions of the filters that match a topic. */
+  /** The cached payload scanners, keyed by the joined versions of the filters that match a topic. */
   readonly #readers = new Map<string, Reader>();
   #scanned = new WeakMap<StoredMessage, { readonly version: number; readonly values: Values }>();
   #version = 0;
 
-  /** Registers the field of a request. Returns the function that unregisters it. */
+  /**
+   * Registers the payload field by which a request matches its reply. Returns a function that unregisters it.
+   */
   add(filter: string, path: FieldPath): () => void {
     const fields: FilterFields = this.#byFilter.get(filter) ?? { filter, byName: new Map(), version: 0 };
     if (fields.byName.size === 0) {
@@ -52,12 +63,14 @@ export class ReplyFields {
     };
   }
 
-  /** A number that grows when the filter gets a new field; 0 while it has none. */
+  /**
+   * Returns a number that increases whenever a field is added for `filter`, or 0 if the filter has no fields.
+   */
   versionOf(filter: string): number {
     return this.#byFilter.get(filter)?.version ?? 0;
   }
 
-  /** Yields the names and values of the filter's fields that the message has. */
+  /** Yields the name and value of each field registered for `filter` that is present in the message. */
   *valuesOf(filter: string, message: StoredMessage): Iterable<readonly [string, string]> {
     const fields = this.#byFilter.get(filter);
     if (fields === undefined) return;
@@ -81,7 +94,7 @@ export class ReplyFields {
 
   #readerOf(topic: string): Reader {
     const matching = [...this.#trie.match(topic)];
-    // No two filters have the same version.
+    // The versions identify the set of filters, because no two filters have the same version.
     const key = matching.map(({ version }) => version).join();
     let reader = this.#readers.get(key);
     if (reader === undefined) {

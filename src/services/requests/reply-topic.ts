@@ -1,10 +1,16 @@
-/** The Response Topics that a node makes for its requests. */
+/** Generates the MQTT Response Topics for the requests that a node publishes. */
 import { REPLY_PREFIX } from "../../base/topic-names/topic-name.js";
 
-/** Tells every process to remember the reply, because a repeat of the request may come to any of them. */
+/**
+ * The reply topic prefix for requests with an idempotency key. Every process caches replies on these topics,
+ * because a retry of the request may reach any process.
+ */
 const REPEATABLE_PREFIX = `${REPLY_PREFIX}k`;
 
-/** `secret` must be unguessable: a client that knows the topic can answer. */
+/**
+ * Returns a request's reply topic. `secret` must be unguessable, because any client that knows the topic can
+ * reply.
+ */
 export function replyTopicOf(secret: string, hasIdempotencyKey: boolean): string {
   return (hasIdempotencyKey ? REPEATABLE_PREFIX : `${REPLY_PREFIX}n`) + secret;
 }

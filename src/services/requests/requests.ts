@@ -1,6 +1,6 @@
 /**
- * Publishes requests and waits for their replies. Every process applies every reply, so a request needs no replicated state, and
- * outlasts a change of leader.
+ * Implements request-reply: publishes requests and waits for their replies. Every process applies every
+ * reply, so a request needs no replicated state and survives a leader change.
  */
 import type { Login } from "../../base/access/model.js";
 import { assertInvariant } from "../../base/errors.js";
@@ -15,7 +15,9 @@ import { RecentReplies } from "./recent-replies.js";
 import { isRepeatable } from "./reply-topic.js";
 import { correlationOf, type MatchedField, TopicReplies } from "./topic-reply.js";
 
-/** `topic` is missing for a reply under `$reply/`. */
+/**
+ * The result of a request: its reply or a failure. `topic` is omitted if the reply arrived under `$reply/`.
+ */
 export type RequestOutcome =
   | { readonly kind: "replied"; readonly reply: Reply; readonly topic?: string }
   | Failed;
@@ -24,11 +26,14 @@ export interface Caller {
   readonly login: Login | undefined;
   readonly timeoutMs: number;
   readonly field: MatchedField | null;
-  /** The topics on which the device answers, if it does not answer under `$reply/`. */
+  /** A filter for the topics on which the device replies, if it does not reply under `$reply/`. */
   readonly filter?: string | undefined;
-  /** The request is committed, or is a repeat of one that was. */
+  /** Called when the request is committed, or is recognized as a retry of a committed request. */
   published(result: Published): void;
-  /** Called once, possibly before `send` returns, unless the request is cancelled. */
+  /**
+   * Called exactly once with the outcome, unless the request is cancelled. May be called before `send`
+   * returns.
+   */
   done(outcome: RequestOutcome): void;
 }
 
@@ -36,9 +41,12 @@ type RequestBroker = Pick<Broker, "state" | "submit" | "subscribe" | "topics" | 
 
 interface Waiting {
   readonly caller: Caller;
-  /** That of the stored request, which the machine may have stretched. */
+  /** The expiry time of the stored request message, which the state machine may have extended. */
   expiresAtMs: number;
-  /** The stored request may expire later: it has not been read yet, or it may be an earlier attempt with the same key. */
+  /**
+   * Whether the stored request may expire later than `expiresAtMs`, because it has not been read back yet or
+   * may be an earlier attempt with the same idempotency key.
+   */
   mayBeOutlived: boolean;
   isCommitted: boolean;
   cancelTimer: Cancel;
@@ -69,7 +77,7 @@ export class Requests {
   readonly #broker: RequestBroker;
   readonly #clock: Clock;
   readonly #waiting = new Set<Waiting>();
-  /** By a topic under `$reply/`. The repeats of a request share it. */
+  /** The pending requests, keyed by their topic under `$reply/`. Retries of a request share one topic. */
   readonly #byTopic = new Map<string, Set<Waiting>>();
   readonly #recent: RecentReplies;
   readonly #topicReplies: TopicReplies;
@@ -85,7 +93,10 @@ export class Requests {
     return this.#waiting.size;
   }
 
-  /** `command` has one message, with a Response Topic. It gets its expiry here, and its payload is not kept. */
+  /**
+   * Publishes a request and waits for its reply. `command` must contain one message with a Response Topic.
+   * This method sets the message's expiry, and keeps no reference to its payload while waiting.
+   */
   send(command: PublishCommand, caller: Caller): Cancel {
     const [message] = command.messages;
     assertInvariant(message !== undefined, "a request has a message");
@@ -100,7 +111,8 @@ export class Requests {
       listeners: [],
     };
     this.#waiting.add(waiting);
-    // The device would carry the command out, and its reply would be refused.
+    // Reject the request if the cluster version is too old. Otherwise the device would act on the request,
+    // but its reply would be rejected.
     if (this.#broker.state.behaviour < REQUESTS_SINCE)
       this.#end(waiting, { kind: "failed", code: "upgrade_pending" });
     else
@@ -112,13 +124,16 @@ export class Requests {
     return () => void this.#forget(waiting);
   }
 
-  /** A reply of this user was applied. */
+  /** Completes the requests waiting on `topic`. Called when a reply sent by `user` has been applied. */
   replied(topic: string, reply: Reply, user: string): void {
     if (isRepeatable(topic)) this.#recent.add(topic, reply, user);
     for (const waiting of this.#byTopic.get(topic) ?? []) this.#end(waiting, { kind: "replied", reply });
   }
 
-  /** This process will apply no more replies. `reason` says why. */
+  /**
+   * Fails all pending requests because this process will receive no more replies. `reason` is included in the
+   * error.
+   */
   abandon(reason: string): void {
     const detail = `the request may have been delivered, but its reply cannot come here: ${reason}. Ask again with the same Idempotency-Key`;
     for (const waiting of [...this.#waiting])
@@ -137,7 +152,8 @@ export class Requests {
       waiting.expiresAtMs = stored?.expiresAtMs ?? waiting.expiresAtMs;
       waiting.mayBeOutlived = false;
       if (!replayed) return;
-      // The responder knows only the Response Topic of the first attempt.
+      // This is a retry, so listen on the first attempt's Response Topic, which is the only one the responder
+      // knows.
       if (stored === null) this.#end(waiting, LOST);
       else this.#listen(waiting, stored.properties, firstPosition);
     });
@@ -174,7 +190,10 @@ export class Requests {
     if (reply !== undefined) this.#end(waiting, { kind: "replied", reply });
   }
 
-  /** `no_reply` promises that the request is not delivered any more, so it waits for the expiry by the log's time too. */
+  /**
+   * Handles a request's timeout. `no_reply` guarantees that the request will not be delivered later, so this
+   * also waits until the request has expired in log time.
+   */
   #timeOut(waiting: Waiting): void {
     const leftMs = waiting.expiresAtMs - this.#broker.nowMs();
     if (leftMs > 0) waiting.cancelTimer = this.#clock.after(leftMs, () => this.#timeOut(waiting));
@@ -186,7 +205,7 @@ export class Requests {
     if (this.#forget(waiting)) waiting.caller.done(outcome);
   }
 
-  /** False if the request has ended before. */
+  /** Stops tracking a request and cancels its timer and listeners. Returns false if it had already ended. */
   #forget(waiting: Waiting): boolean {
     if (!this.#waiting.delete(waiting)) return false;
     waiting.cancelTimer();

@@ -1,4 +1,7 @@
-/** Finds the reply of a device that answers on a topic of its own, among the messages that follow the request. */
+/**
+ * Finds the reply to a request among the messages published after it, for devices that reply on their own
+ * topics.
+ */
 
 import { packed } from "../../base/codec/owned-copy.js";
 import type { FieldPath } from "../../base/fields/syntax.js";
@@ -14,7 +17,9 @@ import { FilterSet } from "../../topics/filter-set.js";
 import type { BatchEncoder, DeliveryBatch } from "../../topics/subscriber.js";
 import { fieldNameOf, ReplyFields } from "./reply-fields.js";
 
-/** A field of the request that its reply repeats. `value` comes from `fieldValueAt`. */
+/**
+ * A payload field whose value must be the same in a request and its reply. `value` comes from `fieldValueAt`.
+ */
 export interface MatchedField {
   readonly path: FieldPath;
   readonly value: string;
@@ -22,22 +27,25 @@ export interface MatchedField {
 
 export interface WantedReply {
   readonly filter: string;
-  /** The position of the request. */
+  /** The request's position in the message stream. Only later messages can be its reply. */
   readonly after: number;
-  /** After this time the request is not delivered any more. */
+  /** Returns the time after which the request is no longer delivered. */
   readonly expiresAtMs: () => number;
-  /** See `correlationOf`. */
+  /** The request's MQTT Correlation Data as a string (see `correlationOf`), or "" if it has none. */
   readonly correlation: string;
   readonly field: MatchedField | null;
 }
 
-/** The Correlation Data in a message's properties as text; "" for none. */
+/** Returns the MQTT Correlation Data in a message's properties as a string, or "" if there is none. */
 export function correlationOf(properties: Uint8Array): string {
   const { correlationData } = readMessageProperties(properties);
   return correlationData === null ? "" : packed(correlationData);
 }
 
-/** It was sent or due long before it was stored, so its place behind a request says nothing. */
+/**
+ * Returns whether a message came from a bridge's backlog or was delayed. Such a message was created long
+ * before it was stored, so being stored after a request does not make it a reply.
+ */
 function isLate({ properties }: StoredMessage): boolean {
   const { userProperties } = readMessageProperties(properties);
   return userProperties.some(([name]) => name === BACKLOG_PROPERTY || name === DUE_PROPERTY);
@@ -49,13 +57,18 @@ const keyOf = (value: string, correlation: string): string => `${value.length} $
 const NO_FIELD = "";
 
 interface IndexedBatch {
-  /** See `ReplyFields.versionOf`. */
+  /** The version of the filter's match fields when the batch was indexed (see `ReplyFields.versionOf`). */
   readonly version: number;
-  /** The first reply by field name, then by `keyOf`. */
+  /**
+   * The first candidate reply, keyed by field name and then by field value and Correlation Data (`keyOf`).
+   */
   readonly replies: ReadonlyMap<string, ReadonlyMap<string, StoredMessage>>;
 }
 
-/** Indexes a batch once for all the requests with the same reply filter, of which there may be thousands. */
+/**
+ * Indexes the candidate replies in a batch of messages. The index is built once and shared by all requests
+ * with the same reply filter, of which there may be thousands.
+ */
 class ReplyIndex implements BatchEncoder<IndexedBatch> {
   requests = 0;
   readonly #filter: string;
@@ -68,7 +81,7 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
 
   encode(messages: readonly StoredMessage[]): IndexedBatch {
     const replies = new Map<string, Map<string, StoredMessage>>();
-    // Backwards, so that the first of equal replies stays.
+    // Iterate in reverse, so that the earliest message wins when several have the same key.
     for (const message of messages.toReversed()) {
       const correlation = correlationOf(message.properties);
       const add = (name: string, value: string): void => {
@@ -85,8 +98,9 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
   }
 
   /**
-   * A message with other Correlation Data answers another request. One that names no request counts only while this one could be
-   * delivered: a device that returns later reports its state without having got the command.
+   * Returns the reply to a request from `batch`, if there is one. A message with different Correlation Data
+   * belongs to another request. A message that identifies no request is accepted only until this request
+   * expires, because a device that reconnects later reports its state without having received the request.
    */
   find(
     batch: DeliveryBatch,
@@ -106,14 +120,17 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
 export class TopicReplies {
   readonly #broker: Pick<Broker, "subscribe">;
   readonly #fields = new ReplyFields();
-  /** By reply filter. */
+  /** The reply indexes of the pending requests, keyed by reply filter. */
   readonly #indexes = new Map<string, ReplyIndex>();
 
   constructor(broker: Pick<Broker, "subscribe">) {
     this.#broker = broker;
   }
 
-  /** Calls `found` with the reply, or with `null` if that may have been removed. The caller cancels exactly once, at the latest then. */
+  /**
+   * Waits for a reply and passes it to `found`, or passes `null` if the reply may have been deleted. The
+   * caller must call the returned cancel function exactly once, at the latest when `found` is called.
+   */
   listen(wanted: WantedReply, found: (reply: StoredMessage | null) => void): Cancel {
     const { filter, field } = wanted;
     const fieldName = field === null ? NO_FIELD : fieldNameOf(field.path);
@@ -132,7 +149,8 @@ export class TopicReplies {
           if (reply !== undefined) found(reply);
           return batch.through;
         },
-        // Without a field, the message after a gap would pass for the one that is gone.
+        // Fail on a gap unless a field identifies the reply, or the next message could be mistaken for a
+        // deleted reply.
         gap: field === null ? lost : () => undefined,
         topicDeleted: lost,
         failed: lost,

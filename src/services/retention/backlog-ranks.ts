@@ -1,11 +1,15 @@
 /**
- * Ranks held messages so that the largest backlog loses first. A reader values its newest messages most, and a user its smallest
- * readers. The rank of a message is the number of bytes that its user needs in order to keep it and all that it values more. Dropping
- * the highest ranks therefore cuts the largest users to one size. A message that several users need has the lowest of their ranks.
+ * Ranks the messages that are held for readers (sessions, shared subscriptions and consumers), so that the
+ * largest backlog is trimmed first.
+ *
+ * Within a reader, newer messages have priority. Within a user, readers with smaller backlogs have priority.
+ * A message's rank is the number of bytes that its user needs to keep that message and everything with higher
+ * priority. Dropping the highest ranks therefore trims the largest users to the same size. A message needed
+ * by several users gets the lowest of their ranks.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 
-/** One filter of a session, a share or a consumer. */
+/** The messages that a session, shared subscription or consumer still needs for one of its filters. */
 export interface Need {
   readonly row: number;
   /** The reader needs the messages after this position. */
@@ -13,15 +17,24 @@ export interface Need {
 }
 
 const UNNEEDED = Number.POSITIVE_INFINITY;
-/** Backlogs within about 1% of each other count as equal, so a user with a million cells needs no sort of them. */
+/**
+ * The number of size buckets per doubling of a backlog. Backlogs within about 1% of each other share a
+ * bucket, which avoids sorting up to a million entries per user.
+ */
 const CLASSES_PER_DOUBLING = 64;
 
-/** Each array has a row of spans for each filter; see `HeldTable`. */
+/**
+ * Computes the eviction ranks of held messages. Each array is a matrix with one row per filter and one column
+ * per span (range of positions). See `HeldTable`.
+ */
 export class BacklogRanks {
   readonly #ends: readonly number[];
   readonly #bytes: Float64Array;
   readonly #ranks: Float64Array;
-  /** For the present user: the smallest backlog with which one of its readers keeps each cell, and the cells that have one. */
+  /**
+   * For the user being processed, the smallest backlog in bytes at which one of its readers keeps each matrix
+   * cell. `#needed` lists the cells that have a value.
+   */
   readonly #depths: Float64Array;
   #needed: number[] = [];
 
@@ -32,7 +45,10 @@ export class BacklogRanks {
     this.#depths = this.#ranks.slice();
   }
 
-  /** Adds the spans of a topic to a filter that matches it. All topics come before the first reader. */
+  /**
+   * Adds a topic's bytes per span to the row of a matching filter. All topics must be added before any
+   * reader.
+   */
   addTopic(row: number, spans: Float64Array): void {
     spans.forEach((bytes, span) => {
       const cell = row * spans.length + span;
@@ -40,7 +56,7 @@ export class BacklogRanks {
     });
   }
 
-  /** Adds a reader of the present user. */
+  /** Adds the backlog of one session, shared subscription or consumer of the user being processed. */
   addReader(needs: readonly Need[]): void {
     const spans = this.#ends.length;
     let depth = 0;
@@ -51,7 +67,10 @@ export class BacklogRanks {
     }
   }
 
-  /** After the last reader of a user. Messages that many of its readers need through the same filter count once. */
+  /**
+   * Computes the current user's ranks, after all its readers have been added. Messages that several of its
+   * readers need through the same filter are counted once.
+   */
   async endUser(scheduler: Scheduler): Promise<void> {
     const classOf = (cell: number): number =>
       Math.round(CLASSES_PER_DOUBLING * Math.log2(this.#depths[cell] ?? 1));
@@ -74,7 +93,10 @@ export class BacklogRanks {
     this.#needed = [];
   }
 
-  /** Lowers the ranks of a topic's spans to those of a filter that matches it. */
+  /**
+   * Sets each of a topic's ranks in `spans` to the minimum of itself and the rank in the matching filter's
+   * `row`.
+   */
   lowerTo(row: number, spans: Float64Array): void {
     spans.forEach((rank, span) => {
       spans[span] = Math.min(rank, this.#ranks[row * spans.length + span] ?? UNNEEDED);

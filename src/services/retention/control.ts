@@ -1,81 +1,102 @@
-/** What operators may ask a member about retention. */
+/** The interface through which operators query a member about retention. */
 
 import type { Retention, RetentionChange, RetentionRule } from "../../state-machine/command.js";
 import type { RULE_STATES } from "../overview/report.js";
 
-/** The retention in force for a topic, which need not exist. */
+/** The effective retention settings for a topic name. The topic does not have to exist. */
 export interface TopicRetention {
-  /** Infinity means forever. */
+  /** The maximum message age, or Infinity to keep messages forever. */
   readonly ageMs: number;
   readonly ageFrom: "topic" | "rule" | "node";
-  /** The topic's own limit on its payload bytes. */
+  /** The limit on total payload bytes that is set on the topic itself, if any. */
   readonly bytes: number | undefined;
-  /** From the rule, unless the topic has a retention of its own. */
+  /**
+   * The number of most recent messages to keep, from the matching rule. Unset if the topic has its own
+   * retention.
+   */
   readonly last: number | undefined;
-  /** The most specific rule that matches. If it has bytes, the topic counts against them instead of `nodeBytes`. */
+  /**
+   * The most specific matching rule. If it has a byte budget, the topic counts against that instead of
+   * `nodeBytes`.
+   */
   readonly rule: RetentionRule | undefined;
-  /** The other rules that match and have no effect, the most specific first. */
+  /** The other matching rules, which have no effect, ordered from most to least specific. */
   readonly overridden: readonly RetentionRule[];
-  /** `--retention-bytes` of this member. */
+  /** This member's `--retention-bytes` setting. */
   readonly nodeBytes: number;
   readonly isRefusing: boolean;
 }
 
-/** A rule with what it keeps on this member. */
+/** A retention rule, with statistics on the messages that it covers on this member. */
 export interface RuleView {
   readonly rule: RetentionRule;
   readonly state: (typeof RULE_STATES)[number];
-  /** Those with messages. */
+  /** The number of topics under the rule that have messages. */
   readonly topics: number;
   readonly messages: number;
-  /** On disk. */
+  /** The disk space used by the rule's messages. */
   readonly usedBytes: number;
-  /** The age of its oldest message; `null` without one. */
+  /** The age of the rule's oldest message, or `null` if it has no messages. */
   readonly reachMs: number | null;
-  /** How far back a full budget would reach at the rate so far; `null` without a budget or a message. */
+  /**
+   * How much history the rule's byte budget can hold at the rate so far, or `null` if it has no budget or
+   * messages.
+   */
   readonly budgetReachMs: number | null;
 }
 
-/** What a change of a rule does on this member. */
+/** The predicted effect on this member of setting or removing a retention rule. */
 export interface RetentionPreview {
   /** The rule that is replaced or removed. */
   readonly previous: RetentionRule | undefined;
-  /** The present topics for which the rule will hold, or held until its removal. */
+  /** The number of existing topics that the rule will apply to or, for a removal, applied to. */
   readonly topics: number;
-  /** The messages that those topics have now. */
+  /** The number of messages currently stored in the affected topics. */
   readonly messages: number;
-  /** Beyond what is due anyway, in any topic. `bytes` are of payloads. Messages that a session or a consumer needs go later. */
+  /**
+   * What the change would remove from all topics, beyond what is already due for removal. `bytes` counts
+   * payloads. Messages that a session or consumer still needs are removed later.
+   */
   readonly removes: { readonly topics: number; readonly messages: number; readonly bytes: number };
-  /** Whole sentences, each with its remedy. */
+  /** Warnings about the change, as complete sentences that each include a remedy. */
   readonly warnings: readonly string[];
 }
 
-/** The messages that a member keeps for a day, although its settings or the clock have made them due. */
+/**
+ * The messages that a member keeps for a 24-hour grace period after a settings change or a clock jump made
+ * them due for removal.
+ */
 export interface PostponedRemoval {
   readonly messages: number;
-  /** Of payloads. */
+  /** The total payload size of the messages. */
   readonly bytes: number;
-  /** Of running time. */
+  /** The remaining grace period, which elapses only while the node is running. */
   readonly leftMs: number;
   readonly cause: string;
 }
 
 export interface PostponedRemovals {
   readonly members: readonly (PostponedRemoval & { readonly node: string })[];
-  /** Members that are down, or of an older release. */
+  /** The members that did not respond because they are down or run an older release. */
   readonly unanswered: readonly string[];
 }
 
 export interface RetentionControl {
-  /** `--retention-age` and `--retention-bytes` of this member. */
+  /** This member's `--retention-age` and `--retention-bytes` settings. */
   readonly defaults: { readonly ageMs: number; readonly bytes: number };
   of(topic: string): TopicRetention;
-  /** In the order of their filters. */
+  /** Returns all retention rules with their statistics, sorted by filter. */
   rules(): Promise<readonly RuleView[]>;
-  /** Changes nothing. Rejects with the `JangadaError` with which the command would fail. */
+  /**
+   * Performs a dry run of a rule change. Rejects with the `JangadaError` that the real command would fail
+   * with.
+   */
   preview(change: RetentionChange): Promise<RetentionPreview>;
-  /** What that retention of its own would remove from a topic. */
+  /** Returns what would be removed from `topic` if its own retention were set to `own`. */
   previewOwn(topic: string, own: Retention): Promise<RetentionPreview["removes"]>;
-  /** Of all members. With `goAhead` they remove those messages now. */
+  /**
+   * Returns the removals that are in a grace period on any member. If `goAhead` is true, the members end the
+   * grace period and remove those messages now.
+   */
   postponed(goAhead: boolean): Promise<PostponedRemovals>;
 }

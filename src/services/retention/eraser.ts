@@ -1,6 +1,8 @@
 /**
- * Takes the payloads of deleted topics off a member's disk. The order matters: the next snapshot links the files of messages and copies
- * the state, and only a snapshot lets the log go. A step may be repeated, so after a crash the erasure simply begins again.
+ * Erases the payloads of deleted topics from a member's disk: first from the message files and the state,
+ * then from the snapshot and the log. The order matters, because a new snapshot links the message files and
+ * copies the state, and the log can only be dropped after a snapshot. Every step can be repeated, so the
+ * erasure simply restarts after a crash.
  */
 
 import * as z from "zod";
@@ -20,13 +22,16 @@ export interface ErasureLimits {
   readonly lookPeriodMs: number;
 }
 
-/** How far the members are with erasing the topics that were deleted up to an entry of the log. */
+/** The members' progress in erasing the topics that were deleted up to log index `through`. */
 export interface ErasureProgress {
   readonly through: number;
   readonly done: boolean;
-  /** `pending` says what the member is doing about it; `null` once it is done. */
+  /**
+   * The status of each member. `pending` describes what it is doing or waiting for, and is `null` once it is
+   * done.
+   */
   readonly members: readonly { readonly node: string; readonly pending: string | null }[];
-  /** Members that are down, or of an older release. */
+  /** The members that did not respond because they are down or run an older release. */
   readonly unanswered: readonly string[];
 }
 
@@ -36,13 +41,13 @@ export interface EraserOptions {
   readonly replica: Replica;
   readonly storage: Storage;
   readonly housekeeping: Pick<Housekeeping, "erase">;
-  /** Adds an entry to the log. */
+  /** Proposes an entry whose only purpose is to advance the Raft log. */
   readonly tick: () => void;
-  /** `nowMs` is the log's time. */
+  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits: ErasureLimits;
-  /** A disk error: the node must stop. */
+  /** Called on a disk error, after which the node must stop. */
   readonly onFailed: (error: Error) => void;
 }
 
@@ -57,19 +62,21 @@ const DOING = {
 
 type Obstacle = Exclude<keyof typeof DOING, "working">;
 
-/** The pause between two attempts at a step doubles from the first of these to the second. */
+/** The initial and maximum delays of the exponential backoff between attempts at an erasure step. */
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 60_000;
 
 const answer = z.object({ pending: z.string().nullable() });
 
-/** The node stops, or a peer's snapshot has replaced what was being erased. */
+/**
+ * Aborts an erasure because the node is stopping, or a peer's snapshot has replaced the data being erased.
+ */
 class Overtaken extends Error {}
 
 export class Eraser {
   readonly #options: EraserOptions;
   readonly #ask;
-  /** An operator waits for the deletions up to this entry. */
+  /** The log index up to which an operator has requested immediate erasure of deleted topics. */
   #wantedThrough = 0;
   #running: Promise<void> | null = null;
   #doing: keyof typeof DOING = "working";
@@ -97,7 +104,10 @@ export class Eraser {
     await this.#running;
   }
 
-  /** Has all members erase the deletions up to an entry of the log, by default the newest, unless they have done so. Follows a read barrier. */
+  /**
+   * Asks all members to erase the topics deleted up to log index `through` (by default the last applied
+   * index), and returns their progress. Must be called after a read barrier.
+   */
   async askAll(through?: number): Promise<ErasureProgress> {
     const { replica } = this.#options;
     if (through !== undefined && through > replica.appliedIndex)
@@ -150,7 +160,7 @@ export class Eraser {
         return step.obstacle ?? null;
       });
     } while (after < through);
-    // The other half is for the log.
+    // Rewrite the state store using at most half of the free disk space, leaving the rest for the Raft log.
     await until(() => replica.renewState(storage.space.freeBytes() / 2, isWanted));
     const stale = storage.snapshots.latest();
     const dropLog = await storage.log.retireFiles?.();
@@ -159,7 +169,8 @@ export class Eraser {
       const isRenewed = newest !== null && newest !== stale && newest.meta.index <= replica.durableIndex;
       if ((await dropLog?.()) !== false && isRenewed)
         return (await storage.snapshots.hasOthers?.()) ? "busy" : null;
-      // A file that has entries which were never committed stays until the log has grown past them.
+      // Advance the log, because a file with entries that were never committed stays until the log has grown
+      // past them.
       tick();
       raft.cutLog();
       return "log";

@@ -1,4 +1,7 @@
-/** A replica's periodic work: checkpoints, and retention with its rewrites. Rounds of the same kind never overlap. */
+/**
+ * A replica's periodic maintenance: checkpoints, retention, and the file rewrites that reclaim space. Two
+ * rounds of the same kind never overlap.
+ */
 
 import { asError } from "../../../common/errors.js";
 import { asJob } from "../../../common/job-notes.js";
@@ -25,20 +28,23 @@ import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
 
 /** Messages that one round of retention removed although sessions still needed them. */
 export interface SessionLoss {
-  /** An upper bound. */
+  /** An upper bound on the number of messages that sessions lost. */
   readonly messages: number;
   readonly topics: number;
-  /** Affected sessions; shares are not counted. */
+  /** The number of affected sessions, excluding shared subscriptions. */
   readonly sessions: number;
 }
 
 export interface HousekeepingOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
   readonly store: Pick<MessageStore, "retain" | "rewrite" | "erase" | "wantsRound" | "held" | "bytes">;
-  /** `nowMs` is the log's time. */
+  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
   readonly clock: Clock;
   readonly checkpointPeriodMs: number;
-  /** Under traffic a checkpoint waits until one of these is reached; see `limits`. */
+  /**
+   * The thresholds that trigger a checkpoint while there is traffic. Reaching any one is enough. See
+   * `limits`.
+   */
   readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
   readonly retentionPeriodMs: number;
   readonly rules: Pick<
@@ -48,30 +54,42 @@ export interface HousekeepingOptions {
   readonly postponement: Pick<Postponement, "review" | "wantsRound" | "notice">;
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
-  /** See `RewritePolicy.onDamaged`. */
+  /** Called when a rewrite finds a corrupt file. See `RewritePolicy.onDamaged`. */
   readonly onDamaged?: (error: Error) => void;
-  /** The bytes that a periodic round may write; no limit by default. */
+  /** Returns the number of bytes that a periodic retention round may write. Unlimited by default. */
   readonly roomBytes?: () => number;
-  /** Whether a full disk calls for frequent rounds that take small gains too. */
+  /**
+   * Returns whether a full disk requires frequent retention rounds that reclaim even small amounts of space.
+   */
   readonly isEager?: () => boolean;
-  /** Whether this node's disk is short of room: a checkpoint then comes every period, so that it stays small. */
+  /**
+   * Returns whether this node is low on disk space. If so, a checkpoint is written every period to keep each
+   * small.
+   */
   readonly isTight?: () => boolean;
-  /** A round of retention may have trimmed messages. */
+  /** Called after each retention round, which may have removed messages. */
   readonly onRetained?: () => void;
-  /** A disk error: the node must stop. */
+  /** Called on a disk error, after which the node must stop. */
   readonly onFailed: (error: Error) => void;
 }
 
-/** After this many checkpoint periods without an envelope, the timer runs once in as many: a disk may still fill. */
+/**
+ * The number of checkpoint periods without an applied entry after which the node counts as idle. The timer
+ * then fires only once per this many periods. It does not stop, because the disk may still fill up.
+ */
 const IDLE_PERIODS = 4;
-/** On a busy node a round mostly waits for its turns. A rest in proportion would let the disk fill, and full budgets refuse, for minutes. */
+/**
+ * The maximum pause between retention rounds. The pause is proportional to a round's duration, which on a
+ * busy node is mostly time spent yielding. Without this cap, the disk could fill and full budgets could
+ * reject messages for minutes.
+ */
 const REST_MS_MAX = 30_000;
 
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
   #retainNotBeforeMs = 0;
   readonly #removals = new EarlyRemovals();
-  /** The end of the queued rounds of retention. */
+  /** A promise that resolves when all queued retention rounds have finished. New rounds are chained to it. */
   #rounds: Promise<unknown> = Promise.resolve();
   #timer: RestingTimer | null = null;
   #cancelRounds: Cancel = () => undefined;
@@ -84,7 +102,10 @@ export class Housekeeping {
     this.#options = options;
   }
 
-  /** Begins; retention runs once at once, so that a node that was down for long shows nothing that is too old. */
+  /**
+   * Starts periodic maintenance. Retention runs once immediately, so that a node does not serve expired
+   * messages after a long downtime.
+   */
   async start(): Promise<void> {
     const { clock, store, rules, postponement, checkpointPeriodMs, retentionPeriodMs } = this.#options;
     await this.#inTurn(() => this.#retain(true));
@@ -108,7 +129,10 @@ export class Housekeeping {
     });
   }
 
-  /** Called after each envelope, which the next checkpoint has to store. */
+  /**
+   * Marks the node as active. Called after each applied batch of commands, which the next checkpoint must
+   * persist.
+   */
   applied(): void {
     this.#idlePeriods = 0;
     this.#timer?.wake();
@@ -129,13 +153,19 @@ export class Housekeeping {
     return { held: store.held, early, latest, postponed: postponement.notice };
   }
 
-  /** In place of `start`, for a check: decides on a postponement as a start does, and counts what is removed despite it. */
+  /**
+   * A dry run that is used instead of `start`. Decides on a retention grace period as startup would, and
+   * returns what would be removed despite it.
+   */
   async preview(): Promise<RetentionPreview["removes"] | null> {
     await this.#review();
     return this.#options.rules.due(this.#holders().policy);
   }
 
-  /** Runs a round now that takes small gains too and writes about `roomBytes` at most. Rejects with a disk error. */
+  /**
+   * Runs a retention round now that reclaims even small amounts of space, writing at most about `roomBytes`.
+   * Rejects on a disk error.
+   */
   reclaim(roomBytes: number): Promise<RewriteOutcome> {
     return this.#inTurn(async () => {
       const { store } = this.#options;
@@ -147,7 +177,10 @@ export class Housekeeping {
     });
   }
 
-  /** One step of an erasure, between two rounds. */
+  /**
+   * Runs one step of erasing deleted topics from the message files, never concurrently with a retention
+   * round.
+   */
   erase(erasure: Erasure): Promise<ErasureStep> {
     const { store, roomBytes } = this.#options;
     return this.#inTurn(async () => {
@@ -156,7 +189,10 @@ export class Housekeeping {
     });
   }
 
-  /** The log holds everything, so a checkpoint only shortens a restart. It costs least when the traffic has ended. */
+  /**
+   * Returns whether to write a checkpoint now. The log already makes all data durable, so a checkpoint only
+   * speeds up a restart, and it is cheapest once traffic has stopped.
+   */
   #isCheckpointDue(): boolean {
     const { replica, clock, checkpointAt, isTight } = this.#options;
     return (
@@ -245,7 +281,10 @@ export class Housekeeping {
     onSessionLoss({ messages: lostMessages, topics: lost.size, sessions: needed.sessionsThatLose(lost) });
   }
 
-  /** What sessions, shares and consumers need, for one round or survey. */
+  /**
+   * Builds the policy that protects the messages still needed by sessions, shared subscriptions and
+   * consumers. It is valid for one retention round or dry run.
+   */
   #holders(): {
     readonly needed: NeededMessages;
     readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld">;
@@ -262,32 +301,48 @@ export class Housekeeping {
   }
 }
 
-/** Messages that `--retention-bytes` or a budget removed before their topic's limits did, and their payload bytes. */
+/**
+ * The number and payload size of the messages that were evicted by `--retention-bytes` or a rule's budget
+ * while still within their topic's retention limits.
+ */
 interface EarlyCount {
   readonly messages: number;
   readonly bytes: number;
 }
 
 export interface EarlyTopic extends EarlyRemoval {
-  /** The log's time. */
+  /** When the messages were removed, in log time. */
   readonly atMs: number;
 }
 
-/** Why this node's messages take their room, and which were removed ahead of time. */
+/** Reports why this node's messages are still on disk, and which messages were evicted early. */
 export interface RetentionReport {
   readonly held: HeldBytes;
-  /** Since the start, by whose retention was cut short. */
+  /**
+   * The early evictions since startup, grouped by whose retention was cut short: the node's, a topic's or a
+   * rule's.
+   */
   readonly early: Readonly<Record<EarlyLoss["retention"], EarlyCount>>;
-  /** The latest removal by `--retention-bytes` from each of a few topics: protected ones first, then the newest. */
+  /**
+   * The latest eviction by `--retention-bytes` for a few topics. Topics with their own retention or rule
+   * (`isProtected`) come first, then the most recent.
+   */
   readonly latest: readonly EarlyTopic[];
   readonly postponed: PostponedRemoval | null;
 }
 
-/** One round's early removals from ordinary topics, from protected ones, or from those in the budget of a rule. */
+/**
+ * The messages that one retention round evicted early from one class of topics: those with the node's
+ * retention ("node"), with their own retention or a rule without a budget ("topic"), or in a rule's budget
+ * ("rule").
+ */
 export interface EarlyLoss extends EarlyCount {
   readonly retention: "node" | "topic" | "rule";
   readonly topics: number;
-  /** The topics that lost most. Eviction takes from the largest, so these have filled the limit. */
+  /**
+   * The topics that lost the most bytes. Eviction starts with the largest topics, so these also filled the
+   * limit.
+   */
   readonly names: readonly string[];
 }
 
@@ -299,7 +354,7 @@ class EarlyRemovals {
   };
   latest: readonly EarlyTopic[] = [];
 
-  /** Counts one round's removals and returns their sums. */
+  /** Records one retention round's early evictions and returns their totals per kind of retention. */
   add(removals: readonly EarlyRemoval[], atMs: number): EarlyLoss[] {
     return (["node", "topic", "rule"] as const).flatMap((retention) => {
       const part = removals.filter((removal) => retentionOf(removal) === retention);

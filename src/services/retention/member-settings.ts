@@ -31,7 +31,7 @@ const REMEDY =
 export class MemberSettings implements Service {
   readonly #options: MemberSettingsOptions;
   readonly #askMembers;
-  /** For each setting in which the members differ: its flag, and a sentence with each member's value. */
+  /** Maps the flag of each setting that differs between members to a sentence listing each member's value. */
   #differences = new Map<string, string>();
   #cancel: Cancel = () => undefined;
 
@@ -42,7 +42,10 @@ export class MemberSettings implements Service {
     );
   }
 
-  /** The settings in effect. They change only when the node joins its cluster, before it has any messages. */
+  /**
+   * Returns the effective retention settings. They change only when the node joins its cluster, before it has
+   * any messages.
+   */
   current(): RetentionSettings {
     const { config, directory } = this.#options;
     const value = (key: RetentionKey): number =>
@@ -67,7 +70,10 @@ export class MemberSettings implements Service {
     this.#cancel();
   }
 
-  /** Every member sees the same differences, so only the one that serves the overview reports them. */
+  /**
+   * Returns a problem for each retention setting that differs between members. All members see the same
+   * differences, so only the member serving the overview reports them.
+   */
   overview(): { readonly problems: Problem[] } {
     const common = { kind: "settings_differ", severity: "warning", node: null, remedy: REMEDY } as const;
     return {

@@ -1,7 +1,7 @@
 /**
- * Finds the messages that retention would remove but kept sessions, shares or consumers still need. Sessions are scanned once a
- * round, a few each turn. Only consumers need QoS 0 messages,
- * and subscriptions with QoS 0 need nothing.
+ * Finds the messages that retention would remove but that persistent sessions, shared subscriptions or
+ * consumers still need. Sessions are scanned once per round, a few per event loop turn. Only consumers need
+ * QoS 0 messages, and QoS 0 subscriptions need no messages at all.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
@@ -17,21 +17,21 @@ type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;
 
 const SESSIONS_PER_PAGE = 256;
 
-/** The session number that stands for a share or a consumer. */
+/** The placeholder session number for a cursor that belongs to a shared subscription or a consumer. */
 const SHARE = 0;
 
-/** A session, or the cursors of one share or consumer. */
+/** The owner of a backlog: a session, or the cursors of one shared subscription or consumer. */
 type Reader = Session | { readonly cursors: BacklogCursor[]; readonly index: CursorIndex };
 
 /** The sessions that need messages of one topic or filter. Optimised for a single session. */
 class SessionCursors {
   /** The lowest cursor of these sessions. */
   above: number;
-  /** Its place in `BacklogRanks`; -1 if it keeps no bytes. */
+  /** The row of this topic or filter in `BacklogRanks`, or -1 if no bytes are held for it. */
   row = -1;
   readonly #first: number;
   readonly #firstAbove: number;
-  /** Further sessions, as flat pairs of number and cursor. */
+  /** The sessions after the first, as a flat array of alternating session numbers and cursors. */
   #others: number[] | null = null;
 
   constructor(session: number, above: number) {
@@ -46,7 +46,7 @@ class SessionCursors {
     else this.#others.push(session, above);
   }
 
-  /** The sessions that need something at or below a position. */
+  /** Yields the numbers of the sessions that still need a message at or before `position`. */
   *sessionsBelow(position: number): Iterable<number> {
     if (this.#firstAbove < position && this.#first !== SHARE) yield this.#first;
     const others = this.#others ?? [];
@@ -57,7 +57,7 @@ class SessionCursors {
   }
 }
 
-/** The cursors of one kind of reader. A key is the id of a topic, or a filter with wildcards. */
+/** An index of the cursors of either sessions or consumers, keyed by topic id or by wildcard filter. */
 class CursorIndex {
   readonly byKey = new Map<number | string, SessionCursors>();
   readonly #wildcards = new TopicTrie<SessionCursors>();
@@ -81,28 +81,34 @@ class CursorIndex {
   }
 }
 
-/** For one round of retention. */
+/** Determines which messages are still needed by subscribers. An instance serves a single retention round. */
 export class NeededMessages {
   readonly #machine: () => Source;
   readonly #scheduler: Scheduler;
   #wouldGo: ReadonlyMap<number, number> = new Map();
   /** The highest position that retention would remove. */
   #through = 0;
-  /** Sessions and shares need the messages of QoS 1 and 2. Consumers need all. */
+  /**
+   * The cursors of sessions and shared subscriptions, which need only QoS 1 and 2 messages. Consumers are
+   * indexed separately because they need all messages.
+   */
   readonly #ofSessions = new CursorIndex();
   readonly #ofConsumers = new CursorIndex();
-  /** See `HeldTable.qos0Topics`. */
+  /** The ids of the topics whose held messages all have QoS 0. See `HeldTable.qos0Topics`. */
   #qos0Topics: ReadonlySet<number> | undefined;
-  /** Caches `above` by QoS and topic. */
+  /** Caches the results of `above`, indexed by QoS and then by topic id. */
   readonly #aboves = [new Map<number, number>(), new Map<number, number>()] as const;
 
-  /** `machine` is a getter because a snapshot replaces the machine. */
+  /** `machine` is a function because installing a snapshot replaces the state machine instance. */
   constructor(machine: () => Source, scheduler: Scheduler) {
     this.#machine = machine;
     this.#scheduler = scheduler;
   }
 
-  /** Must be called once, first. `wouldGo` maps topics to the position up to which retention would remove messages. */
+  /**
+   * Collects the cursors of all subscribers. Must be called once, before any other method. `wouldGo` maps
+   * each topic id to the position up to which retention would remove messages.
+   */
   async gather(wouldGo: ReadonlyMap<number, number>): Promise<void> {
     this.#wouldGo = wouldGo;
     for (const position of wouldGo.values()) this.#through = Math.max(this.#through, position);
@@ -115,7 +121,10 @@ export class NeededMessages {
     );
   }
 
-  /** See `HoldAbove`. It may also be Infinity if retention would remove no needed message. */
+  /**
+   * Returns the position after which a topic's messages are still needed (see `HoldAbove`). May return
+   * Infinity if retention would not remove any needed message.
+   */
   above(topicId: number, qos: 0 | 1 = 1): number {
     let above = this.#aboves[qos].get(topicId);
     if (above === undefined) {
@@ -126,7 +135,7 @@ export class NeededMessages {
     return above;
   }
 
-  /** How many sessions need something of these topics up to these positions. */
+  /** Returns the number of sessions that lose messages, given the last removed position for each topic id. */
   sessionsThatLose(lost: ReadonlyMap<number, number>): number {
     const through = new Map<SessionCursors, number>();
     for (const [topicId, position] of lost) {
@@ -141,7 +150,10 @@ export class NeededMessages {
     return sessions.size;
   }
 
-  /** See `RetentionPolicy.rankHeld`, and backlog-ranks.ts. */
+  /**
+   * Ranks the held messages so that the largest backlogs are evicted first. See `RetentionPolicy.rankHeld`
+   * and backlog-ranks.ts.
+   */
   async rank({ topicIds, ends, bytes, qos0Topics }: HeldTable): Promise<Float64Array> {
     this.#qos0Topics = qos0Topics;
     const eachMatch = async (
@@ -182,7 +194,7 @@ export class NeededMessages {
       else readers.push(reader);
     };
     await this.#eachSession((session) => session.isKept && add(session.login.user, session));
-    // The cursors of one reader come together.
+    // Group the cursors by reader, relying on each reader's cursors being consecutive.
     let cursors: BacklogCursor[] = [];
     for (const [cursor, index] of this.#otherCursors()) {
       if (cursors[0]?.reader === cursor.reader) cursors.push(cursor);
@@ -213,7 +225,7 @@ export class NeededMessages {
     for (const cursor of this.#machine().consumers.cursors()) yield [cursor, this.#ofConsumers];
   }
 
-  /** Visits the sessions whose cursors are below a message that would go. */
+  /** Visits each session whose cursor is before the last position that retention would remove. */
   async #eachSession(visit: (session: Session) => unknown): Promise<void> {
     for (let after: number | undefined = 0; after !== undefined; ) {
       const page: readonly Session[] = this.#machine().sessions.page(after, SESSIONS_PER_PAGE);
@@ -239,7 +251,7 @@ export class NeededMessages {
   }
 }
 
-/** Visits each filter by which a session needs messages, with the position after which it needs them. */
+/** Visits each filter for which a session needs messages, with the position after which it needs them. */
 function eachFilter(
   { live, subscriptions, passes }: Session,
   visit: (filter: string, above: number) => void,
@@ -260,7 +272,10 @@ function lowestCursor({ live, passes }: Session): number {
   return passes.reduce((lowest, pass) => Math.min(lowest, cursorInPast(pass)), live.through);
 }
 
-/** Infinity for a pass that needs no stored messages. */
+/**
+ * Returns the position after which a session's history replay still needs stored messages, or Infinity if the
+ * pass needs none.
+ */
 function cursorInPast({ pastAfter = Number.POSITIVE_INFINITY, through }: RetainedPass): number {
   return Math.max(pastAfter, through);
 }

@@ -1,4 +1,7 @@
-/** Each member postpones removals on its own disk. An operator has to ask them all. */
+/**
+ * Queries the retention grace periods of all members. Each member manages the grace period for its own disk,
+ * so an operator's request must go to all of them.
+ */
 
 import * as z from "zod";
 import type { RaftNode } from "../../../cluster/node.js";
@@ -12,7 +15,10 @@ const answer = z.object({
     .nullable(),
 });
 
-/** The function that it returns gives what the members postpone, and with `goAhead` ends that. */
+/**
+ * Returns a function that lists each member's postponed removal and, if `goAhead` is true, ends the grace
+ * periods.
+ */
 export function postponedByMembers(
   nodeId: string,
   raft: Pick<RaftNode, "calls" | "peers">,

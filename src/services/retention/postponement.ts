@@ -1,6 +1,7 @@
 /**
- * A way back from one wrong start. Where stricter settings or a leap of the log's time would remove many messages, retention goes on
- * for a day as if neither had happened. Rules and topics are replicated, and changing them is never postponed.
+ * A grace period that protects against starting a node with wrong settings or a wrong clock. If stricter
+ * settings or a jump in log time would remove many messages, retention continues for 24 hours as if neither
+ * had happened. Changes to rules and topics are replicated and get no grace period.
  */
 
 import * as z from "zod";
@@ -14,16 +15,28 @@ import { POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
 const HOUR_MS = 3_600_000;
 const POSTPONED_MS = 24 * HOUR_MS;
-/** A long weekend. A clock that is ahead by less cannot be told from a machine that was switched off. */
+/**
+ * The largest jump in time that counts as normal downtime, such as a long weekend. A clock that is ahead by
+ * less is indistinguishable from a machine that was switched off.
+ */
 const ORDINARY_DOWNTIME_MS = 96 * HOUR_MS;
-/** Counted for each start, so that a node which crashes before its second round still gets to the end of the day. */
+/**
+ * The time deducted from the grace period on each startup, so that the period still ends on a node that keeps
+ * crashing before its second retention round.
+ */
 const START_MS = 1_000;
-/** Of the messages of the topics that lose any, or of the age. */
+/**
+ * The threshold for a grace period: the fraction of the affected topics' messages that would be removed, or
+ * the fraction by which the retention age was lowered.
+ */
 const MUCH = 1 / 10;
-/** A node that stops may leave messages that have been due for this long, and files that exceed its limit by this factor. */
+/**
+ * How far a stopped node's data may normally exceed its retention limits: messages may be overdue by `ms`,
+ * and files may exceed the size limit by the factor `bytes`.
+ */
 const OVERDUE = { ms: 60_000, bytes: 1.25 };
 
-/** `--retention-age`, `--retention-bytes` and `--session-backlog-bytes`. */
+/** The schema for the values of `--retention-age`, `--retention-bytes` and `--session-backlog-bytes`. */
 const settings = z.object({ ageMs: z.number(), bytes: z.number(), heldBytes: z.number() });
 type Settings = z.infer<typeof settings>;
 const FLAGS = { ageMs: "--retention-age", bytes: "--retention-bytes", heldBytes: "--session-backlog-bytes" };
@@ -31,47 +44,72 @@ const KEYS = settings.keyof().options;
 
 const noteShape = z.object({
   version: z.literal(1),
-  /** The log's time that this member has seen, give or take an hour. */
+  /** The latest log time that this member has seen, accurate to an hour. */
   timeMs: z.number(),
-  /** The settings under which the stored messages were kept. */
+  /** The previous retention settings, under which the stored messages were kept. */
   earlier: settings,
-  /** Data of an older release, or from a backup, has no note. `earlier` is then a guess, and this the log's time of that data. */
+  /**
+   * Set to the log time of the stored data if `earlier` had to be guessed. That happens for data from an
+   * older release or a backup, which has no saved settings.
+   */
   guessedAtMs: z.number().nullable(),
-  /** An operator restores a backup for its messages, so the time since then is no ordinary downtime. */
+  /**
+   * Whether the data was restored from a backup. The time since the backup then does not count as normal
+   * downtime, because the operator restored it to get its messages back.
+   */
   isRestored: z.boolean(),
-  /** It stays after the calendar has taken it back, in case the clock goes wrong again. */
+  /**
+   * The detected forward jump in log time. It is kept after the clock is corrected, in case the clock jumps
+   * again.
+   */
   leap: z.object({ fromMs: z.number(), toMs: z.number() }).nullable(),
-  /** The strictest settings that this day was granted for, and the messages that it first saved. */
+  /**
+   * The strictest settings that the current grace period covers. `messages` is the number of messages that
+   * the grace period initially protected.
+   */
   granted: settings,
   messages: z.number(),
-  /** Running time, because neither a wrong clock nor a weekend may use up the day. */
+  /**
+   * The elapsed part of the grace period. Only running time counts, so a wrong clock or downtime cannot use
+   * it up.
+   */
   spentMs: z.number(),
 });
 type Note = z.infer<typeof noteShape>;
 
-/** What a round of retention goes by, apart from rules and topics. */
+/** The node-wide limits that a retention round applies, in addition to the rules and per-topic settings. */
 export interface Terms extends Settings {
   readonly cutoffOf: (ageMs: number) => number;
 }
 
-/** What stricter terms remove beyond the others. `ofMessages` are all those of the topics that lose any. */
+/**
+ * The additional messages that stricter retention limits would remove. `ofMessages` is the total number of
+ * messages in the affected topics.
+ */
 export interface Excess {
   readonly messages: number;
   readonly bytes: number;
   readonly ofMessages: number;
 }
 
-/** `null` if the store cannot tell now. */
+/**
+ * Computes what `strict` limits would remove beyond `lenient` ones. Resolves with `null` if the store cannot
+ * determine that now.
+ */
 type Compare = (strict: Terms, lenient: Terms) => Promise<Excess | null>;
 
 export interface PostponementOptions {
   readonly settings: Settings;
   readonly directory: Pick<DataDirectory, "restoredFrom" | "retentionNote" | "keepRetentionNote">;
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a function because installing a snapshot replaces the
+   * instance.
+   */
   readonly machine: () => Pick<Machine, "timeMs" | "calendar">;
   /**
-   * The log's time up to which this member is known to have all changes. Messages age only by this time, or a member that is cut
-   * off would go on removing what a newer rule keeps.
+   * Returns the log time up to which this member is known to have all changes. Message age is measured
+   * against this time, because a partitioned member would otherwise keep removing messages that a newer rule
+   * preserves.
    */
   readonly currentAtMs: () => number;
   readonly storedBytes: () => number;
@@ -81,7 +119,10 @@ export interface PostponementOptions {
 }
 
 export class Postponement {
-  /** An operator has said to go ahead, and no round has run since. */
+  /**
+   * Whether a retention round should run soon, because an operator ended the grace period since the last
+   * round.
+   */
   wantsRound = false;
   readonly #options: PostponementOptions;
   readonly #note: Note;
@@ -105,7 +146,9 @@ export class Postponement {
     this.#savedText = directory.retentionNote;
   }
 
-  /** To be called when the stores are open, before the first entry is applied. */
+  /**
+   * Initializes the grace period. Call this after opening the stores and before applying the first log entry.
+   */
   async open(): Promise<void> {
     const { settings: now, machine, storedBytes } = this.#options;
     const note = this.#note;
@@ -122,14 +165,17 @@ export class Postponement {
       note.isRestored = this.#options.directory.restoredFrom !== "";
     }
     this.saw(timeMs);
-    // Another slip gets a day of its own.
+    // Restart the 24-hour grace period if a retention limit was lowered again.
     if (KEYS.some((key) => now[key] < note.granted[key])) note.spentMs = 0;
     note.granted = each(Math.min, note.granted, now);
     if (this.isLenient) note.spentMs += START_MS;
     if (timeMs > 0) await this.#save();
   }
 
-  /** Takes each time that the log reaches. A member that catches up with a cluster which went on running sees no leap. */
+  /**
+   * Detects jumps in log time, and must be called with each new log time. A member that catches up with a
+   * cluster that kept running sees no jump.
+   */
   saw(timeMs: number): void {
     const note = this.#note;
     if (this.#seenMs > 0 && timeMs - this.#seenMs > this.#ordinaryMs) {
@@ -139,7 +185,7 @@ export class Postponement {
     this.#seenMs = Math.max(this.#seenMs, timeMs);
   }
 
-  /** Retention is more lenient than the settings and the clock ask for. */
+  /** Whether retention currently keeps more than the settings and the clock would allow. */
   get isLenient(): boolean {
     return this.#leap() !== null || this.#lowered().length > 0;
   }
@@ -150,7 +196,7 @@ export class Postponement {
     return { messages, bytes, leftMs: Math.max(0, POSTPONED_MS - this.#note.spentMs), cause: this.#cause() };
   }
 
-  /** For a round that begins now. */
+  /** Returns the limits for a retention round that starts now, relaxed if a grace period is active. */
   terms(): Terms {
     const nowMs = this.#options.currentAtMs();
     this.saw(nowMs);
@@ -166,7 +212,7 @@ export class Postponement {
     };
   }
 
-  /** Called before each round. */
+  /** Starts, continues or ends the grace period, and saves its state. Called before each retention round. */
   async review(compare: Compare): Promise<void> {
     const { clock, currentAtMs } = this.#options;
     const monotonicMs = clock.monotonicMs();
@@ -179,12 +225,12 @@ export class Postponement {
     const { leap } = this.#note;
     const nowMs = currentAtMs();
     const excess = this.isLenient ? await compare(this.#strict(nowMs), this.terms()) : null;
-    // The answer says nothing of a leap that has come meanwhile.
+    // Ignore the comparison if the time jumped while it was running, since it does not reflect that jump.
     if (leap === this.#note.leap) this.#decide(excess);
     await this.#save();
   }
 
-  /** Gives what was postponed. */
+  /** Ends the grace period at an operator's request, and returns the removal that was postponed, if any. */
   async goAhead(): Promise<PostponedRemoval | null> {
     const { notice } = this;
     if (notice !== null)
@@ -195,7 +241,11 @@ export class Postponement {
     return notice;
   }
 
-  /** Settings that leave long-due messages in the data as it was found are not those under which it was written. */
+  /**
+   * Checks the guess that the data was written under more lenient settings. The guess stands if, under the
+   * current settings, many messages would have been long overdue when the data was last written. Otherwise it
+   * is dropped.
+   */
   async #checkGuess(compare: Compare): Promise<void> {
     const note = this.#note;
     if (note.guessedAtMs === null || this.#isGuessChecked) return;
@@ -230,7 +280,10 @@ export class Postponement {
     }
   }
 
-  /** New messages must not make the old ones look few, so those that were first saved count too. */
+  /**
+   * Returns whether a removal is large enough for a grace period. It is also compared with the number of
+   * messages initially protected, so that newly published messages cannot make it look small.
+   */
   #isMuch({ messages, ofMessages }: Excess): boolean {
     const { earlier, guessedAtMs, messages: saved } = this.#note;
     const isFarShorter = guessedAtMs === null && this.#options.settings.ageMs < (1 - MUCH) * earlier.ageMs;
@@ -260,7 +313,10 @@ export class Postponement {
     return { ...now, cutoffOf: (ageMs) => machine().calendar.cutoffOf(nowMs, ageMs) };
   }
 
-  /** `null` too while the dates say that no such time has passed. */
+  /**
+   * Returns the recorded jump in log time. Returns `null` if there is none, or if the wall-clock dates show
+   * that the time did not really pass.
+   */
   #leap(): Note["leap"] {
     const { leap } = this.#note;
     if (leap === null) return null;
@@ -287,7 +343,10 @@ export class Postponement {
     return causes.join("; ");
   }
 
-  /** Never rejects: a full disk must not stop the retention that frees it. The next round tries again. */
+  /**
+   * Saves the grace period's state to disk. Never rejects, because a full disk must not stop the retention
+   * that would free space. The next round retries.
+   */
   #save(): Promise<void> {
     const { directory, logger } = this.#options;
     this.#saving = this.#saving.then(async () => {
@@ -312,7 +371,9 @@ function each(pick: (one: number, other: number) => number, one: Settings, other
   return { ageMs: of("ageMs"), bytes: of("bytes"), heldBytes: of("heldBytes") };
 }
 
-/** A note that cannot be read is as good as none. */
+/**
+ * Parses the saved state of the grace period. Returns `null` for invalid text, as if nothing had been saved.
+ */
 function parsed(text: string): Note | null {
   try {
     return noteShape.parse(JSON.parse(text));

@@ -1,4 +1,4 @@
-/** Retention in the overview: the rows of its rules, and its problems. Pure. */
+/** Pure functions that build the retention part of the overview: a row per rule, and the problems. */
 
 import { formatBytes, formatSpan } from "../../../common/format.js";
 import { HOUR_MS, problem, whole } from "../overview/problems.js";
@@ -8,7 +8,10 @@ import type { PostponedRemoval, RuleView } from "./control.js";
 import type { EarlyTopic } from "./housekeeping.js";
 import { type Overbooked, POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
-/** A cluster may have a rule for each tenant. The rows show the state of all. */
+/**
+ * The maximum number of rules reported as problems, since a cluster may have a rule per tenant. The
+ * overview's rows still show the state of every rule.
+ */
 const RULES_NAMED_MAX = 10;
 const MORE_BYTES = "Give the rule more bytes with `jangada retention set`";
 
@@ -29,7 +32,10 @@ export function ruleRows(views: readonly RuleView[]): RuleRow[] {
   );
 }
 
-/** A rule without a budget is cut short by `--retention-bytes`, which is a problem of its own. */
+/**
+ * Returns the problems of retention rules that have a byte budget. Rules without a budget are limited by
+ * `--retention-bytes`, which is reported separately.
+ */
 export function ruleProblems(
   views: readonly RuleView[],
   evictedTopics: (rule: RuleView["rule"]) => readonly string[] = () => [],
@@ -79,7 +85,10 @@ export function overbookedProblem({ node, neededBytes, roomBytes }: Overbooked):
   });
 }
 
-/** The names of topics stay out of the text, because a user may not be allowed to see them. */
+/**
+ * Yields problems for messages that were evicted early or lost to subscribers in the last hour. The text
+ * omits topic names, because the viewer may not be allowed to see them.
+ */
 export function* removalProblems(
   node: string,
   { latest, lost, nowMs }: { latest: readonly EarlyTopic[]; lost: number; nowMs: number },

@@ -1,15 +1,23 @@
-/** Judges a retention rule by its figures, and words the warnings about a change. Pure. */
+/**
+ * Pure functions that evaluate a retention rule from its statistics and produce warnings about a rule change.
+ */
 
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
 import type { RetentionRule } from "../../state-machine/command.js";
 import type { RuleFigures } from "../../store/message-store.js";
 import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js";
 
-/** A forecast counts from this part of a budget on. Before that, the newest messages weigh too much, because they are not packed yet. */
+/**
+ * The budget usage ratio from which a forecast is trusted. Below it, the newest messages skew the forecast
+ * because they are not compressed yet.
+ */
 const FORECAST_FROM = 0.5;
-/** A rule without an age fills sooner or later, so it is reported only from this part on. */
+/**
+ * The budget usage ratio from which a rule without an age limit is reported as filling. It is high because
+ * such a rule always fills eventually.
+ */
 const NEARLY_FULL = 0.8;
-/** Messages of a shorter time say nothing about a rate. */
+/** The minimum time that a rule's messages must span for their rate to be meaningful. */
 const RATE_SPAN_MS_MIN = 60_000;
 
 export interface RuleFacts {
@@ -19,27 +27,33 @@ export interface RuleFacts {
   readonly isCutShort: boolean;
 }
 
-/** A member whose disk cannot hold all budgets and the node's limit. */
+/** A member whose disk is too small for all retention budgets plus `--retention-bytes`. */
 export interface Overbooked {
   readonly node: string;
   readonly neededBytes: number;
   readonly roomBytes: number;
 }
 
-/** Counts of the present topics that the filter of a change matches. */
+/** Counts the existing topics that match the filter of a changed retention rule, by how they are affected. */
 export interface Matched {
-  /** The rule is their most specific one. */
+  /** The number of topics for which the changed rule is the most specific match. */
   ruled: number;
   withOwn: number;
-  /** A more specific rule holds. */
+  /** The number of topics to which a more specific rule applies instead. */
   overridden: number;
-  /** They leave a refusing rule for one that removes. */
+  /**
+   * The number of topics that move from a rule that rejects new messages when full to one that drops old
+   * messages.
+   */
   exposed: number;
-  /** They are left with the node's retention. */
+  /** The number of topics that fall back to the node's default retention. */
   unruled: number;
 }
 
-/** A rule with only a dropping budget asks for nothing that a full budget would break. */
+/**
+ * Returns whether evicting messages from a full budget would violate the rule. It would not if the rule
+ * specifies only a budget that drops old messages.
+ */
 export function asksForMore({ ageMs, last, whenFull }: RetentionRule): boolean {
   return ageMs !== undefined || last !== undefined || whenFull === "refuse";
 }

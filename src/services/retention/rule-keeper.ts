@@ -1,6 +1,7 @@
 /**
- * Joins the replicated retention rules to this member's store: it gives each round its limits, keeps the figures, answers operators,
- * and on the leader tells the machine how full the refusing budgets are.
+ * Applies the replicated retention rules to this member's store. Provides the limits for each retention
+ * round, keeps per-rule statistics, and serves operator queries. The leader also reports to the state machine
+ * the usage of budgets that reject messages when full.
  */
 
 import { JangadaError } from "../../base/errors.js";
@@ -44,16 +45,21 @@ import {
 } from "./rule-advice.js";
 
 export interface RuleKeeperOptions {
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a function because installing a snapshot replaces the
+   * instance.
+   */
   readonly machine: () => Machine;
   readonly store: Pick<MessageStore, "survey" | "bytes" | "stats">;
-  /** `nowMs` is the log's time, so all nodes agree on a message's age. */
+  /** A clock whose `nowMs` returns log time, so that all nodes agree on a message's age. */
   readonly clock: Clock;
-  /** For a round that begins now. They are more lenient than `defaults` while a removal is postponed. */
+  /**
+   * Returns the limits for a retention round that starts now. They exceed `defaults` during a grace period.
+   */
   readonly terms: () => Terms;
   readonly postponed: RetentionControl["postponed"];
   readonly defaults: RetentionControl["defaults"];
-  /** Of all members. */
+  /** Returns the free disk space of every member, keyed by node id. */
   readonly disks: () => ReadonlyMap<string, { readonly freeBytes: number }>;
   readonly isLeader: () => boolean;
   readonly submit: (command: Command) => void;
@@ -61,15 +67,21 @@ export interface RuleKeeperOptions {
 
 type RuleOf = (topic: Topic) => RetentionRule | undefined;
 
-/** A round of retention or a survey is followed by a rest this many times as long, because it may scan very many topics and sessions. */
+/**
+ * The pause after a retention round or dry run, as a multiple of its duration. Both may scan very many topics
+ * and sessions.
+ */
 export const REST_FACTOR = 10;
-/** A survey that takes less needs no rest. */
+/** The duration below which a retention dry run (`survey`) is cheap enough to repeat without a pause. */
 const QUICK_MS = 50;
-/** The number of topics that a report or a log line names. */
+/** The maximum number of topics listed in a report or log line. */
 export const NAMED_MAX = 10;
 const CUT_SHORT_MS = 3_600_000;
 const TOPICS_SORTED_PER_TURN = 5_000;
-/** A partial survey copies its topics and caches nothing, so it pays only up to this part of all topics. */
+/**
+ * The largest fraction of all topics for which a dry run (`survey`) is restricted to the affected topics. A
+ * restricted run copies its topics and caches nothing, so a full run is cheaper above this fraction.
+ */
 const PARTIAL_SHARE_MAX = 1 / 4;
 const UNCOUNTED =
   "What this removes could not be counted, because stored messages on this node are damaged or being replaced. Ask another member.";
@@ -78,11 +90,11 @@ export class RuleKeeper implements RetentionControl {
   readonly defaults: RetentionControl["defaults"];
   readonly #options: RuleKeeperOptions;
   #figures: Survey["rules"] = new Map();
-  /** The rules of the last whole round. */
+  /** The rule set that the last full retention round applied. */
   #applied: RuleSet | null = null;
-  /** By filter, `BudgetUse.addedBytes` at the last whole round. */
+  /** Each budget's `BudgetUse.addedBytes` at the last full retention round, keyed by the rule's filter. */
   #measuredAt: ReadonlyMap<string, number> = new Map();
-  /** The latest early removal from each rule's topics, with the names of those that lost most. */
+  /** For each rule, the time of the latest early eviction and the names of the topics that lost the most. */
   readonly #cuts = new WeakMap<
     RetentionRule,
     { readonly atMs: number; readonly topics: readonly string[] }
@@ -94,7 +106,10 @@ export class RuleKeeper implements RetentionControl {
     this.defaults = options.defaults;
   }
 
-  /** A rule has changed, or a budget refuses by an estimate, which may be too high. */
+  /**
+   * Whether a retention round should run soon, because a rule has changed or a budget is rejecting messages
+   * based on an estimate that may be too high.
+   */
   get wantsRound(): boolean {
     const { retention } = this.#options.machine();
     if (retention.size === 0 && !this.#applied?.all.length) return false;
@@ -105,7 +120,10 @@ export class RuleKeeper implements RetentionControl {
     );
   }
 
-  /** The limits for a round that begins now. Budgets need a look at every file, which a start leaves to the next round. */
+  /**
+   * Returns the policy for a retention round that starts now. Enforcing budgets requires examining every
+   * file, so the round at startup leaves that to the next round.
+   */
   beginRound(isStart: boolean): RetentionPolicy {
     const { machine } = this.#options;
     const { current: rules, size } = machine().retention;
@@ -139,7 +157,7 @@ export class RuleKeeper implements RetentionControl {
     for (const [rule, topics] of byRule) this.#cuts.set(rule, { atMs, topics });
   }
 
-  /** The topics that lost most in the latest eviction under a rule. */
+  /** Returns the topics that lost the most bytes in the latest eviction under `rule`. */
   evictedTopics(rule: RetentionRule): readonly string[] {
     return this.#cuts.get(rule)?.topics ?? [];
   }
@@ -185,7 +203,7 @@ export class RuleKeeper implements RetentionControl {
     return this.latest();
   }
 
-  /** `rules`, with the figures of the last round or survey. */
+  /** Returns all retention rules with the cached statistics from the last round or dry run. */
   latest(): readonly RuleView[] {
     const { retention } = this.#options.machine();
     const nowMs = this.#options.clock.nowMs();
@@ -199,7 +217,10 @@ export class RuleKeeper implements RetentionControl {
     );
   }
 
-  /** Takes the other members to store as much as this one. */
+  /**
+   * Returns the members whose disks are too small for all budgets. Assumes that all members store as much as
+   * this one.
+   */
   overbooked(rules: RuleSet = this.#options.machine().retention.current): Overbooked[] {
     const { disks, store } = this.#options;
     const budgets = rules.all.reduce((sum, { bytes = 0 }) => sum + bytes, 0);
@@ -267,7 +288,10 @@ export class RuleKeeper implements RetentionControl {
     return this.#options.postponed(goAhead);
   }
 
-  /** `null` if the store cannot tell now. */
+  /**
+   * Computes what `strict` limits would remove beyond `lenient` ones. Returns `null` if the store cannot
+   * determine that now.
+   */
   async excess(
     strict: Terms,
     lenient: Terms,
@@ -288,7 +312,7 @@ export class RuleKeeper implements RetentionControl {
     return { messages, bytes, ofMessages };
   }
 
-  /** What a whole round would remove now; `null` if the store cannot tell. */
+  /** Returns what a full retention round would remove now, or `null` if the store cannot determine that. */
   async due({
     holds,
     rankHeld,
@@ -301,8 +325,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Counts the topics of a change. It gives their ids if a survey of them alone will do, which is when they
-   * will compete with no other topics for a budget or for the node's full limit.
+   * Counts the topics affected by a rule change. Also returns their ids if a dry run over only those topics
+   * is sufficient, which is the case when they compete with no other topics for a budget or for an exhausted
+   * node limit.
    */
   async #matched(
     filter: string,
@@ -359,7 +384,11 @@ export class RuleKeeper implements RetentionControl {
     };
   }
 
-  /** A topic with its own retention stays in its rule's budget, or a longer age would move it under a smaller limit. */
+  /**
+   * Combines the topic's, the rule's and the node's retention into the topic's effective limits. A topic with
+   * its own retention stays in its rule's budget, because raising its age would otherwise move it under a
+   * smaller size limit.
+   */
   #limitsOf(own: Retention, rule: RetentionRule | undefined, node: Pick<Terms, "ageMs">): TopicLimits {
     return {
       ageMs: own.ageMs ?? (rule ?? node).ageMs ?? Number.POSITIVE_INFINITY,
@@ -370,7 +399,10 @@ export class RuleKeeper implements RetentionControl {
     };
   }
 
-  /** Leaves out what has not changed, so that a quiet cluster writes nothing. The next round repeats a report that is lost. */
+  /**
+   * On the leader, reports the measured budget usage to the state machine. Unchanged values are omitted, so
+   * an idle cluster writes nothing. If the report is lost, the next round repeats it.
+   */
   #tellMachine(before: readonly BudgetUse[]): void {
     const { isLeader, submit } = this.#options;
     const uses = before.flatMap((use) => {
@@ -385,7 +417,10 @@ function isOwn({ ageMs, bytes }: Retention): boolean {
   return ageMs !== undefined || bytes !== undefined;
 }
 
-/** `onTopic` gets each topic that loses more, with its messages that are due anyway. */
+/**
+ * Returns what the `changed` dry run removes beyond the `unchanged` one. Calls `onTopic` for each topic that
+ * loses more, with the number of its messages that would be removed anyway.
+ */
 function removedBeyond(
   changed?: Survey,
   unchanged?: Survey,
