@@ -65,7 +65,7 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   registerServingGauges(metrics, sources);
 }
 
-/** The gauges that an edge has too. */
+/** Registers the gauges that members and edges have in common. */
 export function registerServingGauges(
   metrics: Metrics,
   sources: Pick<GaugeSources, "fullSignal" | "memory" | "brokers" | "submitter" | "clients" | "clock"> & {

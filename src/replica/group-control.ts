@@ -10,7 +10,7 @@ export class GroupControl implements ClusterControl {
   readonly #nodeId: string;
   readonly #retention: (() => JoinTicket["retention"]) | undefined;
 
-  /** `retention` gives the settings that a joining member inherits. */
+  /** `retention` returns the retention settings that a joining member inherits. */
   constructor(raft: RaftNode, nodeId: string, retention?: () => JoinTicket["retention"]) {
     this.#retention = retention;
     this.#raft = raft;
@@ -30,7 +30,7 @@ export class GroupControl implements ClusterControl {
     return { ...status, members: status.members.map((member) => ({ ...member, ...members.get(member.id) })) };
   }
 
-  /** The status as this node knows it, without asking the leader. */
+  /** Returns the cluster status as this node sees it, without asking the leader. */
   localStatus(): NodeStatus {
     const { leaderId, term, commit, applied, voters, learners, roster, progress } = this.#raft.status();
     const alive = new Set(this.#raft.peers().flatMap((peer) => (peer.isAlive ? [peer.id] : [])));
@@ -51,7 +51,7 @@ export class GroupControl implements ClusterControl {
 
   async addMember({ id, peer, tag, wantsVote }: NewMember): Promise<JoinTicket> {
     await translated(this.#raft.changes.add(id, { peer, tag, wantsVote }));
-    // This node may be behind the one that answered.
+    // Wait until the membership change is applied here, because this node may lag behind the leader.
     await this.readBarrier();
     const { members } = this.localStatus();
     return {

@@ -1,4 +1,7 @@
-/** The `Broker` of a node. It completes each command, has it admitted, and hands it to the submitter. */
+/**
+ * A node's implementation of `Broker`. It adds local information to each command, runs admission control, and
+ * passes the command to the submitter.
+ */
 
 import type { Login } from "../base/access/model.js";
 import type { StallSensor } from "../base/runtime/stall-sensor.js";
@@ -41,11 +44,14 @@ export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly stalls?: Pick<StallSensor, "unreadMs">;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly liveness: Pick<NodeLiveness, "otherNode">;
-  /** Throws while the stream has no identity yet; readiness keeps clients away until then. */
+  /**
+   * Returns the event id formatter. It must not be called before the message stream has its tag; the
+   * readiness check keeps clients out until then.
+   */
   readonly eventIds: () => EventIds;
   readonly readiness: () => Readiness;
   readonly status: () => NodeStatus;
-  /** This node's wall clock; `nowMs` is the log's time. */
+  /** Returns this node's wall-clock time, unlike `nowMs`, which returns the cluster's log time. */
   readonly wallMs: () => number;
 }
 
@@ -138,7 +144,10 @@ export class LocalBroker implements Broker {
     return this.nowMs() + this.state.calendar.offsetMs;
   }
 
-  /** Adds what only this node knows. */
+  /**
+   * Returns the command with the information that only this node has, such as the due times of delayed
+   * messages.
+   */
   #completed(command: Command): Command {
     if (command.kind !== "open-session")
       return rulesOf(command).withDelays?.(command, (delay) => this.#notEarly(delay)) ?? command;
@@ -146,7 +155,10 @@ export class LocalBroker implements Broker {
     return this.#withRoom(command.arrivedMs === undefined ? command : { ...command, seenMs });
   }
 
-  /** A client gets in even when there is no room to announce it. */
+  /**
+   * Marks the command to skip the topic that announces the client, if there is no capacity for that topic.
+   * The client can then still connect.
+   */
   #withRoom(command: OpenSessionCommand): Command {
     if (!this.state.presences.announcesClients) return command;
     const hasRoom = this.#options.admission.allowsTopic(clientTopicOf(command.clientId), command.login);
@@ -154,13 +166,14 @@ export class LocalBroker implements Broker {
   }
 
   /**
-   * This node learns the log's time through commits, so it may be a commit behind the node whose envelope will make the message
-   * due. Counting the delay from the wall clock makes up for that. The last millisecond is for the rounding of both clocks.
+   * Sets a delayed message's due time so that it is never published early. This node learns log time from
+   * commits, so it may be one commit behind the node whose batch makes the message due. Counting the delay
+   * from the wall clock compensates for that. One extra millisecond covers the rounding of both clocks.
    */
   #notEarly(command: DelayCommand): DelayCommand {
     if (command.delayMs === 0) return command;
     const { nowMs, wallMs } = this.#options;
-    // Each clock is read once, so that a client's messages of equal delay keep their order.
+    // Read each clock only once, so that a client's messages with equal delays keep their order.
     const logMs = nowMs();
     const startMs = Math.min(
       Math.max(logMs, wallMs() - this.state.calendar.offsetMs),
@@ -174,9 +187,11 @@ export function withActor(machine: Machine, command: Command, login: Login | und
   if (login === undefined || machine.behaviour < REVOCATIONS_SINCE) return command;
   const { revision } = machine.access;
   if (command.kind !== "publish") return { ...command, actor: { revision, login } };
-  // A spread that adds a field takes microseconds, as long as the rest of a publish.
+  // Copy the fields explicitly: an object spread that adds a field takes microseconds, as long as the rest of
+  // a publish.
   const { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
-  // A session has its user's login, which may be kilobytes of groups. A visitor's session may pass to a user.
+  // Omit the identity, whose groups may take kilobytes, if the publisher's session already stores it. Keep it
+  // for anonymous clients, because a user may take over their session.
   const actor = { revision, login: publisher !== 0 && login.user !== "" ? null : login };
   return { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt, actor };
 }

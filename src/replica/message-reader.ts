@@ -20,16 +20,18 @@ export interface MessageReaderOptions {
   >;
   readonly brokers: Pick<TopicBrokers, "selection">;
   readonly scheduler: Scheduler;
-  /** See `DiskPressure.isPaused`. */
+  /**
+   * Returns whether the member has paused replication because its disk is full. See `DiskPressure.isPaused`.
+   */
   readonly isPaused?: () => boolean;
-  /** The log's time. */
+  /** Returns the current log time, the cluster-wide time recorded in log entries. */
   readonly nowMs: () => number;
   readonly historyBytesMax: number;
 }
 
 export interface RetainedQuery {
   readonly filters: FilterSet;
-  /** The last name of the page before. */
+  /** The last topic name of the previous page, or `null` for the first page. */
   readonly after: string | null;
   readonly limit: number;
 }
@@ -51,11 +53,14 @@ export class MessageReader {
     this.#options = options;
   }
 
-  /** The retained messages of filters or of one topic, oldest first; expired ones left out, unless they are asked for. */
+  /**
+   * Returns the retained messages that match the filters or a single topic name, oldest first. Expired
+   * messages are included only with `expiredToo`.
+   */
   retained(filters: FilterSet | string, expiredToo = false): readonly StoredMessage[] {
     const { replica, nowMs } = this.#options;
     const { machine } = replica;
-    // At the beginning of time nothing has expired.
+    // To include expired messages, query at time 0, when nothing had expired.
     const atMs = expiredToo ? 0 : nowMs();
     const wanted =
       typeof filters === "string"
@@ -67,8 +72,9 @@ export class MessageReader {
   }
 
   /**
-   * The unexpired retained messages that match, by the names of their topics. A page is bounded in bytes too. It shows one moment,
-   * although entries are applied while it is collected: newer messages are left out, and those that go meanwhile are kept.
+   * Returns a page of the matching, unexpired retained messages, ordered by topic name and limited by count
+   * and bytes. The page is a consistent point-in-time view even though entries are applied while it is built:
+   * newer messages are omitted, and messages removed meanwhile are included.
    */
   async retainedPage(query: RetainedQuery): Promise<RetainedPage> {
     const { filters, after, limit } = query;
@@ -93,7 +99,7 @@ export class MessageReader {
         });
         if (!needsMore) break;
         if (scheduler.isDue()) await scheduler.nextTurn();
-        // A snapshot has replaced the machine.
+        // Start again if a snapshot has replaced the state machine.
         if (replica.machine !== machine) return this.retainedPage(query);
       }
     } finally {
@@ -104,7 +110,10 @@ export class MessageReader {
     return { messages, hasMore: messages.length < sorted.length };
   }
 
-  /** Kept messages of a topic after a position and up to `through` (the newest), oldest first; expired ones only on request. */
+  /**
+   * Returns a topic's stored messages with positions above `after` and up to `through`, oldest first. Expired
+   * messages are included only with `hasExpired`.
+   */
   history(
     topic: TopicRef,
     after: number,
@@ -116,27 +125,36 @@ export class MessageReader {
     return this.#page([topic.name], query, hasExpired);
   }
 
-  /** See `MessageStore.scan`. */
+  /**
+   * Aggregates a topic's next pages of messages in the background (see `MessageStore.scan`). Returns an empty
+   * list while the member is paused by a full disk.
+   */
   async scan(...asked: Parameters<Scan>): ReturnType<Scan> {
     const { store, isPaused } = this.#options;
     return isPaused?.() ? [] : (store.scan?.(...asked) ?? []);
   }
 
-  /** As `history`, for the topics that match. */
+  /**
+   * Returns the stored, unexpired messages of all topics that match the filters, with positions above `after`
+   * and up to `through`.
+   */
   matching(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage> {
     const topics = this.#options.brokers.selection(filters);
     const names = filters.filters.map(({ filter }) => filter);
     return this.#page(names, { topics, after, through, messagesMax: limit });
   }
 
-  /** The position after which the messages that are asked for follow. With a `nowMs` of 0, expired ones count too. */
+  /**
+   * Returns the position after which a replay of the requested history begins. If `nowMs` is 0, expired
+   * messages count too.
+   */
   async startOfPast(filters: FilterSet, past: Past): Promise<number> {
     const { store, brokers, nowMs, isPaused } = this.#options;
     if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
     return store.startOfPast({ nowMs: nowMs(), ...past, topics: brokers.selection(filters) });
   }
 
-  /** The kept message at a position if the filters match it, even when it has expired. */
+  /** Returns the stored message at `position` if it matches the filters, even if it has expired. */
   async matchAt(filters: FilterSet, position: number): Promise<StoredMessage | undefined> {
     const { store, brokers, historyBytesMax: bytesMax, isPaused } = this.#options;
     if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
@@ -146,7 +164,10 @@ export class MessageReader {
     return (store.readRecent(query) ?? (await store.read(query))).messages[0];
   }
 
-  /** One kept message; `null` when it is gone. Without a promise when memory has it. */
+  /**
+   * Returns one stored message, or `null` if it has been removed. The result is synchronous if the message is
+   * in memory.
+   */
   at(topicId: number, position: number): StoredMessage | null | Promise<StoredMessage | null> {
     const query = {
       topics: { ids: [topicId] },
@@ -161,8 +182,8 @@ export class MessageReader {
   }
 
   /**
-   * The highest position above `after` that this node's retention removed from the matching topics; 0 if a session at
-   * `after` has lost nothing. See `ReadQuery` for `isBacklog`.
+   * Returns the highest position above `after` that this node's retention has removed from the matching
+   * topics, or 0 if a subscriber at `after` has lost nothing. See `ReadQuery` for `isBacklog`.
    */
   trimmedThrough(filters: FilterSet, after: number, through?: number, isBacklog?: boolean): number {
     const { store, brokers } = this.#options;
@@ -185,19 +206,25 @@ export class MessageReader {
       { ...query, bytesMax: historyBytesMax },
       hasExpired ? () => 0 : nowMs,
     );
-    // Includes messages from before a topic ended and was created again.
+    // Also report a gap for messages that were trimmed before an empty topic was removed and created again.
     const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough(filters, query.after));
     return { ...page, trimmedThrough };
   }
 
-  /** The highest position above `after` that retention took of topics that ended; 0 for none. */
+  /**
+   * Returns the highest position above `after` that retention trimmed from matching topics that were later
+   * removed as empty, or 0 if there is none.
+   */
   #endedThrough(filters: readonly string[], after: number): number {
     const through = this.#options.replica.machine.pastThrough(filters);
     return through > after ? through : 0;
   }
 }
 
-/** The topics that can match, which begin as a filter does, in the order of their names. */
+/**
+ * Yields the topics whose names start with a filter's literal prefix, and so may match it, in batches ordered
+ * by name.
+ */
 function* topicSteps(
   { topics }: Machine,
   { filters, after }: RetainedQuery,
@@ -212,7 +239,9 @@ function* topicSteps(
   }
 }
 
-/** Returns a function that counts a message into a page, or returns false if the page is full. */
+/**
+ * Returns a function that counts a message against a page's limits, and returns false once the page is full.
+ */
 function pageRoom(messagesLeft: number, bytesLeft: number): (message: StoredMessage) => boolean {
   return (message) => {
     if (messagesLeft === 0 || bytesLeft <= 0) return false;

@@ -1,29 +1,41 @@
-/** The format of node.json: node id, directory tag and incarnation. Parsing gives a complete identity or throws. */
+/**
+ * The format of node.json, which holds the node id, the directory tag and the incarnation. Parsing either
+ * returns a complete identity or throws.
+ */
 import { crc32 } from "node:zlib";
 import { fieldsOf, isCount } from "../../cluster/log/snapshot-meta.js";
 import { FatalError } from "../base/errors.js";
 import { type JoinTicket, retentionSettingsShape } from "./cluster-control.js";
 
-/** 2: tag, incarnation and ticket. */
+/** The format version of node.json. Version 2 added `tag`, `incarnation` and `ticket`. */
 export const IDENTITY_VERSION = 2;
 
 export interface Identity {
   readonly version: number;
   readonly nodeId: string;
-  /** "" in format 1, which had no tag; `openDataDirectory` then draws one. */
+  /**
+   * The random identifier of the data directory. It is "" in format 1, which had none; `openDataDirectory`
+   * then generates one.
+   */
   readonly tag: string;
   readonly incarnation: number;
-  /** The answer to this node's join request; the log supersedes it. */
+  /** The response to this node's join request. The membership in the Raft log takes precedence over it. */
   readonly ticket: JoinTicket | null;
-  /** Raft ran here and may have voted, so it must never start without its log. */
+  /**
+   * Whether Raft has run in this directory. The node may then have voted, so it must never start without its
+   * log.
+   */
   readonly hasRun: boolean;
-  /** Inode number and birth time of node.json; a mismatch reveals a copy. "" if unknown. */
+  /**
+   * The inode number and birth time of node.json, or "" if unknown. A mismatch shows that the directory was
+   * copied.
+   */
   readonly place: string;
-  /** The directory is a copy, and `settleCopy` has not finished yet. */
+  /** Whether the directory was detected as a copy, and `settleCopy` has not finished handling that. */
   readonly isCopy: boolean;
 }
 
-/** The identity of a new directory. */
+/** Returns the initial contents of node.json for a new data directory. */
 export function newIdentity(nodeId: string): Identity {
   return {
     version: IDENTITY_VERSION,
@@ -37,16 +49,19 @@ export function newIdentity(nodeId: string): Identity {
   };
 }
 
-/** Appends a checksum of all other fields. */
+/** Serializes the identity as JSON, with a `check` field that holds a checksum of all other fields. */
 export function encodeIdentity(identity: Identity): string {
   return `${JSON.stringify({ ...identity, check: crc32(JSON.stringify(identity)) })}\n`;
 }
 
-/** Throws `FatalError` `store_corrupt`, or `data_version` for a file of a newer format. */
+/**
+ * Parses and validates node.json. Throws `FatalError` `store_corrupt`, or `data_version` if the file has a
+ * newer format.
+ */
 export function parseIdentity(path: string, text: string): Identity {
   const { check, ...fields } = fieldsOf(jsonOf(path, text));
-  // Checked first: a flipped bit could pass for a newer format, another node or another directory. Earlier releases
-  // wrote no checksum.
+  // Verify the checksum first, because a flipped bit could look like a newer format, another node or another
+  // directory. Earlier releases wrote no checksum.
   if (check !== undefined && check !== crc32(JSON.stringify(fields))) throw damaged(path);
   const { version, nodeId, tag, incarnation, ticket = null, hasRun = false } = fields;
   const { place = "", isCopy = false } = fields;
@@ -58,7 +73,7 @@ export function parseIdentity(path: string, text: string): Identity {
     );
   }
   if (version === 1) return { ...newIdentity(nodeId), version };
-  // The next start needs a higher one.
+  // Require an incarnation that can still be incremented, because each startup needs a higher one.
   const canGrow = isCount(incarnation) && isCount(incarnation + 1);
   if (typeof tag !== "string" || tag === "" || !canGrow || typeof hasRun !== "boolean") throw damaged(path);
   if (typeof place !== "string" || typeof isCopy !== "boolean") throw damaged(path);

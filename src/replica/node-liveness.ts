@@ -1,6 +1,6 @@
 /**
- * Records in the log which nodes are up. Each node announces its own start. The leader declares silent nodes down, and
- * submits a tick when something in the state is due.
+ * Records in the Raft log which nodes are running. Each node announces its own startup. The leader declares
+ * unresponsive nodes down, and submits a `tick` command when a timed action in the state is due.
  */
 
 import { RestingTimer } from "../../common/resting-timer.js";
@@ -14,7 +14,7 @@ import type { Done } from "./submitter.js";
 export interface NodeUp {
   readonly node: string;
   readonly incarnation: number;
-  /** Its address for MQTT clients; "" if it announced none. */
+  /** The node's address for MQTT clients, or "" if it announced none. */
   readonly mqtt: string;
 }
 
@@ -22,40 +22,61 @@ export interface NodeLivenessOptions {
   readonly nodeId: string;
   readonly submit: (command: Command, done: Done) => void;
   readonly nodesUp: () => Iterable<NodeUp>;
-  /** As `Machine.nextDueMs`. */
+  /**
+   * Returns the log time at which the next timed action is due, or 0 if there is none. See
+   * `Machine.nextDueMs`.
+   */
   readonly nextDueMs: () => number;
   readonly isLeader: () => boolean;
-  /** A leader that hears no majority is cut off itself. Its verdicts would be committed after its return, and end healthy connections. */
+  /**
+   * Returns whether a majority of the voters is reachable. If not, the leader itself is cut off and must not
+   * declare nodes down: those commands would commit after it reconnects, and close healthy connections.
+   */
   readonly hearsMajority?: () => boolean;
-  /** Something was heard from the peer within the last second, or a member vouches for the edge. */
+  /**
+   * Returns whether the node is a peer that sent something within the last second, or an edge that some
+   * member reports as connected.
+   */
   readonly isAlive: (node: string) => boolean;
-  /** A node that is silent this long is declared down. Must exceed a pause of its garbage collector or disk. */
+  /**
+   * How long a node may be unresponsive before it is declared down. It must exceed a garbage collection pause
+   * or a disk stall.
+   */
   readonly goneAfterMs: number;
-  /** The same for an edge, which must have time to take another member. */
+  /**
+   * How long an edge may be unreachable before it is declared down. It must leave time to switch to another
+   * member.
+   */
   readonly edgeGoneAfterMs?: number;
-  /** `nowMs` is the log's time. */
+  /** The clock, whose `nowMs` must return the cluster's log time. */
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const PERIOD_MS = 250;
-/** The log's time can step ahead of a timer, for example when the machine was suspended. */
+/**
+ * The longest interval between checks on an idle node. It is bounded because log time can jump ahead of a
+ * timer, for example after the host was suspended.
+ */
 const REST_MS_MAX = 5_000;
-/** The least time between two ticks, each of which is a write to the disk. Due times within it share one. */
+/**
+ * The minimum interval between two `tick` commands, each of which costs a disk write. Actions that are due
+ * within one interval share a tick.
+ */
 const TICK_GAP_MS = 10;
-/** How long a refused announcement waits before it is tried again. */
+/** The delay before a rejected `node-up` command is retried. */
 const RETRY_MS = 250;
 
 export class NodeLiveness {
   readonly #options: NodeLivenessOptions;
-  /** By node, on the monotonic clock. */
+  /** The monotonic time since which each unresponsive node has been silent, keyed by node id. */
   #silentSinceMs: ReadonlyMap<string, number> = new Map();
   /** Nodes with a pending `node-down` command. */
   readonly #ending = new Set<string>();
   #isTicking = false;
-  /** On the monotonic clock. */
+  /** The monotonic time at which the last `tick` command was submitted. */
   #tickedMs = Number.NEGATIVE_INFINITY;
-  /** Set while a due time is nearer than the periods can tell. */
+  /** A one-off timer for a due time that is too near for the periodic check to hit accurately. */
   #wakeUp: { readonly dueMs: number; readonly cancel: Cancel } | null = null;
   #timer: RestingTimer | null = null;
   #isStopped = false;
@@ -65,8 +86,9 @@ export class NodeLiveness {
   }
 
   /**
-   * Tells the group that this process serves clients at `mqtt` ("" if unknown), retrying until that is applied. With
-   * `disk_full`, which may last, it resolves early and retries in the background.
+   * Announces to the cluster that this process serves clients at `mqtt` ("" if unknown), and retries until
+   * that is applied. On `disk_full`, which may persist, it resolves with that code and keeps retrying in the
+   * background.
    */
   announce(mqtt: string): Promise<ErrorCode | null> {
     return new Promise((resolve) => {
@@ -97,7 +119,7 @@ export class NodeLiveness {
     });
   }
 
-  /** Called after each envelope, which may bring a node or an earlier due time. */
+  /** Updates the timers. Call this after each applied batch, which may add a node or an earlier due time. */
   applied(): void {
     if (this.#timer === null) return;
     this.#timer.wake();
@@ -117,7 +139,10 @@ export class NodeLiveness {
     return null;
   }
 
-  /** A leader without other nodes waits for the next due time. */
+  /**
+   * Returns how long the periodic check may be suspended. Only a leader without other nodes suspends it,
+   * until the next due time.
+   */
   #restMs(): number {
     const { nodeId, nodesUp, nextDueMs, isLeader, clock } = this.#options;
     if (!isLeader() || [...nodesUp()].some(({ node }) => node !== nodeId)) return 0;
@@ -139,7 +164,8 @@ export class NodeLiveness {
     const nowMs = clock.monotonicMs();
     const silent = new Map<string, number>();
     for (const { node, incarnation } of nodesUp()) {
-      // A paused member still vouches for its workers, but they cannot report the end of their connections.
+      // Treat the workers of an unavailable member as down. A member paused by a full disk still reports them
+      // as connected, but they cannot record that their clients disconnect.
       const member = nodeOfWorker(node) ?? nodeId;
       const isOrphan = member !== nodeId && !isAlive(member);
       if (node === nodeId || (!isOrphan && isAlive(node))) continue;
@@ -163,7 +189,10 @@ export class NodeLiveness {
     });
   }
 
-  /** A backlog is drained tick after tick, since `applied` follows each. A refused tick is repeated after a period. */
+  /**
+   * Submits a `tick` command if a timed action is due. This runs again after each applied tick, so a backlog
+   * is drained one tick at a time. A rejected tick is retried at the next periodic check.
+   */
   #tickWhenDue(): void {
     const { nextDueMs, isLeader, clock, submit } = this.#options;
     const dueMs = nextDueMs();

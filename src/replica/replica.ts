@@ -1,7 +1,7 @@
 /**
- * The state machine as replication sees it: decodes a committed entry, applies it to the pure machine, appends its
- * messages to the store and passes its effects on. Checkpoints make the applied state durable, so that a restart
- * replays little and the log can be compacted.
+ * Connects Raft to the state machine. It decodes each committed entry, applies it, appends the resulting
+ * messages to the store and passes on the effects. Checkpoints make the applied state durable, so that a
+ * restart has little to replay and the log can be compacted.
  */
 
 import { ClusterError } from "../../cluster/base/errors.js";
@@ -30,51 +30,92 @@ import { readStateFile, STATE_FILE, stateFileBytes, writeStateFile } from "./sta
 export interface ReplicaOptions {
   readonly stateStore: StateStore;
   readonly messageStore: MessageStore & { readonly unwrittenBytes?: number };
-  /** Called in log order, synchronously, before `onApplied` of the same entry. */
+  /**
+   * Called for each effect of an applied entry, synchronously and in log order, before that entry's
+   * `onApplied`.
+   */
   readonly onEffect: (effect: Effect) => void;
   readonly onApplied: (applied: Applied) => void;
   /** Called just before the entries are applied, so that edges apply them at the same time. */
   readonly onEntries?: (entries: readonly CommittedEntry[]) => void;
-  /** A snapshot replaced the state `before`. The entries in between produced no effects on this node. */
+  /**
+   * Called after a snapshot has replaced the state `before`. No effects are reported for the entries that the
+   * snapshot skipped.
+   */
   readonly onRestored?: (before: Remnant) => void;
-  /** The parts of `before` that `onRestored` asks about. */
+  /**
+   * Returns the sessions and topics of the old state to keep for `onRestored` when a snapshot is installed.
+   */
   readonly watched?: () => Watched;
-  /** In place of those in limits.ts. */
+  /** Overrides the state machine's default limits. */
   readonly ceilings?: MachineOptions | undefined;
-  /** A state that does not fit stops the node with `memory_too_small`, before V8 aborts it. */
+  /**
+   * The memory available to this process. If the state does not fit, the node stops with `memory_too_small`
+   * before V8 aborts it.
+   */
   readonly memory?: GivenMemory;
-  /** Free bytes of an almost full disk, otherwise `null`. Snapshots are then replaced sooner. */
+  /**
+   * Returns the free bytes if the disk is almost full, otherwise `null`. On an almost full disk, old
+   * snapshots are replaced sooner.
+   */
   readonly diskLeftBytes?: () => number | null;
   /** The size of a message segment, if it is not the default. */
   readonly segmentBytes?: number;
-  /** A checkpoint encodes about `records` at a time, and lets other work run during `pause`. Without this it encodes all at once. */
+  /**
+   * Makes a checkpoint encode about `records` records at a time, and call `pause` in between to let other
+   * work run. By default it encodes everything at once.
+   */
   readonly slices?: { readonly records: number; readonly pause: () => Promise<void> };
-  /** A snapshot or a backup has met damage in the state store. */
+  /** Called when a snapshot or a backup finds corruption in the state store. */
   readonly onStateDamaged?: () => void;
-  /** A checkpoint could not be written: the node must stop. Called once. */
+  /** Called once if a checkpoint could not be written. The node must then stop. */
   readonly onBroken: (error: Error) => void;
 }
 
-/** `isHollow` is the stored name of `needsSnapshot`. */
+/**
+ * The stored record of where the message store ended at a checkpoint. `isHollow` is the on-disk name of
+ * `needsSnapshot`, and `unerased` describes the pending erasures.
+ */
 type StoredMark = StoreMark & { readonly isHollow?: boolean; readonly unerased?: StoredDebt | undefined };
 
-/** The store's mark lives beside the machine's records; no record of the machine has this key. */
+/**
+ * The state store key of the record that says where the message store ends. No state machine record uses this
+ * key.
+ */
 const MARK_KEY = "mark";
 const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
-/** Replaying an entry takes about as long as this many more bytes of small messages. */
+/**
+ * The fixed cost of replaying one log entry, expressed as the bytes of small messages that take equally long.
+ */
 const ENTRY_BYTES = 256;
 const SLICES_TO_DOUBLE = 32;
-/** A step ends when entries have added this part of a message segment to their own bytes. Segments shrink with a small disk. */
+/**
+ * Applying yields to the event loop once entries have produced this fraction of a message segment beyond
+ * their own size. Segments are smaller on a small disk, so the threshold scales with it.
+ */
 const STEP_SHARE = 1 / 16;
-/** Entries wait for the disk while this part of a segment is not written. */
+/** Applying waits for the disk when unwritten messages exceed this fraction of a segment. */
 const UNWRITTEN_SHARE = 1 / 2;
-/** They also wait for this many messages, each of which is an object in the heap however small it is. */
+/**
+ * The number of unwritten messages above which applying waits for the disk. Each message is a heap object,
+ * however small its payload.
+ */
 const UNWRITTEN_MESSAGES = { perSegmentByte: 1 / 512, min: 32_768 } as const;
-/** Far above `checkpointAt`, so that only a node that replays or catches up, and has no housekeeping yet, waits for a checkpoint. */
+/**
+ * The bytes applied since the last checkpoint at which applying waits for a new one. It is far above
+ * `checkpointAt`, so it only affects a node that is replaying or catching up and has no periodic checkpoints
+ * yet.
+ */
 const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
-/** About the room below which a disk is full. */
+/**
+ * The free space that a snapshot must leave, in message segments. It is about the level below which a disk
+ * counts as full.
+ */
 const SEGMENTS_LEFT_BY_SNAPSHOT = 3;
-/** A login that many delays share in memory is in the record of each, and a checkpoint holds those so many times. */
+/**
+ * How many copies of its records a checkpoint holds. This matters for delayed messages, which share their
+ * publisher's identity in memory but repeat it in each record.
+ */
 const CHECKPOINT_COPIES = 3;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
@@ -87,23 +128,29 @@ export class Replica implements StateMachine {
   #durableIndex = 0;
   #mark = EMPTY_MARK;
   #needsSnapshot = false;
-  /** Applied since the last checkpoint began. */
+  /** Whether the state has changed since the last checkpoint began. */
   #dirty = false;
   #replayBytes = 0;
-  /** See `addedBytes`; since the last rest. */
+  /**
+   * The bytes that entries have produced beyond their own size (see `addedBytes`) since applying last
+   * yielded.
+   */
   #stepBytes = 0;
   /** An upper bound on the messages that the store has not written yet. */
   #unwrittenMessages = 0;
   /** The `replayBytes` of the checkpoint that is being written. */
   #committingBytes = 0;
-  /** The last state file that this replica wrote, over the memory of that state; at least 1. */
+  /**
+   * The size of the last snapshot state file divided by the memory size of that state, and at least 1. It is
+   * used to estimate the next file's size.
+   */
   #filePerMemory = 1;
   /**
-   * Set when a checkpoint failed or an entry was only half applied. No checkpoint may follow: it would lack changes, or
-   * store a state that is ahead of the messages.
+   * The error from a failed checkpoint or a partially applied entry. No checkpoint may be written afterwards,
+   * because it would lack changes or store a state that is ahead of the messages.
    */
   #broken: Error | null = null;
-  /** Checkpoints and pins come one after the other. */
+  /** The tail of the promise chain that runs checkpoints and snapshot operations one at a time. */
   #turn: Promise<unknown> = Promise.resolve();
 
   constructor(options: ReplicaOptions) {
@@ -119,12 +166,15 @@ export class Replica implements StateMachine {
     await this.#openMessages();
   }
 
-  /** The state for queries. Another object after a snapshot was installed: do not keep it. */
+  /**
+   * The current state machine, for queries. Do not keep a reference, because installing a snapshot replaces
+   * it.
+   */
   get machine(): Machine {
     return this.#machine;
   }
 
-  /** Another object after a snapshot was installed. */
+  /** The deleted data that is still to be erased from disk. Installing a snapshot replaces this object. */
   get debt(): ErasureDebt {
     return this.#debt;
   }
@@ -137,37 +187,52 @@ export class Replica implements StateMachine {
     return this.#machine.appliedIndex;
   }
 
-  /** The work of a restart now, in bytes of log and of what its entries add. */
+  /**
+   * The amount that a restart would have to replay now: the bytes of the log entries since the last
+   * checkpoint, plus the data that they produce.
+   */
   get replayBytes(): number {
     return this.#replayBytes;
   }
 
-  /** About what checkpoints have yet to write. Unlike other writes, they can neither wait for room nor use the reserve. */
+  /**
+   * An estimate of the bytes that checkpoints still have to write. Unlike other writes, checkpoints can
+   * neither wait for free space nor use the reserve file.
+   */
   get unstoredBytes(): number {
     return Math.min(this.#replayBytes + this.#committingBytes, unsharedBytesOf(this.#machine));
   }
 
-  /** The messages were shed: the state must not be served or copied until a peer's snapshot has replaced it. */
+  /**
+   * Whether the messages were dropped to free disk space. The state must then not be served or copied until a
+   * peer's snapshot has replaced it.
+   */
   get needsSnapshot(): boolean {
     return this.#needsSnapshot;
   }
 
-  /** Drops all messages to make room for a snapshot; see cluster/disk-pressure.ts. An error is reported through `onBroken`. */
+  /**
+   * Drops all messages to free disk space for a snapshot; see cluster/disk-pressure.ts. Errors are reported
+   * through `onBroken`.
+   */
   async shed(): Promise<void> {
     const { messageStore, onBroken } = this.#options;
     const machine = this.#machine;
     await this.#inTurn(async () => {
-      // A snapshot came first.
+      // Do nothing if a snapshot was installed while this task was queued.
       if (this.#machine !== machine) return;
       this.#needsSnapshot = true;
       this.#dirty = true;
       await this.#checkpoint();
-      // The next round of retention removes the files.
+      // Only mark the messages as dropped here. The next retention run removes the files.
       for (const { id } of machine.topics.all()) messageStore.forget(id);
     }).catch((error: unknown) => onBroken(asError(error)));
   }
 
-  /** Rethrows errors of the machine and of listeners; no checkpoint is written after one. */
+  /**
+   * Applies committed entries. Errors from the state machine or a listener are rethrown, and prevent all
+   * further checkpoints.
+   */
   apply(entries: readonly CommittedEntry[]): void {
     try {
       const startMs = beginPiece();
@@ -198,7 +263,7 @@ export class Replica implements StateMachine {
   }
 
   canRead(data: Uint8Array): boolean {
-    // Only the leader's own entries are empty, never a proposal.
+    // Reject empty data: only the leader's own no-op entries are empty, never a proposal.
     if (data.byteLength === 0) return false;
     try {
       decodeEnvelope(data);
@@ -214,7 +279,10 @@ export class Replica implements StateMachine {
     return this.#inTurn(() => this.#checkpoint());
   }
 
-  /** Writes a checkpoint even if nothing was applied, and runs `work` with its mark before any pin or restore. */
+  /**
+   * Writes a checkpoint even if nothing has changed, and calls `work` with the message store's end position.
+   * No `pin` or `restore` runs until `work` has finished.
+   */
   atCheckpoint<Result>(work: (mark: StoreMark) => Promise<Result>): Promise<Result> {
     return this.#inTurn(async () => {
       this.#dirty = true;
@@ -223,18 +291,21 @@ export class Replica implements StateMachine {
     });
   }
 
-  /** See `StateStore.renew`. */
+  /**
+   * Rewrites the state store into a new file, so that deleted values do not remain in free pages. Resolves
+   * with `null` on success, or with the reason for skipping it. See `StateStore.renew`.
+   */
   renewState(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
     return this.atCheckpoint(async () => this.#options.stateStore.renew?.(roomBytes, isWanted) ?? null);
   }
 
-  /** An erasure has ended. */
+  /** Records that the data of the given deletions has been erased from disk. */
   erased(owed: Owed): void {
     this.#debt.settle(owed);
     this.#dirty = true;
   }
 
-  /** The records of the applied state. The caller releases the view. */
+  /** Writes a checkpoint and returns a consistent view of its records. The caller must release the view. */
   view(): Promise<{ readonly index: number; readonly records: StateView }> {
     return this.#inTurn(async () => {
       await this.#checkpoint();
@@ -242,7 +313,10 @@ export class Replica implements StateMachine {
     });
   }
 
-  /** A backup is sent away, so it needs no room on this disk. */
+  /**
+   * Writes a checkpoint, and keeps its state and message files available for a snapshot or a backup. Only a
+   * snapshot checks for free disk space, because a backup is streamed elsewhere.
+   */
   pin(purpose: "snapshot" | "backup" = "snapshot"): Promise<PinnedState> {
     return this.#inTurn(async () => {
       await this.#checkpoint();
@@ -266,15 +340,16 @@ export class Replica implements StateMachine {
             if (systemCode(error) === "store_corrupt") onStateDamaged?.();
             throw error;
           });
-          // A backup may take minutes, and LMDB reuses no page while a view is open.
+          // Release the view early: a backup may take minutes, and LMDB reuses no pages while a view is open.
           view.release();
           for (const { name, path, bytes } of files) {
             const from = await sink.link(name, path, bytes).catch(async (error: unknown) => {
-              // The store must learn of a file that is missing or cut short.
+              // Have the store check the file, so that it records a missing or truncated file as damaged.
               if (isDamage(error)) await messageStore.check({ name, path, from: 0, bytes });
               throw error;
             });
-            // Checked after the snapshot's checksum was computed, so that no damage can slip in between.
+            // Verify the file after the snapshot's checksum was computed, so that the checksum cannot cover
+            // undetected corruption.
             await messageStore.check({ name, path, from, bytes });
           }
         },
@@ -289,10 +364,11 @@ export class Replica implements StateMachine {
   hasOutgrown({ files }: SnapshotSource): boolean {
     const { messageStore, diskLeftBytes, segmentBytes } = this.#options;
     const sizes = new Map(messageStore.files(this.#mark).map(({ name, bytes }) => [name, bytes]));
-    // A rewritten file keeps its name and is smaller.
+    // Compare sizes as well as names, because a rewritten file keeps its name but is smaller.
     const kept = files.filter(({ name, bytes }) => (sizes.get(name) ?? -1) >= bytes).map(({ name }) => name);
     const leftBytes = diskLeftBytes?.() ?? (this.#needsSnapshot ? Number.POSITIVE_INFINITY : null);
-    // Deleting what fills the state must free a full disk too, although the old state file would not fit once more.
+    // On a full disk, estimate the new state file from the current state. Deleting state must free space even
+    // if a second copy of the old state file would not fit.
     const stateBytesMax =
       leftBytes === null ? undefined : this.#filePerMemory * (unsharedBytesOf(this.#machine) + 1);
     return isOutgrown(files, new Set(kept), leftBytes, segmentBytes, stateBytesMax);
@@ -333,7 +409,10 @@ export class Replica implements StateMachine {
     }
   }
 
-  /** Closes the stores as they are (the node has failed: nothing may be made durable any more). */
+  /**
+   * Closes the stores without a checkpoint. It is used after a failure, when nothing more may be made
+   * durable.
+   */
   async abort(): Promise<void> {
     await this.#options.messageStore.close();
     await this.#options.stateStore.close();
@@ -381,8 +460,10 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * A snapshot that took the last room would make a checkpoint fail, which stops the node. A small one may take half of what is left.
-   * One that cannot fit ends at once, or each attempt would fill the disk for a moment, and writes would be refused.
+   * Returns a check that aborts a snapshot with `disk_full` if it would leave too little free space, since a
+   * checkpoint would then fail and stop the node. A small snapshot may use half of the remaining space. A
+   * snapshot that cannot fit is aborted immediately; otherwise each attempt would briefly fill the disk and
+   * cause writes to be rejected.
    */
   #roomCheck(view: StateView): (writtenBytes: number) => Promise<void> {
     const { messageStore, diskLeftBytes, segmentBytes = limits.messageSegmentBytes } = this.#options;
@@ -397,7 +478,10 @@ export class Replica implements StateMachine {
     };
   }
 
-  /** The old state and the new one might not fit into memory together. */
+  /**
+   * Drops the state before a snapshot is loaded, because both might not fit into memory together. Returns the
+   * small part that is needed to notify clients of changes.
+   */
   #dropMachine(): Remnant {
     const remnant = remnantOf(this.#machine, this.#options.watched?.());
     this.#machine = new Machine();
@@ -408,7 +492,7 @@ export class Replica implements StateMachine {
   #load(): void {
     const { stateStore, messageStore, memory } = this.#options;
     let stored: StoredMark = EMPTY_MARK;
-    // One at a time: all records together take more memory than the state.
+    // Stream the records one at a time, because together they take more memory than the loaded state.
     function* records(): Iterable<StateRecord> {
       for (const record of stateStore.load()) {
         if (record.key === MARK_KEY) stored = JSON.parse(DECODER.decode(record.value));
@@ -425,7 +509,10 @@ export class Replica implements StateMachine {
     this.accessEvents.notice(this.#machine.access);
   }
 
-  /** Cut back to the mark, the store ends where the state says that the stream ends. */
+  /**
+   * Opens the message store and truncates it to the last checkpoint, so that it ends at the same position as
+   * the loaded state.
+   */
   async #openMessages(): Promise<void> {
     const { messageStore } = this.#options;
     await messageStore.open(this.#mark, (id) => this.#machine.topics.byId(id)?.ref);
@@ -453,8 +540,9 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * The last changes and the mark are taken synchronously, so both belong to the same entry. The messages are on disk
-   * before the transaction that refers to them.
+   * Writes a checkpoint if the state has changed. The last state changes and the message store's end position
+   * are captured synchronously, so both belong to the same log entry. The messages are synced before the
+   * transaction that refers to them.
    */
   async #checkpoint(): Promise<void> {
     if (this.#broken !== null) throw this.#broken;
@@ -472,7 +560,8 @@ export class Replica implements StateMachine {
     const { stateStore, messageStore, slices } = this.#options;
     const parts: (readonly StateChange[])[] = [];
     const records = slices?.records ?? Number.POSITIVE_INFINITY;
-    // Slices grow, so that they overtake the entries that are applied in between.
+    // Make each slice larger than the last, so that the loop finishes even though new entries are applied
+    // between slices.
     for (let slice = 0; ; slice += 1) {
       const part = this.#machine.takeSomeChanges(records * (1 + slice / SLICES_TO_DOUBLE));
       parts.push(part.changes);
@@ -496,14 +585,19 @@ export class Replica implements StateMachine {
   }
 }
 
-/** The memory of the state if nothing were shared, which its records follow. */
+/**
+ * Returns the memory that the state would use if no objects were shared. The size of its stored records is
+ * proportional to this.
+ */
 function unsharedBytesOf({ size, delays }: Machine): number {
   return size.memoryBytes + delays.reservedBytes;
 }
 
 /**
- * A snapshot hides which topics were deleted since `timeMs`, whose payloads the log and the free pages of the state may still have.
- * The names are the peer's, because so are the files of messages.
+ * Passes a snapshot's records through, and marks an erasure as pending since `timeMs` at the latest. A
+ * snapshot does not show which topics were deleted since then, and their payloads may remain in the local log
+ * and the state store's free pages. The peer's list of topic names is kept, because the message files come
+ * from that peer too.
  */
 async function* owingSince(
   timeMs: number,
@@ -520,28 +614,37 @@ async function* owingSince(
     yield chunk.map((record) => (record.key === MARK_KEY ? owing(record) : record));
 }
 
-/** Reads all records of a state store, and returns the mark among them. */
+/** Reads all records of a state store, and returns the one that says where the message store ends. */
 export function markIn(records: Iterable<StateRecord>): StoreMark {
   let mark = EMPTY_MARK;
   for (const { key, value } of records) if (key === MARK_KEY) mark = JSON.parse(DECODER.decode(value));
   return mark;
 }
 
-/** Lets go of each part as it is read: the store makes its own copy, and a checkpoint may hold every record of the state. */
+/**
+ * Yields all changes, and removes each part from `parts` to free its memory. The store makes its own copy,
+ * and a checkpoint may contain every record of the state.
+ */
 function* drained(parts: (readonly StateChange[])[]): Iterable<StateChange> {
   for (let part = parts.shift(); part !== undefined; part = parts.shift()) yield* part;
 }
 
 /** A new snapshot must free this fraction of the old one, or snapshots would be taken too often. */
 const SHARE_MIN = 1 / 4;
-/** Above this fraction the new snapshot is cheap, so a sixteenth of a segment is gain enough. */
+/**
+ * If replacing a snapshot frees more than this fraction of it, the new snapshot is cheap, and is worth taking
+ * for as little as a sixteenth of a segment.
+ */
 const SHARE_MOST = 3 / 4;
 
 /**
- * Whether a snapshot is worth replacing to free space: its hard links keep segments on disk that retention has removed.
- * A new one must free more than a segment and `SHARE_MIN`; on a full disk (`leftBytes` is not `null`), more than the
- * state file that it writes, which must fit. `kept` names the files that the message store still has. The state may have shrunk to
- * `stateBytesMax`.
+ * Returns whether a snapshot is worth replacing to free disk space. Its hard links keep segments on disk that
+ * retention has removed.
+ *
+ * Normally a replacement must free more than one segment and more than the fraction `SHARE_MIN` of the
+ * snapshot. On a full disk (`leftBytes` is not `null`), it must free more than the state file that it writes,
+ * and that file must fit. `kept` names the files that the message store still has. `stateBytesMax` bounds the
+ * size of the new state file, since the state may have shrunk.
  */
 export function isOutgrown(
   files: readonly Pick<SnapshotFile, "name" | "bytes">[],
@@ -560,7 +663,7 @@ export function isOutgrown(
   }
   freedBytes += Math.max(0, stateBytes - stateBytesMax);
   stateBytes = Math.min(stateBytes, stateBytesMax);
-  // The log and the checkpoints need the other half.
+  // Let the state file use at most half of the free space, because the log and checkpoints need the rest.
   if (leftBytes !== null) return freedBytes > stateBytes && stateBytes < leftBytes / 2;
   if (freedBytes > Math.max(segmentBytes / 16, bytes * SHARE_MOST)) return true;
   return freedBytes > Math.max(segmentBytes, bytes * SHARE_MIN);

@@ -1,4 +1,7 @@
-/** A file that holds room back from other programs. The node removes it when the disk runs out, to go on and to shrink. */
+/**
+ * A reserve file that keeps some disk space from other programs. When the disk runs out, the node deletes the
+ * file so that it can keep running and free more space.
+ */
 import { randomFill } from "node:crypto";
 import { open, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -18,7 +21,10 @@ export class Reserve {
   #wantedBytes = 0;
   #filling: Promise<void> | null = null;
   #spending: Promise<void> | null = null;
-  /** Counts the removals, so that a failed write can tell whether one came after it began. */
+  /**
+   * How many times the reserve file has been deleted. A failed write uses this to detect whether space was
+   * freed after it began.
+   */
   #spent = 0;
 
   constructor(root: string) {
@@ -60,7 +66,10 @@ export class Reserve {
     return this.#spending;
   }
 
-  /** Runs a call, and once more if it failed for lack of room and the reserve gave some. */
+  /**
+   * Runs `call`. If it fails because the disk is full, deletes the reserve file, and retries once if that
+   * freed any space.
+   */
   async cover<Result>(call: () => Promise<Result>): Promise<Result> {
     const spent = this.#spent;
     try {
@@ -73,7 +82,7 @@ export class Reserve {
     }
   }
 
-  /** Random bytes, because a file system that compresses gives zeros no room. */
+  /** Extends the reserve file with random bytes. Zeros would take no space on a compressing file system. */
   async #grow(): Promise<void> {
     const file = await open(this.#path, "a", 0o600);
     const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
@@ -91,7 +100,10 @@ export class Reserve {
   }
 }
 
-/** A disk whose calls the reserve covers. A failed sync is never repeated: the system may have dropped its pages. */
+/**
+ * Wraps a disk so that an open or write that fails for lack of space is retried after deleting the reserve
+ * file. A failed sync is never retried, because the operating system may have dropped the dirty pages.
+ */
 export function coveredDisk(disk: Disk, reserve: Reserve, onWritten: (bytes: number) => void): Disk {
   const covered = (file: DiskFile): DiskFile => ({
     async write(parts, position) {
@@ -114,12 +126,18 @@ async function hasRunOut(path: string): Promise<boolean> {
   return space !== null && space.freeBytes < diskBounds(space.totalBytes).last;
 }
 
-/** Comes before the directory's lock, which may itself need room. A node that holds the lock would do the same. */
+/**
+ * Deletes the reserve file if the disk has run out of space. This runs before the data directory is locked,
+ * because locking may itself need space. That is safe, since a node holding the lock would do the same.
+ */
 export async function spendReserveIfRunOut(root: string): Promise<void> {
   if (await hasRunOut(root)) await new Reserve(root).spend();
 }
 
-/** Room for a start without a reserve: the log's spare files, and the last start's secret. Needs the lock. */
+/**
+ * Frees space for startup if the disk is full even without the reserve file. It deletes the log's spare files
+ * and the previous run's secret file. The caller must hold the data directory's lock.
+ */
 export async function removeLeftoversIfRunOut(root: string, logDir: string): Promise<void> {
   if (!(await hasRunOut(logDir))) return;
   await rm(join(root, "admin.json"), { force: true });

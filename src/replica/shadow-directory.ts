@@ -1,10 +1,11 @@
 /**
- * A stand-in for a data directory, among the temporary files, on which `serve --check` lets a start do all that it does. The state
- * and the log are copies. The files of messages and snapshots may be many gigabytes, so they are links, and `disk` copies one before
- * it is written to. Only code that uses `disk` ever meets a link.
+ * A temporary copy of a data directory, on which `serve --check` runs the real startup code. The state and
+ * the log are copied. Message and snapshot files can be many gigabytes, so they are symbolic links, and
+ * `disk` copies such a file before writing to it. Only code that uses `disk` ever opens a linked file.
  *
- * A node may run in the original meanwhile. The shadow is then what a crash at one moment would have left: it is made again until no
- * checkpoint came and no file was added, replaced or removed while it was made.
+ * A node may be running in the original directory. The copy then equals what a crash at one instant would
+ * have left: copying is repeated until no checkpoint was written and no file was added, replaced or removed
+ * during it.
  */
 import fs from "node:fs";
 import { tmpdir } from "node:os";
@@ -25,7 +26,10 @@ const GROUP_DIR = join(NAMES.groups, String(GROUP));
 const LOG_DIR = join(GROUP_DIR, NAMES.log);
 const STATE_DIR = join(GROUP_DIR, "state");
 const STATE_DATA = join(STATE_DIR, "data.mdb");
-/** Read without `disk`, and so never linked. */
+/**
+ * The files that are always copied instead of linked, because startup accesses them without the copy-on-write
+ * `disk` wrapper.
+ */
 const COPIED: readonly string[] = [
   NAMES.identity,
   NAMES.recovering,
@@ -35,19 +39,26 @@ const COPIED: readonly string[] = [
   join(LOG_DIR, END_MARK_NAME),
   STATE_DATA,
 ];
-/** Both meta pages of LMDB at their largest. A commit ends by writing one, and until then overwrites no page of the one before. */
+/**
+ * The bytes at the start of the LMDB file that are compared to detect a commit: both meta pages at their
+ * largest size. A commit ends by writing a meta page, and until then overwrites no page of the previous
+ * commit.
+ */
 const STATE_HEAD_BYTES = 128 * 1024;
 const CHUNK_BYTES = 256 * 1024;
 const PATIENCE_MS = 30_000;
 const PAUSE_MS = 20;
 
-/** By their path in the data directory, parents first. */
+/** File metadata keyed by path within the data directory. Directories come before their contents. */
 type Entries = ReadonlyMap<string, fs.BigIntStats>;
 
 export class ShadowDirectory {
   readonly original: string;
   readonly root: string;
-  /** Nothing is synced: that would hold up the log of a node on the same disk. */
+  /**
+   * A copy-on-write `Disk` for the temporary copy. It never syncs, because that would delay the log of a node
+   * running on the same disk.
+   */
   readonly disk: Disk = {
     ...nodeDisk,
     open: async (path, mode) => {
@@ -56,7 +67,8 @@ export class ShadowDirectory {
       const file = await nodeDisk.open(path, mode === "update-durable" ? "update" : mode);
       return Object.assign(file, { sync: async () => undefined });
     },
-    // Some systems would link the original itself.
+    // Copy a symbolic link instead of hard-linking it, because some systems would follow it and link the
+    // original file.
     link: async (from, to) =>
       isLink(from) ? fs.symlinkSync(fs.readlinkSync(from), to) : nodeDisk.link(from, to),
     syncDirectory: async () => undefined,
@@ -64,7 +76,7 @@ export class ShadowDirectory {
   readonly #descriptors: number[] = [];
   readonly #descriptorsMax = process.platform === "linux" ? openFilesMax() / 2 : 0;
 
-  /** Empty until `fill`. Throws `FatalError` `check_failed`. */
+  /** Creates an empty temporary directory, which `fill` populates. Throws `FatalError` `check_failed`. */
   constructor(dataDir: string) {
     this.original = resolve(dataDir);
     if (`${realPathOf(tmpdir())}${sep}`.startsWith(`${realPathOf(this.original)}${sep}`))
@@ -73,7 +85,11 @@ export class ShadowDirectory {
     process.on("exit", this.remove);
   }
 
-  /** Throws `FatalError` `directory_unusable` where this account could not run a node, and `check_failed`. */
+  /**
+   * Copies the data directory, and retries until the copy is consistent. Throws `FatalError`
+   * `directory_unusable` if this user account could not run a node there, or `check_failed` if the copy
+   * cannot be made.
+   */
   async fill(): Promise<void> {
     const deadlineMs = performance.now() + PATIENCE_MS;
     while (!this.#tryFill()) {
@@ -86,12 +102,15 @@ export class ShadowDirectory {
     }
   }
 
-  /** The text with the paths of the original. */
+  /** Returns `text` with the paths of the temporary copy replaced by those of the real data directory. */
   translated(text: string): string {
     return text.replaceAll(this.root, () => this.original);
   }
 
-  /** The error of a start on the shadow as the original would have caused it, or `check_failed` if only the shadow lacks room. */
+  /**
+   * Rewrites a startup error so that it refers to the real data directory. Returns `check_failed` instead if
+   * the temporary copy ran out of disk space.
+   */
   explained(thrown: unknown): Error {
     const error = asError(thrown);
     for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
@@ -114,7 +133,10 @@ export class ShadowDirectory {
     for (const descriptor of this.#descriptors.splice(0)) fs.closeSync(descriptor);
   }
 
-  /** It blocks, so that the moment is short. */
+  /**
+   * Makes one attempt to copy the directory, and returns false if the original changed meanwhile. It is
+   * synchronous, to keep that window short.
+   */
   #tryFill(): boolean {
     this.#clear();
     const entries = this.#entries();
@@ -127,7 +149,8 @@ export class ShadowDirectory {
       throw error;
     }
     if (hasChanged()) return false;
-    // After its end mark, which must not be ahead of it. A node writes new entries over the files that it has dropped.
+    // Replace the links to log files with copies, because a running node reuses old log files for new
+    // entries. Do this after copying the log's end marker, which must not be ahead of the log.
     for (const path of entries.keys())
       if (dirname(path) === LOG_DIR && isLink(join(this.root, path))) this.#ownCopy(join(this.root, path));
     return true;
@@ -182,18 +205,22 @@ export class ShadowDirectory {
     if (stats.isDirectory()) inTemporary(() => fs.mkdirSync(to));
     else if (stats.isFile() && COPIED.includes(path)) this.#copy(from, to);
     else if (stats.isFile() && isLinked(path)) inTemporary(() => fs.symlinkSync(this.#pinned(from), to));
-    // A start fails at a file that is in the place of one of its directories.
+    // Create an empty placeholder, so that the check fails like a real startup if a file is where a directory
+    // should be.
     else inTemporary(() => fs.writeFileSync(to, ""));
   }
 
-  /** A name that outlasts the file's removal by a running node, where the system has one. */
+  /**
+   * Returns a /proc/self/fd path that stays valid even if a running node deletes the file. Falls back to
+   * `path` where that is not possible.
+   */
   #pinned(path: string): string {
     if (this.#descriptors.length >= this.#descriptorsMax || !fs.existsSync("/proc/self/fd")) return path;
     try {
       this.#descriptors.push(fs.openSync(path, "r"));
       return `/proc/self/fd/${this.#descriptors.at(-1)}`;
     } catch {
-      // The start meets the same error, and decides what it means.
+      // Ignore the error here: the startup code will hit the same error and handle it.
       return path;
     }
   }
@@ -204,7 +231,10 @@ export class ShadowDirectory {
     this.#copy(target, path);
   }
 
-  /** From the end to the beginning: a log that grows meanwhile must not show a frame without all those before it. */
+  /**
+   * Copies a file from its end to its beginning. If a log is appended to meanwhile, the copy then never has a
+   * frame without all earlier frames.
+   */
   #copy(from: string, to: string): void {
     assertAccess(from, R_OK, this.original);
     const chunk = Buffer.alloc(CHUNK_BYTES);
@@ -236,7 +266,10 @@ function isLinked(path: string): boolean {
   return below.length > 0 && (part === NAMES.log || part === NAMES.snapshots || part.startsWith(CURRENT));
 }
 
-/** What a start reads. It only removes the spare files of the log and unfinished snapshots, of which a node keeps making new ones. */
+/**
+ * Returns whether startup reads this path, so that it has to be copied. Spare log files and unfinished
+ * snapshots are excluded: startup only deletes them, and a running node keeps creating new ones.
+ */
 function isWanted(path: string): boolean {
   if ([NAMES.groups, NAMES.restoring, GROUP_DIR, ...COPIED].includes(path)) return true;
   if (isSpareName(basename(path)) || /^tmp-\d+$/.test(basename(path))) return false;

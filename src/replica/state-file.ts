@@ -1,17 +1,21 @@
 /**
- * The small state inside a snapshot: one file of records, each `key length (u32), value length (u32), key, value`, little-endian,
- * ordered by key. The snapshot's manifest carries its checksum.
+ * The file in a snapshot that holds the state machine's records. Each record is
+ * `key length (u32), value length (u32), key, value`, little-endian, and they are ordered by key. The file's
+ * checksum is in the snapshot's manifest.
  */
 import { ClusterError } from "../../cluster/base/errors.js";
 import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { StateView } from "../store/state/state-store.js";
 
-/** Name of the file; every other file of a snapshot belongs to the message store. */
+/** The name of the state file in a snapshot. All other files in a snapshot belong to the message store. */
 export const STATE_FILE = "state.bin";
 
 const HEADER_BYTES = 8;
 const READ_BYTES = 1024 * 1024;
-/** No record is near this size: a larger one means that the file is damaged. */
+/**
+ * A sanity limit on the size of a record. No real record comes close, so a larger one means that the file is
+ * corrupt.
+ */
 const RECORD_BYTES_MAX = 64 * 1024 * 1024;
 
 interface StateRecord {
@@ -31,7 +35,7 @@ export function encodeRecords(records: readonly StateRecord[]): Uint8Array {
   return Buffer.concat(parts);
 }
 
-/** The size that the file would have. It reads the whole state. */
+/** Returns the size that the state file would have. This reads the whole state. */
 export async function stateFileBytes(view: StateView): Promise<number> {
   let bytes = 0;
   for await (const records of view.entries())
@@ -39,7 +43,10 @@ export async function stateFileBytes(view: StateView): Promise<number> {
   return bytes;
 }
 
-/** Resolves with the file's size. `beforeChunk` hears of the bytes so far, and may reject. */
+/**
+ * Writes the state file into a snapshot, and resolves with its size. `beforeChunk` receives the bytes written
+ * so far, and can abort the write by rejecting.
+ */
 export async function writeStateFile(
   view: StateView,
   sink: SnapshotSink,
@@ -71,7 +78,7 @@ export async function* readStateFile(source: SnapshotSource): AsyncIterable<read
   if (rest.byteLength > 0) throw new ClusterError("snapshot_corrupt", `${STATE_FILE} ends inside a record`);
 }
 
-/** The whole records at the beginning of the bytes, and their length. */
+/** Decodes the complete records at the start of `bytes`. `used` is the number of bytes that they occupy. */
 export function decodeRecords(bytes: Buffer): {
   readonly records: readonly StateRecord[];
   readonly used: number;

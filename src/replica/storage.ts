@@ -1,6 +1,7 @@
 /**
- * Port: a member's stores and the room on its disk. `createStorage` makes the real ones, in sizes that suit the disk. The
- * other functions tell replication, admission control and operators of the room.
+ * The interface to a member's stores and its free disk space. `createStorage` creates the real stores, with
+ * file sizes that suit the disk. The other functions report free space to replication, admission control and
+ * operators.
  */
 
 import type { DiskPressure, Space } from "../../cluster/disk-pressure.js";
@@ -50,15 +51,15 @@ export interface Storage {
   readonly space: StorageSpace;
 }
 
-/** The room on a member's disk, and what its stores take of it. */
+/** Reports the free space on a member's disk, and how much its stores use. */
 export interface StorageSpace
   extends Pick<Space, "disk" | "bytesAbove" | "tightLogBytes" | "snapshotBytes" | "sheddableBytes">,
     Pick<DiskWatch, "refuses" | "stop"> {
   freeBytes(): number;
   room(): Pick<DiskRoom, "spareBytes" | "sharedBytes">;
-  /** Free bytes while room is tight, otherwise `null`. */
+  /** Returns the free bytes if disk space is low, otherwise `null`. */
   leftBytes(): number | null;
-  /** Begins to watch the disk. */
+  /** Starts monitoring the free disk space. */
   start(clock: Clock): Promise<void>;
 }
 
@@ -69,12 +70,15 @@ export interface FileStorage extends Storage {
   readonly messageSegmentBytes: number;
 }
 
-/** A check holds no room back. */
+/** A no-op reserve for `serve --check`, which must not set any disk space aside. */
 const NO_RESERVE = { bytes: 0, open: nothing, fill: nothing, spend: nothing, stop: nothing };
 
 async function nothing(): Promise<void> {}
 
-/** Opens nothing yet. With `shadow`, the directory is that shadow's, and the room is measured at its original. */
+/**
+ * Creates a member's stores without opening them. For `serve --check`, pass `shadow`: the stores then use
+ * that temporary copy, but free space is measured at the real data directory.
+ */
 export async function createStorage(
   { config, directory, logger }: StorageParts,
   group: number,
@@ -100,7 +104,8 @@ export async function createStorage(
     cacheBytesMax: memory.readCacheBytes,
     packSizes: { ...PACK_SIZES, groupBytesMax: memory.packGroupBytes },
     disk,
-    // The thread would write through the links of a shadow.
+    // For `serve --check`, run file maintenance in this thread. The background thread would write through the
+    // temporary copy's symbolic links into the real files.
     chores: shadow
       ? choresInLine({ disk, scheduler: systemScheduler })
       : new ChoresThread({
@@ -138,18 +143,19 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
     bytesAbove: (floor) => disk.bytesAbove(floor) - store.unwrittenBytes,
     tightLogBytes() {
       if (disk.leftBytes === null) return null;
-      // A cut costs a snapshot, whose state file must fit and be worth writing.
+      // Compacting the log requires a snapshot, so do it only if the state file fits and the log is at least
+      // as large as that file.
       const bytes = stateBytes();
       return bytes > disk.leftBytes / 2
         ? Number.POSITIVE_INFINITY
         : Math.max(disk.bounds.tightLogBytes, bytes);
     },
-    // The state is written as the snapshot's file, and then into its store.
+    // Count the state twice: it is written as the snapshot's file, and then into the state store.
     snapshotBytes: () => store.bytes() + store.unwrittenBytes + 2 * stateBytes(),
     sheddableBytes: () => store.bytes(),
     freeBytes: () => disk.freeBytes,
     room: () => ({
-      // An edge is told in JSON, which has no infinity.
+      // Cap the value, because it is sent to edges as JSON, which cannot represent `Infinity`.
       spareBytes: Math.min(disk.freeBytes - disk.bounds.full - store.unwrittenBytes, Number.MAX_SAFE_INTEGER),
       sharedBytes: disk.bounds.shared,
     }),
@@ -160,7 +166,7 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
   };
 }
 
-/** The disk as replication sees it. */
+/** Returns the disk space interface that Raft replication uses. */
 export function spaceOf(
   { space, store }: Storage,
   replica: Replica,
@@ -196,11 +202,14 @@ export function spaceOf(
   };
 }
 
-/** Two commands that stand for their kinds: one adds no data, and one does. */
+/** Sample commands for probing what the disk accepts. `HARMLESS` adds no data, and `GROWING` does. */
 const HARMLESS: Command = { kind: "tick" };
 const GROWING: Command = { kind: "create-topic", topic: "", retention: {}, ifMissing: true };
 
-/** The disk as admission control sees it. `unstoredBytes` are kept free for the next checkpoint. */
+/**
+ * Returns the disk status for admission control. `unstoredBytes` of space are kept free for the next
+ * checkpoint.
+ */
 export function diskStatusOf(
   space: Pick<StorageSpace, "refuses" | "bytesAbove">,
   { isPaused, isGroupFull }: Pick<DiskPressure, "isPaused" | "isGroupFull">,
@@ -212,7 +221,10 @@ export function diskStatusOf(
   return { refuses: isFull ? "growth" : "nothing", isPaused, spareBytes };
 }
 
-/** `null` while there is room, and no topic has lost messages within its own retention. */
+/**
+ * Returns the disk status for GET /readyz. Returns `null` if there is enough space and no topic has lost
+ * messages that its own retention setting would have kept.
+ */
 export function diskNotice(
   { disk, log }: Pick<FileStorage, "disk" | "log">,
   { isPaused, isGroupFull }: Pick<DiskPressure, "isPaused" | "isGroupFull">,

@@ -1,10 +1,11 @@
 /**
- * The submitter gathers the commands of this node into batches, gives each batch its sequence, hands it to Raft and
- * answers the callers when this node has applied it. While one batch is being written to disk the next one fills (group
- * commit), so that a batch is as large as the load makes it. In a cluster whose commits are slow, several are in flight. A
- * batch that may be lost (another leader, nothing heard for long) is proposed again as it is, until it is applied: the
- * machine takes each sequence once and in order. A batch that reaches the log after its deadline only uses up its
- * sequence.
+ * Collects this node's commands into numbered batches, proposes them to Raft, and reports each result once
+ * this node has applied the batch. The next batch fills while one is being written to disk (group commit), so
+ * batch size grows with the load. If a cluster's commits are slow, several batches are in flight.
+ *
+ * A batch that may have been lost, after a leader change or a timeout, is proposed again until it is applied.
+ * This is safe because the state machine applies each sequence number once and in order. A batch that reaches
+ * the log after its deadline only uses up its sequence number.
  */
 
 import { ERROR_CODES, type ErrorCode, FatalError } from "../base/errors.js";
@@ -24,43 +25,67 @@ export type Done = (result: CommandResult) => void;
 export interface SubmitterOptions {
   /** This node's id. */
   readonly origin: string;
-  /** A number above that of every earlier start of this node, kept durably by the caller. Asked with the first command. */
+  /**
+   * Returns a number that is higher than in every earlier run of this node. The caller must store it durably.
+   * It is read when the first command is submitted.
+   */
   readonly incarnation: () => number;
-  /** Hands a batch to Raft; false when it cannot be taken now. An accepted batch may still be lost on the way to the leader. */
+  /**
+   * Proposes a batch to Raft, and returns false if it cannot be accepted now. An accepted batch may still be
+   * lost on the way to the leader.
+   */
   readonly propose: (payload: Uint8Array) => boolean;
-  /** Whether this node leads: an accepted batch is then in its own log, and cannot be lost on the way. */
+  /**
+   * Returns whether this node is the leader. An accepted batch is then in its own log, and cannot be lost in
+   * transit.
+   */
   readonly leads: () => boolean;
-  /** Whether the group has one member. Its commits wait for one disk alone, which a second batch in flight would not speed up. */
+  /**
+   * Returns whether the cluster has only one member. Commits then wait only for the local disk, so a second
+   * batch in flight would not speed them up.
+   */
   readonly isAlone?: () => boolean;
-  /** Whether all members can read a deadline. */
+  /** Returns whether the cluster version supports deadlines on batches. */
   readonly hasDeadlines?: () => boolean;
   readonly admission: Pick<Admission, "reserveInternal">;
   readonly ledger: Ledger;
-  /** `nowMs` gives the log's time, with which envelopes are stamped. */
+  /** The clock, whose `nowMs` must return the cluster's log time. Batches are timestamped with it. */
   readonly clock: Clock;
   readonly publishSeconds: Timing;
   readonly limits: {
-    /** A batch this large is closed and the next begun. */
+    /** The size at which a batch is closed and a new one is started. */
     readonly proposalBytesTarget: number;
     readonly proposalsInFlightMax: number;
     readonly submitBytesMax: number;
     readonly submitCommandsMax: number;
-    /** A caller is answered after this long at the latest, with `outcome_unknown` if need be. */
+    /**
+     * The longest time that a caller waits for a result. After that, the command fails with
+     * `outcome_unknown`.
+     */
     readonly submitPatienceMs: number;
   };
 }
 
-/** A closed batch. Its commands never change, because any of its copies may be the one that is applied. */
+/**
+ * A finished batch of commands. Its commands never change, because it may be proposed several times and any
+ * of those copies may be applied.
+ */
 interface Batch {
   readonly sequence: number;
   payload: Uint8Array;
-  /** Emptied when the callers are told that the outcome is not known; the batch goes on without them. */
+  /**
+   * The result callbacks, one per command. The list is emptied when they are given `outcome_unknown`, but the
+   * batch is still proposed.
+   */
   waiting: readonly Done[];
-  /** One for each command, in the order of the callers. */
+  /** The resources reserved for each command, in the same order as `waiting`. */
   readonly reservations: readonly Reservation[];
   readonly bytes: number;
   readonly begunMs: number;
-  /** See `Deadline`. */
+  /**
+   * Whether callers were still waiting for the previous batch when this one was started. If that batch misses
+   * its deadline, this one fails too, to preserve order. See `Deadline`.
+   */
   readonly follows: boolean;
   /** When Raft first accepted the batch. */
   proposedMs: number;
@@ -71,25 +96,35 @@ type Callers = Pick<Batch, "waiting" | "reservations">;
 /** How long a refused proposal waits before it is tried again. */
 const RETRY_MS = 20;
 /**
- * Batches in flight are proposed again when none was applied for this long. The delay doubles each time and is at least
- * twice the last batch's latency, because on a slow link copies only lengthen the queue. The maximum stays below
- * `submitPatienceMs`, because that latency may include an outage.
+ * The initial time without progress after which batches in flight are proposed again. It doubles each time,
+ * and is at least twice the last batch's latency, because duplicates only lengthen the queue on a slow link.
+ * `RESEND_MS_MAX` keeps it below `submitPatienceMs`, because that latency may include an outage.
  */
 const RESEND_MS = 500;
 const RESEND_MS_MAX = 8_000;
 const RESEND_FACTOR = 2;
 /**
- * While the delay is longer than this, a probe goes out at this period: an empty envelope with a sequence that is never applied. If it
- * reaches the log before the batches that were sent ahead of it, those were lost and the way is open again.
+ * The interval at which probes are sent while waiting for a longer resend timeout. A probe is an empty batch
+ * whose sequence number is never applied. If it reaches the log before the batches sent ahead of it, those
+ * were lost and the connection works again.
  */
 const PROBE_MS = 1_000;
-/** Probes are numbered from here, which no batch reaches. */
+/** The base of the sequence numbers for probes. Real batches never reach it. */
 const PROBE_SEQUENCE = 2 ** 52;
-/** The least time between two batches in flight, unless the first is full. Closer ones cost more processor time than they save. */
+/**
+ * The minimum interval between two batches in flight, unless a batch is full. Sending them closer together
+ * costs more CPU time than it saves.
+ */
 const SPACING_MS_MIN = 1;
-/** The deadline is this part of the callers' patience, so that it has passed by every node's clock when they are answered. */
+/**
+ * A batch's deadline, as a fraction of the callers' timeout. The margin ensures that the deadline has passed
+ * on every node's clock when the callers time out.
+ */
 const DEADLINE_SHARE = 0.9;
-/** Half of what the patches of one envelope may copy, because the stored messages may grow before the batch is applied. */
+/**
+ * The maximum data that a batch's commands may write beyond their own size. It is half of what the patches in
+ * one batch are allowed to copy, because the patched messages may grow before the batch is applied.
+ */
 const CAUSED_BYTES_PER_BATCH = 4 * 1024 * 1024;
 const { startRatio, queueMs, queueBytesMin } = THRESHOLDS.backpressure;
 
@@ -102,30 +137,45 @@ export class Submitter {
   #follows = false;
   #openBytes = 0;
   #openCausedBytes = 0;
-  /** Closed and not yet taken by Raft, oldest first. */
+  /** The finished batches that Raft has not accepted yet, oldest first. */
   #closed: Batch[] = [];
-  /** Taken by Raft and not yet applied, oldest first. */
+  /** The batches that Raft has accepted but this node has not applied yet, oldest first. */
   #inFlight: Batch[] = [];
-  /** 0 before the first command. */
+  /** The number that identifies this run of the node in its batches, or 0 before the first command. */
   #incarnation = 0;
   #sequence = 0;
   #cancelFlush: Cancel | null = null;
-  /** Ends at its first run with nothing pending, so that batches in a row share one timer. */
+  /**
+   * Cancels the timer for resends and timeouts. The timer only stops when it fires with nothing pending, so
+   * that consecutive batches share it.
+   */
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
-  /** Spreads the batches in flight over the time of a commit, so that a command waits for only a part of it. `null`: one at a time. */
+  /**
+   * The minimum interval between batches in flight, or `null` to send one at a time. It spreads the batches
+   * over the commit latency, so that a command waits for only part of that time before it is sent.
+   */
   #spacingMs: number | null = null;
   /** When a batch in flight was last applied or proposed again. */
   #movedMs = 0;
   #proposedAgainMs = Number.NEGATIVE_INFINITY;
   #probedMs = Number.NEGATIVE_INFINITY;
   #lastProbe = PROBE_SEQUENCE;
-  /** The first probe since `#movedMs`. Earlier ones were sent ahead of the batches that are in flight now. */
+  /**
+   * The sequence number of the first probe sent since the last progress (`#movedMs`). Earlier probes were
+   * sent before the batches now in flight, so they do not indicate a loss.
+   */
   #firstProbe = 0;
-  /** The bytes that were applied lately, as of `#appliedMs`. They fade within about `queueMs`. */
+  /**
+   * An exponentially decaying sum of recently applied bytes, as of `#appliedMs`. Its time constant is
+   * `queueMs`.
+   */
   #appliedBytes = 0;
   #appliedMs = 0;
-  /** The last batches in flight, which Raft refused when they were proposed again. No later batch may go ahead of them. */
+  /**
+   * The batches in flight that still have to be resent, because Raft rejected the resend. No later batch may
+   * be proposed before them.
+   */
   #unsent: Batch[] = [];
   #drained: (() => void)[] = [];
 
@@ -134,8 +184,8 @@ export class Submitter {
   }
 
   /**
-   * See `Broker.submit`. A command without a reservation is the node's own, and is admitted here. The
-   * command's bytes are copied before this returns.
+   * Adds a command to the current batch; see `Broker.submit`. A command without a reservation is internal,
+   * and goes through admission control here. The command's bytes are copied before this returns.
    */
   submit(command: Command, done: Done, reserved?: Reservation): void {
     const { limits, admission, ledger } = this.#options;
@@ -170,7 +220,10 @@ export class Submitter {
     return clock.monotonicMs() - last.proposedMs >= this.#spacingMs;
   }
 
-  /** The commands in flight are too many for the queue, the memory or the link. See `Broker.saturated`. */
+  /**
+   * Whether backpressure is needed, because there are too many commands in flight for the queue, the memory
+   * or the network. See `Broker.saturated`.
+   */
   get saturated(): boolean {
     const { ledger, limits } = this.#options;
     return (
@@ -192,17 +245,17 @@ export class Submitter {
     return this.#appliedBytes * Math.exp((this.#appliedMs - nowMs) / queueMs);
   }
 
-  /** See `Broker.onceDrained`. */
+  /** Calls `listener` once, when backpressure ends (`saturated` becomes false). */
   onceDrained(listener: () => void): void {
     this.#drained.push(listener);
   }
 
-  /** Commands taken and not yet answered. */
+  /** The number of commands that were submitted but are not applied yet. */
   get pendingCommands(): number {
     return this.#options.ledger.commands;
   }
 
-  /** An envelope was applied. If it is one of this submitter's, its callers are answered, in order. */
+  /** Handles an applied batch. If it came from this submitter, passes the results to its callers in order. */
   applied(applied: Applied): void {
     if (applied.origin !== this.#options.origin || applied.incarnation !== this.#incarnation) return;
     if (applied.sequence > PROBE_SEQUENCE) {
@@ -226,8 +279,8 @@ export class Submitter {
   }
 
   /**
-   * A snapshot was installed whose last batch of this origin is `sequence` of `incarnation`. The batches up to it were
-   * applied, but their results are unknown here.
+   * Handles an installed snapshot in which this node's last batch is `sequence` of `incarnation`. The batches
+   * up to it were applied, but their results are not known here, so their callers get `outcome_unknown`.
    */
   restored(incarnation: number, sequence: number): void {
     if (incarnation !== this.#incarnation) return;
@@ -240,7 +293,10 @@ export class Submitter {
     this.#goOn();
   }
 
-  /** The callers of the batches that a late one takes with it. Once they are answered, the next batch follows none of these. */
+  /**
+   * Removes and returns the callers of the batches that must fail because the batch before them missed its
+   * deadline. Batches started afterwards do not depend on any of these.
+   */
   #takeFollowers(): readonly Callers[] {
     if (this.#waiting.length > 0) this.#close();
     const callers: Callers[] = [];
@@ -251,7 +307,10 @@ export class Submitter {
     return callers;
   }
 
-  /** The time without a leader says nothing about the link to this one. */
+  /**
+   * Proposes the pending batches again once a leader is known. It resets the resend backoff, because the time
+   * without a leader says nothing about the connection to the new one.
+   */
   leaderFound(): void {
     this.#resendMs = RESEND_MS;
     if (this.#waiting.length > 0) this.#close();
@@ -260,7 +319,10 @@ export class Submitter {
     this.proposeAgain();
   }
 
-  /** A batch arrived ahead of a lost one. Its successors will too, and one resend serves them all. */
+  /**
+   * Resends the batches in flight after one arrived out of order, which means that an earlier batch was lost.
+   * It is rate-limited, because the following batches arrive out of order too and one resend covers them all.
+   */
   #proposeMissing(): void {
     if (this.#options.clock.monotonicMs() - this.#proposedAgainMs > RETRY_MS) this.proposeAgain();
   }
@@ -290,7 +352,10 @@ export class Submitter {
     this.#tellDrained();
   }
 
-  /** An edge has a new incarnation. No batch of the former one will be applied any more, but some may have been. */
+  /**
+   * Resets the submitter when an edge gets a new incarnation. Pending commands fail with `outcome_unknown`:
+   * no more batches of the old incarnation will be applied, but some may already have been.
+   */
   restart(): void {
     this.#incarnation = 0;
     this.#sequence = 0;
@@ -414,14 +479,14 @@ export class Submitter {
     this.#cancelWatch = null;
   }
 
-  /** Starts the timer that proposes overdue batches again and answers callers that have waited too long. */
+  /** Starts the timer that resends overdue batches and times out callers that have waited too long. */
   #watch(): void {
     if (this.#cancelWatch !== null) return;
     const { clock, limits } = this.#options;
     this.#cancelWatch = clock.every(RESEND_MS / 2, () => {
       if (this.pendingCommands === 0) this.#stopWatch();
       const nowMs = clock.monotonicMs();
-      // The open batch is closed so that its callers, too, can be answered below.
+      // Close the open batch if it is overdue, so that the loop below times out its callers too.
       if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitPatienceMs) this.#close();
       for (const batch of [...this.#inFlight, ...this.#closed]) {
         if (nowMs - batch.begunMs > limits.submitPatienceMs) this.#answerUnknown(batch);
@@ -446,7 +511,8 @@ export class Submitter {
   }
 
   #answerUnknown(batch: Batch): void {
-    // After a downtime the log's time may lag, and so may not have reached the deadline.
+    // Mark the batch as expired explicitly. After downtime, log time may lag and not have reached the batch's
+    // deadline yet.
     if (batch.waiting.length > 0) batch.payload = overdue(batch.payload);
     this.#answer(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }

@@ -1,6 +1,7 @@
 /**
- * Keeps the log's time. Every member polls the voters' clocks for its log clock. The leader submits a tick when the log has been idle,
- * so that a starting cluster finds a recent time there, and a correction when the dates differ from those clocks.
+ * Maintains log time, the cluster-wide time recorded in log entries. Every member polls the voters' clocks to
+ * set its own log clock. The leader submits a `tick` when the log has been idle, so that a restarting cluster
+ * finds a recent time in it, and submits a correction when the cluster's date differs from those clocks.
  */
 
 import type { WallClocks } from "../../cluster/wall-clocks.js";
@@ -15,7 +16,7 @@ import type { Done } from "./submitter.js";
 export interface TimekeeperOptions {
   readonly clock: LogClock;
   readonly submit: (command: Command, done: Done) => void;
-  /** The log's time, as applied here; 0 before the first envelope. */
+  /** Returns the log time of the last batch applied on this node, or 0 before the first. */
   readonly appliedMs: () => number;
   readonly isLeader: () => boolean;
   readonly poll: WallClocks["poll"];
@@ -25,11 +26,14 @@ export interface TimekeeperOptions {
 const PERIOD_MS = 1_000;
 /** How often a member asks for the voters' clocks. */
 const ASK_MS = 10_000;
-/** The longest that the log's time may lag in an idle group. */
+/**
+ * The idle time after which the leader submits a `tick`. It bounds the age of the newest timestamp in the
+ * log.
+ */
 const TICK_AFTER_MS = 60_000;
-/** A member polls until its time is confirmed, with pauses that grow by this much. */
+/** The amount by which the delay between clock polls grows while a member's time is not yet confirmed. */
 const SETTLE_POLL_MS = 20;
-/** Every start steps the time a little. */
+/** The size above which a time correction is logged. Smaller corrections happen at every startup. */
 const LOGGED_STEP_MS_MIN = 1_000;
 const CORRECTED =
   "the dates were corrected to match the clocks of a majority of the members; running durations keep their length";
@@ -51,8 +55,9 @@ export class Timekeeper {
   }
 
   /**
-   * Resolves once this node has the log's time, or `isWanted` is false. A duration that began earlier would be dated at the last entry,
-   * and end early. The caller has applied the committed entries. May be called again.
+   * Starts polling, and resolves once this node knows the current log time or `isWanted` returns false. A
+   * timer started before then would count from the last entry's time, and expire early. The caller must have
+   * applied the committed entries. It is safe to call this again.
    */
   async start(isWanted: () => boolean): Promise<void> {
     const { clock } = this.#options;
@@ -74,7 +79,10 @@ export class Timekeeper {
     this.#wake();
   }
 
-  /** Called after each envelope or snapshot: the log's clock learns the time when it is read. */
+  /**
+   * Reads the log clock, which makes it pick up the latest applied time. Call this after each applied batch
+   * or snapshot.
+   */
   applied(): void {
     this.#options.clock.nowMs();
   }
@@ -105,7 +113,8 @@ export class Timekeeper {
   async #ask(): Promise<void> {
     const { clock, poll, isLeader, logger } = this.#options;
     const agreed = await poll((time) => {
-      // A follower whose monotonic clock runs at another rate than the leader's asks every second.
+      // Poll again in the next period if the time was off. A follower whose monotonic clock drifts from the
+      // leader's therefore polls every second.
       this.#askAtMs = clock.monotonicMs() + (clock.heard(time) ? 0 : ASK_MS);
       this.#wake();
     });
@@ -123,7 +132,10 @@ export class Timekeeper {
     this.#tick();
   }
 
-  /** `null` if there is nothing to do. */
+  /**
+   * Submits a correction if the cluster's date differs from the polled clocks. Returns `null` if none is
+   * needed.
+   */
   #correct(poll: ClockPoll): Promise<void> | null {
     const { clock, submit, logger } = this.#options;
     const command = clock.correction(poll);
@@ -135,14 +147,19 @@ export class Timekeeper {
       this.#correcting = null;
       this.#askAtMs = Number.NEGATIVE_INFINITY;
       if (kind !== "done") return;
-      // The entry of the correction still carries the lag that it has removed.
+      // Follow up with a tick, because the correction's own log entry still records the clock lag that it
+      // removed.
       submit({ kind: "tick" }, () => undefined);
       if (Math.abs(stepMs) > LOGGED_STEP_MS_MIN)
         logger.info({ stepMs }, downtime === null ? CORRECTED : MISSED_DOWNTIME);
     });
   }
 
-  /** A leader of an older release tells no time, but answers a late envelope with a tick. That lies before this node's second envelope. */
+  /**
+   * Learns log time by submitting two ticks. A leader of an older release does not report its time, but
+   * appends a tick of its own when it sees a batch with an outdated time. That tick is applied before this
+   * node's second one.
+   */
   async #learnFromLog(term: number): Promise<void> {
     const { clock, submit } = this.#options;
     if (this.#isTicking) return;

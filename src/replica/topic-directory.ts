@@ -1,10 +1,13 @@
-/** The topics of a machine, as the topic brokers ask for them. */
+/** Adapts the state machine's topics to the `TopicDirectory` interface that topic brokers use. */
 import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicDirectory } from "../topics/topic-selection.js";
 import type { Remnant } from "./client-events.js";
 
-/** `machine` is a getter because a snapshot replaces the machine. */
+/**
+ * Returns a `TopicDirectory` for the current state. `machine` is a getter because installing a snapshot
+ * replaces the state machine.
+ */
 export function topicsOf(machine: () => Machine): TopicDirectory {
   return {
     byName: (name) => machine().topics.byName(name)?.ref,
@@ -17,7 +20,11 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
   };
 }
 
-/** The topics from before a snapshot, without those that may have ended by themselves since: their subscribers wait for the name to come back. */
+/**
+ * Returns a lookup of the topics that existed before a snapshot was installed. It omits topics that may since
+ * have been removed automatically for being empty, because their subscribers keep waiting for the topic to be
+ * created again.
+ */
 export function topicsBefore(before: Remnant, now: Machine): Pick<TopicDirectory, "byName"> {
   return {
     byName(name) {

@@ -1,6 +1,6 @@
 /**
- * Ends auto-created topics that have been empty for a while. The leader proposes those in which no member has
- * messages, and the machine checks that nothing else of them is left
+ * Removes auto-created topics that have been empty for a while. The leader proposes the topics in which no
+ * member has messages, and the state machine verifies that they have no other state left
  * (state-machine/topics/rules/topic-commands.ts).
  */
 
@@ -14,12 +14,17 @@ export interface TopicKeeperOptions {
   readonly clock: Clock;
   readonly submit: (command: Command, done: Done) => void;
   readonly isLeader: () => boolean;
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
+   */
   readonly machine: () => Pick<Machine, "topics" | "mayEnd">;
   readonly store: Pick<MessageStore, "stats">;
-  /** Keeps the topics that are empty on every member; `null` if a member does not respond. */
+  /**
+   * Resolves with the given topics that are empty on every member, or with `null` if a member does not
+   * respond.
+   */
   readonly emptyEverywhere: (topics: readonly EmptyTopic[]) => Promise<readonly EmptyTopic[] | null>;
-  /** How long a topic has to be empty. */
+  /** How long a topic must have been empty before it is removed. */
   readonly emptyMs: number;
   readonly periodMs: number;
 }
@@ -29,12 +34,15 @@ interface Waiting extends EmptyTopic {
   readonly sinceMs: number;
 }
 
-/** Topics in one command, few enough that applying it does not delay publishes. */
+/**
+ * The maximum number of topics that one command removes. It is small enough that applying the command does
+ * not delay publishes.
+ */
 const ENDED_AT_ONCE_MAX = 1_000;
 
 export class TopicKeeper {
   readonly #options: TopicKeeperOptions;
-  /** By topic id; filled only on the leader. */
+  /** The empty topics that are waiting to be removed, keyed by topic id. Only the leader fills this map. */
   #waiting: ReadonlyMap<number, Waiting> = new Map();
   #isBusy = false;
   #isStopped = false;

@@ -1,4 +1,4 @@
-/** Joins the topics of the state with what this node stores of them. */
+/** Combines the replicated topic metadata with this node's storage statistics for each topic. */
 
 import type { Scheduler } from "../../common/scheduler.js";
 import type { Retention } from "../state-machine/command.js";
@@ -9,9 +9,12 @@ import type { MessageStore } from "../store/message-store.js";
 /** A topic as GET /topics shows it. */
 export interface TopicView extends TopicRef {
   readonly createdAtMs: number;
-  /** The topic's own settings; `RetentionControl.of` gives those in force. */
+  /** The retention settings given for this topic. `RetentionControl.of` returns the effective settings. */
   readonly retention: Retention;
-  /** Messages and payload bytes that are kept now. An edge does not know them, and says 0. */
+  /**
+   * The number of messages currently stored; `bytes` is the size of their payloads. An edge does not know
+   * either, and reports 0.
+   */
   readonly messages: number;
   readonly bytes: number;
   /** Offset that the next message gets. */
@@ -20,14 +23,20 @@ export interface TopicView extends TopicRef {
   readonly newestPosition: number;
 }
 
-/** A topic in the list of all. `nextOffset` stays current. */
+/** An entry in the list of all topics. It is a live object, so `nextOffset` stays up to date. */
 export type ListedTopic = Pick<TopicView, "name" | "nextOffset">;
 
-/** Counts for `$SYS`. Stored messages and bytes are this node's, the rest is replicated. */
+/**
+ * The statistics published under `$SYS`. The stored message and byte counts are local to this node; the rest
+ * comes from the replicated state.
+ */
 export interface NodeFigures {
-  /** Sessions whose clients are not connected. */
+  /** The number of sessions whose clients are not connected. */
   readonly sessionsOffline: number;
-  /** Subscriptions in replicated sessions, and shared subscriptions by name and filter. */
+  /**
+   * The number of subscriptions in replicated sessions. `shares` counts the shared subscriptions, one per
+   * share name and filter.
+   */
   readonly subscriptions: number;
   readonly shares: number;
   readonly retainedMessages: number;
@@ -41,7 +50,10 @@ export interface TopicReaderOptions {
   readonly scheduler: Scheduler;
 }
 
-/** Sorting so many names takes a few milliseconds. */
+/**
+ * The number of topic names sorted before yielding to the event loop. Sorting this many takes a few
+ * milliseconds.
+ */
 const TOPICS_SORTED_PER_TURN = 5_000;
 
 export class TopicReader {
@@ -56,12 +68,15 @@ export class TopicReader {
     return topic && this.#view(topic);
   }
 
-  /** Topics whose name starts with `prefix`, ordered by name, after the name `after`, `limit` at most. */
+  /** Returns up to `limit` topics whose names start with `prefix` and sort after `after`, ordered by name. */
   page(prefix: string, after: string | null, limit: number): readonly TopicView[] {
     return this.#options.replica.machine.topics.page(prefix, after, limit).map((topic) => this.#view(topic));
   }
 
-  /** All topics, ordered by name. The array never changes, and is the same one until a topic is created or deleted. */
+  /**
+   * Returns all topics, ordered by name. The array is never modified, and the same array is returned until a
+   * topic is created or deleted.
+   */
   async inOrder(): Promise<readonly ListedTopic[]> {
     for (;;) {
       const topics = this.#options.replica.machine.topics.inOrder(TOPICS_SORTED_PER_TURN);
@@ -70,7 +85,7 @@ export class TopicReader {
     }
   }
 
-  /** Walks all topics. */
+  /** Computes the statistics for `$SYS`. This iterates over all topics. */
   figures(): NodeFigures {
     const { topics, sessions, shares, retained } = this.#options.replica.machine;
     let storedMessages = 0;

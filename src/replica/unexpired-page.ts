@@ -1,8 +1,14 @@
-/** A page of history without expired messages. It reads on to replace them, so that `last=10` comes in one page. */
+/**
+ * Reads a page of history without expired messages. It keeps reading to replace the expired ones, so that a
+ * request such as `last=10` is served in one page.
+ */
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import type { MessageStore, ReadPage, ReadQuery } from "../store/message-store.js";
 
-/** With `bytesMax`, which expired messages count against, these bound the work for one page. It may then be short, or empty. */
+/**
+ * The maximum number of store reads for one page. It bounds the work together with `bytesMax`, which expired
+ * messages also count against. A page that reaches a bound may be short or empty.
+ */
 const READS_MAX = 32;
 const MESSAGES_PER_FURTHER_READ = 1_000;
 
@@ -18,7 +24,8 @@ export async function unexpiredPage(
     const part = { ...query, after, bytesMax, messagesMax };
     const page = store.readRecent(part) ?? (await store.read(part));
     const now = nowMs();
-    // A gap comes before the messages of its page.
+    // End the page before a newly found retention gap, because a page can only report a gap that precedes its
+    // messages.
     if (messages.length > 0 && page.trimmedThrough > trimmedThrough)
       return { messages, next: after, trimmedThrough };
     trimmedThrough = Math.max(trimmedThrough, page.trimmedThrough);

@@ -1,12 +1,13 @@
 /**
- * What an edge and its member say to each other. The edge begins with `hello`. The member answers with `refusal`, or with
- * `status` and then the feed: the entries after the edge's last one, or first the whole state if its log has them no more.
+ * The protocol between an edge and its member. The edge sends `hello` first. The member responds with
+ * `refusal`, or with `status` followed by the log entries after the edge's last one. If its log no longer has
+ * those entries, it first sends the whole state.
  *
  *     notice   JSON: the types below
  *     entries  firstIndex lastTerm count data...
  *     records  the format of state.bin, between the notices `state-begins` and `state-ends`
- *     floors   topic id f64, floor f64 ...: up to where the member's retention has trimmed each topic
- *     page     the bytes of the answer to `read`: (position offset topicId timestampMs publisher message)...
+ *     floors   topic id f64, floor f64 ...: the position up to which retention has trimmed each topic
+ *     page     the response to `read`: (position offset topicId timestampMs publisher message)...
  */
 
 import type { MemberMemory } from "../../../cluster/disk-pressure.js";
@@ -20,13 +21,16 @@ import { decodeMessage, encodeMessage } from "../../state-machine/topics/message
 import type { NodeStatus } from "../broker.js";
 import type { DiskRoom } from "../disk-shares.js";
 
-/** A member serves the edges of this version and of older ones. Unknown notices and fields are passed over. */
+/**
+ * The version of the protocol between edges and members. A member accepts edges of this version and older
+ * ones. Unknown notices and fields are ignored.
+ */
 export const FEED_VERSION = 1;
 
-/** What an edge says of itself, for lists. */
+/** The information that an edge reports about itself, shown in cluster listings. */
 export interface EdgeFacts {
   readonly version: string;
-  /** `host:port` of its listeners; "" before it listens. */
+  /** The `host:port` of the edge's MQTT listener. Like `http`, it is "" until the edge listens. */
   readonly mqtt: string;
   readonly http: string;
   readonly clients: number;
@@ -36,55 +40,79 @@ export interface Hello {
   readonly kind: "hello";
   readonly feedVersion: number;
   readonly name: string;
-  /** The newest behaviour that the edge's build knows. */
+  /** The highest cluster version that the edge's build supports. */
   readonly behaviour: number;
-  /** Where the edge's state stands; "" and zeros without one. The term is 0 until an entry has followed the state. */
+  /**
+   * Identifies the state that the edge already has, together with `index` and `term`. They are "" and 0 if it
+   * has none. `term` is also 0 until the edge applies an entry after loading the state.
+   */
   readonly streamTag: string;
   readonly index: number;
   readonly term: number;
   readonly facts: EdgeFacts;
-  /** The edge's monotonic clock, for `ClockReport.notBeforeMs`. Release 1.0.0 does not send it. */
+  /**
+   * The edge's monotonic time when it sent this message, used for `ClockReport.notBeforeMs`. Release 1.0.0
+   * does not send it.
+   */
   readonly sentMs?: number;
 }
 
-/** These do not pass by themselves. */
+/** The reasons for rejecting an edge that waiting alone does not resolve. */
 type LastingRefusal = "edge_too_old" | "member_too_old" | "history_differs";
 export type RefusalCode = "member_unfit" | LastingRefusal;
 
 export interface MemberStatus {
   readonly cluster: NodeStatus;
-  /** See `DiskPressure.isPaused`. */
+  /** Whether the member has paused replication because its disk is full. See `DiskPressure.isPaused`. */
   readonly isPaused: boolean;
-  /** See `ContactWatch.isInDoubt`. An older member does not say. */
+  /**
+   * Whether the member may be cut off from the cluster (see `ContactWatch.isInDoubt`). Older members do not
+   * send this.
+   */
   readonly isInDoubt?: boolean;
-  /** The commands that are refused for lack of disk space: those that add data, or all that free none. */
+  /**
+   * Which commands are rejected for lack of disk space: none, those that add data ("growth"), or all except
+   * those that free space ("all").
+   */
   readonly refuses: "nothing" | "growth" | "all";
-  /** An edge's share of the room on the member's disk, for commands that are submitted and not yet applied. */
+  /**
+   * The part of the member's free disk space that one edge may use for commands that are submitted but not
+   * yet applied.
+   */
   readonly spareBytes: number;
-  /** Missing from a member of behaviour 7. */
+  /**
+   * The member's free disk space, from which users' quotas are computed. Members whose highest cluster
+   * version is 7 do not send it.
+   */
   readonly diskRoom?: DiskRoom | undefined;
-  /** The member's `FeedLimits.beatMs`, which the edge takes over. */
+  /** The member's heartbeat interval, which the edge adopts. */
   readonly beatMs: number;
   readonly memories: readonly (readonly [string, MemberMemory])[];
-  /** See `Broker.otherNode`. */
+  /** The MQTT address of another running node to redirect clients to, or `null`. See `Broker.otherNode`. */
   readonly otherNode: string | null;
-  /** Missing from a member of behaviour 6. */
+  /**
+   * The member's log time, which the edge synchronizes to. Members whose highest cluster version is 6 do not
+   * send it.
+   */
   readonly clock?: ClockReport | null;
 }
 
 export type Notice =
   | Hello
   | ({ readonly kind: "beat" } & Pick<Hello, "index" | "facts" | "sentMs">)
-  /** The edge stops, and has no clients left. */
+  /** Sent by an edge that is shutting down and has no clients left. */
   | { readonly kind: "leaving" }
   | { readonly kind: "refusal"; readonly code: RefusalCode; readonly text: string }
   | { readonly kind: "status"; readonly status: MemberStatus }
-  /** Raft did not take a proposal. */
+  /** Sent by a member when Raft did not accept the edge's proposal, so that the edge retries. */
   | { readonly kind: "propose-again" }
   | { readonly kind: "state-begins" }
   | { readonly kind: "state-ends" };
 
-/** Whether a member can use what an edge says. Its lists of edges and its reads of the log would fail on anything else. */
+/**
+ * Returns whether a notice from an edge has valid fields. Invalid ones would make the member's edge listings
+ * and log reads fail.
+ */
 export function isWellFormed(notice: Notice): boolean {
   if (notice.kind !== "hello" && notice.kind !== "beat") return true;
   const { version, mqtt, http, clients } = notice.facts ?? {};
@@ -100,13 +128,13 @@ export function isWellFormed(notice: Notice): boolean {
   );
 }
 
-/** A `TopicSelection` as it crosses the link. */
+/** The wire form of a `TopicSelection` between an edge and its member. */
 export type SentTopics = { readonly ids: readonly number[] } | { readonly filters: readonly string[] };
 
 const MALFORMED = "invalid_command";
 const writer = new ByteWriter(64 * 1024);
 
-/** The entries must be contiguous, and at least one. */
+/** Encodes log entries as one frame. `entries` must be contiguous and not empty. */
 export function entriesFrame(entries: readonly CommittedEntry[]): Buffer {
   writer.rewind(0);
   writer.varint(entries[0]?.index ?? 0);
@@ -116,7 +144,10 @@ export function entriesFrame(entries: readonly CommittedEntry[]): Buffer {
   return encodeLinkFrame(WireKind.Entries, writer.take());
 }
 
-/** Each entry is given the term of the last. */
+/**
+ * Decodes a frame of log entries. The frame holds only the last entry's term, so every entry is given that
+ * term.
+ */
 export function decodeEntries(content: Uint8Array): readonly CommittedEntry[] {
   const reader = new ByteReader(content, MALFORMED);
   const first = reader.varint();
@@ -150,7 +181,10 @@ export function encodePage(messages: readonly StoredMessage[]): Uint8Array {
   return writer.take();
 }
 
-/** Leaves out the messages of topics that `resolve` does not know, which were deleted. */
+/**
+ * Decodes a page of messages. Messages are omitted if `resolve` does not know their topic, which means that
+ * it was deleted.
+ */
 export function decodePage(
   bytes: Uint8Array,
   resolve: (topicId: number) => TopicRef | undefined,
@@ -165,7 +199,8 @@ export function decodePage(
     const publisher = reader.varint();
     const { payload, contentType, qos, retain, expiresAtMs, properties } = decodeMessage(reader);
     if (topic === undefined) continue;
-    // In the order of the state machine's messages, so that delivery sees one shape of object.
+    // Use the same property order as the state machine's messages, so that the delivery code sees a single V8
+    // object shape.
     messages.push({
       position,
       offset,

@@ -1,6 +1,7 @@
 /**
- * An edge's side of the link. It dials the members in turn until one feeds it, and takes the next when that one dies, falls
- * silent, loses its leader or falls behind. The feed goes on at the edge's last entry, so its clients notice only a pause.
+ * An edge's connection to the cluster. It tries the members in turn until one accepts it, and switches to the
+ * next when that member dies, stops responding, loses its leader or falls behind. Replication resumes from
+ * the edge's last entry, so its clients notice only a pause.
  */
 import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import { encodeFrame, type WireFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
@@ -25,11 +26,17 @@ import {
 export interface UplinkOptions {
   readonly name: string;
   readonly members: readonly string[];
-  /** Port. Rejects within a few seconds with the cause and the remedy; with a `FatalError` if waiting cannot help. */
+  /**
+   * Connects to a member. On failure it must reject within a few seconds, stating the cause and the remedy,
+   * and with a `FatalError` if retrying cannot help.
+   */
   readonly dial: (member: string) => Promise<FeedSocket>;
-  /** A worker stays with its node, whatever happens to that. */
+  /**
+   * Whether this edge is a worker process. A worker never switches away from its own node, even if that node
+   * is unhealthy.
+   */
   readonly isWorker: boolean;
-  /** The newest behaviour that this build knows. */
+  /** The highest cluster version that this build supports. */
   readonly behaviour: number;
   readonly facts: () => EdgeFacts;
   readonly mirror: Mirror;
@@ -43,9 +50,12 @@ export interface UplinkOptions {
   readonly onFailed: (error: Error) => void;
 }
 
-/** A member gets so many beats to see an election through, before the edge tries another. */
+/**
+ * The number of heartbeat intervals that an edge waits for its member to find a leader before it tries
+ * another member.
+ */
 const LEADERLESS_BEATS = 4;
-/** The pause between two attempts is this part of a beat. */
+/** The delay between two attempts, as a fraction of the heartbeat interval. */
 const RETRY_SHARE = 1 / 4;
 const LEADERLESS = "it has no leader: the cluster needs a majority of its voters";
 const BEHIND = "it does not reach its leader, or is far behind it";
@@ -54,17 +64,19 @@ export class Uplink {
   readonly #options: UplinkOptions;
   readonly #log: RateLimitedLog;
   readonly #questions = new Map<string, (params: CallParams) => Promise<Partial<Answer>>>();
-  /** By member: why it does not feed this edge. */
+  /** The reason for the last failed or lost connection to each member. */
   readonly #troubles = new Map<string, string>();
   #turn = 0;
   #member = "";
   #link: Link | null = null;
-  /** `null` until the member of `#link` has welcomed the edge. */
+  /** The latest status of the connected member, or `null` until that member has accepted this edge. */
   #status: MemberStatus | null = null;
   #chunks: Buffer[] = [];
-  /** The beats for which the member has been without a leader or in doubt. */
+  /**
+   * The number of consecutive heartbeats for which the member has had no leader, or may have been cut off.
+   */
   #troubledBeats = 0;
-  /** The members that were dialled since one was last seen to be well. */
+  /** The number of connection attempts since a member was last seen to be healthy. */
   #tries = 0;
   #cancelRetry: Cancel | null = null;
   #isStopped = false;
@@ -74,13 +86,19 @@ export class Uplink {
     this.#log = new RateLimitedLog(options.logger, options.clock);
   }
 
-  /** `random` is from 0 to 1, and spreads the edges over the members. */
+  /**
+   * Starts connecting. `random`, between 0 and 1, selects the first member to try, which spreads the edges
+   * over the members.
+   */
   start(random: number): void {
     this.#turn = Math.floor(random * this.#options.members.length);
     void this.#dial();
   }
 
-  /** With `hasLeft`, the member is told that this edge has no clients any more. */
+  /**
+   * Closes the connection and stops reconnecting. With `hasLeft`, it first notifies the member that this edge
+   * has no clients left.
+   */
   stop(hasLeft: boolean): void {
     this.#isStopped = true;
     this.#cancelRetry?.();
@@ -88,12 +106,12 @@ export class Uplink {
     this.#link?.close("this edge stops");
   }
 
-  /** The member that feeds this edge, or did so last. */
+  /** The member that this edge is connected to, or was last connected to. */
   get member(): string {
     return this.#member;
   }
 
-  /** Why no member feeds this edge; `null` while one does. */
+  /** The reason why this edge is not connected to any member, or `null` while it is connected. */
   get trouble(): string | null {
     if (this.#status !== null) return null;
     return this.#options.members
@@ -101,20 +119,23 @@ export class Uplink {
       .join("; ");
   }
 
-  /** See `SubmitterOptions.propose`. */
+  /**
+   * Sends a batch of commands to the member. Returns false if there is no connection or its send queue is
+   * full. See `SubmitterOptions.propose`.
+   */
   propose(payload: Uint8Array): boolean {
     if (this.#link === null || this.#status === null || !this.#link.hasRoom) return false;
     this.#link.write(encodeFrame({ kind: "proposal", group: 0, payload }).parts);
     return true;
   }
 
-  /** Answers the member's `Feeds.ask`. */
+  /** Registers a handler for RPCs that the member sends with `Feeds.ask`. */
   handle(method: string, answer: (params: CallParams) => Promise<Partial<Answer>>): void {
     this.#questions.set(method, answer);
     this.#link?.handle(method, answer);
   }
 
-  /** Puts a question to the present member, once; see `Feeds.handle`. */
+  /** Sends an RPC to the current member, without retrying. See `Feeds.handle`. */
   async call(method: string, params: CallParams = {}, timeoutMs?: number): Promise<Answer> {
     if (this.#link === null || this.#status === null)
       throw new JangadaError("not_ready", noMember(this.trouble ?? ""));
@@ -122,8 +143,8 @@ export class Uplink {
   }
 
   /**
-   * Repeats a call through a change of member, and resolves when this edge has applied what the member had when it answered.
-   * Rejects with `not_ready` after `patienceMs`.
+   * Sends an RPC, and retries it even across a switch to another member. Resolves once this edge has applied
+   * every entry that the member had applied when it responded. Rejects with `not_ready` after `patienceMs`.
    */
   ask(
     method: string,
@@ -172,7 +193,10 @@ export class Uplink {
     }
   }
 
-  /** An edge that serves goes on trying: the members may be getting a new secret or release one by one. */
+  /**
+   * Handles a member's rejection of this edge. An edge that already has the state keeps retrying unless the
+   * rejection is permanent, because the members may be getting a new secret or release one at a time.
+   */
   #refused(member: string, error: FatalError): void {
     const isFinal =
       this.#options.mirror.machine.streamTag === "" ||
@@ -182,7 +206,10 @@ export class Uplink {
     else this.#missed(member, "refused", error.message);
   }
 
-  /** Each kind of trouble has its own line in the log, so that the loss of a link does not hide why it stays lost. */
+  /**
+   * Logs a failed or lost connection and schedules the next attempt. Each `kind` is rate-limited separately,
+   * so that the line about a lost connection does not hide why reconnecting fails.
+   */
   #missed(member: string, kind: "unreached" | "refused" | "lost", reason: string): void {
     if (this.#isStopped) return;
     const delayMs = kind === "lost" ? 1 : this.#options.limits.beatMs * RETRY_SHARE;
@@ -209,7 +236,8 @@ export class Uplink {
       socket,
       clock,
       limits,
-      // A worker's node cannot be replaced, and its death closes the socket.
+      // A worker never times out: it has no other member to switch to, and the socket closes if the main
+      // process dies.
       silenceBeats: this.#options.isWorker ? Number.POSITIVE_INFINITY : limits.memberSilenceBeats,
       onNotice: (notice) => {
         if (notice.kind !== "refusal") return this.#orFail(() => this.#noticed(member, notice));
@@ -245,7 +273,7 @@ export class Uplink {
     });
   }
 
-  /** After an error the state may be half changed. */
+  /** Runs `work`, and stops the edge if it throws, because the state may then be partially updated. */
   #orFail(work: () => void): void {
     try {
       work();
@@ -276,7 +304,10 @@ export class Uplink {
     else if (kind === WireKind.Floors) store.trim(decodeFloors(content));
   }
 
-  /** In steps, so that clients are served and the member hears beats while small entries have large effects. */
+  /**
+   * Applies entries in steps, yielding in between. Clients are then still served and heartbeats still sent
+   * when small entries produce a lot of data.
+   */
   #apply(entries: readonly CommittedEntry[]): void {
     const { mirror, limits } = this.#options;
     const left = mirror.apply(entries, limits.queueBytesMax);
@@ -296,7 +327,8 @@ export class Uplink {
     const { isInDoubt = false, cluster } = status;
     this.#troubledBeats = isInDoubt || cluster.leaderId === "" ? this.#troubledBeats + 1 : 0;
     if (this.#troubledBeats === 0) this.#tries = 0;
-    // A member in doubt has had its time. But when all are in trouble, the edge stays long enough to read stored messages.
+    // Leave a member that may be cut off immediately, since it has already waited before reporting that. But
+    // if all members are unhealthy, stay connected long enough to read stored messages.
     const beatsMax = isInDoubt && this.#tries < members.length - 1 ? 0 : LEADERLESS_BEATS;
     if (status.isPaused) link.close("its disk is full");
     else if (this.#troubledBeats > beatsMax) link.close(cluster.leaderId === "" ? LEADERLESS : BEHIND);

@@ -1,4 +1,4 @@
-/** An edge's way to a member; proof.ts describes it. */
+/** Connects an edge to a member and authenticates both sides. proof.ts describes the handshake. */
 import { once } from "node:events";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";
@@ -34,8 +34,9 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Resolves with a paused connection to the member at `url`. Rejects with the cause and the remedy; with `FatalError` `edge_refused`
- * if the two do not share a secret.
+ * Connects to the member at `url`, and resolves with a paused socket. Rejects with an error that states the
+ * cause and the remedy, or with `FatalError` `edge_refused` if the two sides do not have the same cluster
+ * secret.
  */
 export async function dialMember(
   url: string,
@@ -75,13 +76,14 @@ function upgraded(
     [SECRET_HEADER]: secret === null ? "no" : "yes",
   };
   return new Promise((resolve, reject) => {
-    // The secret proves more than a certificate, which often has only the name that clients use.
+    // Skip certificate verification if there is a cluster secret. The secret is the stronger proof, and a
+    // certificate often covers only the host name that clients use.
     const options = { headers, agent: false, rejectUnauthorized: secret === null };
     const request = (target.protocol === "https:" ? httpsRequest : httpRequest)(target, options);
     const giveUp = (): void => void request.destroy(new Error("too late"));
     signal.addEventListener("abort", giveUp);
     request.on("error", reject).on("response", (response) => refusalOf(response).then(reject, reject));
-    // A member says nothing before the edge does, so no bytes follow the head.
+    // Ignore the event's `head` argument: the edge sends first, so no data follows the response headers.
     request.on("upgrade", (_response, socket) => {
       signal.removeEventListener("abort", giveUp);
       resolve(socket.setNoDelay(true).on("error", () => undefined));

@@ -1,4 +1,7 @@
-/** A member's side of proof.ts. An edge gets the whole state and may propose any command, so it is as trusted as a member. */
+/**
+ * Authenticates the edges that connect to a member (see proof.ts). An edge receives the whole state and may
+ * propose any command, so it must be trusted as much as a member.
+ */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
@@ -22,11 +25,20 @@ import { WaitingRoom } from "./waiting-room.js";
 
 export interface EdgeGateOptions {
   readonly secret: Uint8Array | null;
-  /** Without a secret, a program on this machine may be an edge only while it may do everything anyway. */
+  /**
+   * Returns whether clients have full access without credentials. Only then may a local program connect as an
+   * edge without the cluster secret, since it gains nothing by that.
+   */
   readonly isOpen: () => boolean;
-  /** The state has the key that signs cookies, with which a program could log in as any user of the future. */
+  /**
+   * Returns whether the replicated state contains the key that signs cookies. An edge would receive that key,
+   * and could use it to impersonate any user created later.
+   */
   readonly hasKey: () => boolean;
-  /** `hasSecret` is false for an edge that was taken without a proof. */
+  /**
+   * Called when an edge's connection is accepted. `hasSecret` is false if it was accepted without proof of
+   * the cluster secret.
+   */
   readonly onProved: (purpose: Purpose, socket: Socket, hasSecret: boolean) => void;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -36,7 +48,10 @@ const SWITCHING = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUp
 const MAKE_SECRET =
   "make one (openssl rand -hex 32), and start every member and edge with it in --cluster-secret-file";
 const UNPROVED = { socketsMax: 64, waitMsMax: 5_000 };
-/** The answer to the request that adds the first user has that user's password. */
+/**
+ * The grace period for requests forwarded by edges that have just lost access. The response to the request
+ * that adds the first user contains that user's password, and must still be delivered.
+ */
 const LAST_ANSWER_MS = 5_000;
 const PROXY_HEADERS = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
 
@@ -52,7 +67,10 @@ export class EdgeGate {
     this.#unproved = new WaitingRoom(options.clock, UNPROVED);
   }
 
-  /** Why the edge is turned away, with the remedy; `null` if `take` may have the request. */
+  /**
+   * Returns the reason for rejecting an edge's upgrade request, with the remedy, or `null` if the request may
+   * be passed to `take`.
+   */
   refusalOf({ headers, socket }: IncomingMessage): string | null {
     const { secret, isOpen, hasKey } = this.#options;
     const hasSecret = headers[SECRET_HEADER] === "yes";
@@ -85,7 +103,10 @@ export class EdgeGate {
     else this.#demandProof(socket, purpose, secret);
   }
 
-  /** To be called when the rules of access change: the first rule, or the first ticket, shuts out the edges without a secret. */
+  /**
+   * Disconnects edges without a cluster secret once the cluster has its first access rule or ticket. Call
+   * this whenever the access rules change.
+   */
   lookAgain(): void {
     const { secret, isOpen, hasKey, clock } = this.#options;
     if (secret !== null || (isOpen() && !hasKey())) return;
@@ -106,7 +127,7 @@ export class EdgeGate {
     const judge = async (socket: Socket): Promise<void> => {
       socket.on("error", () => plain.destroy());
       const proof = await readProof(socket);
-      // A plain connection has no binding, so a proof for it could be repeated.
+      // Require TLS: a plaintext connection has no channel binding, so its proof could be replayed.
       if (
         socket !== plain &&
         socket instanceof TLSSocket &&

@@ -1,13 +1,17 @@
-/** A real connection as a `FeedSocket`. */
+/** Adapts a network socket to the `FeedSocket` interface. */
 import type { Duplex } from "node:stream";
 import type { FeedSocket } from "../link.js";
 
-/** The other side may be frozen, and never read the last bytes. */
+/**
+ * How long a closing socket may take to flush before it is destroyed. The other side may be frozen and never
+ * read the last bytes.
+ */
 const LINGER_MS = 1_000;
 
 /**
- * A member writes entries just before it applies them. With `isHeldBack` they leave after that, so an edge that an entry shuts out
- * does not get that entry.
+ * Wraps a socket as a `FeedSocket`. With `isHeldBack`, writes are delayed until the next tick. A member
+ * writes entries just before it applies them, so this keeps an edge from receiving the entry that revokes its
+ * access.
  */
 export function feedSocketOf(socket: Duplex, isHeldBack = false): FeedSocket {
   let reason = "the connection was closed";

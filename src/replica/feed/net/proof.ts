@@ -1,7 +1,8 @@
 /**
- * How an edge and a member prove to each other that they have the cluster's secret. Their connection begins as an HTTP upgrade
- * at the member's ordinary port, and goes on inside the peers' TLS. Each side sends one MAC of that TLS connection's binding, so a
- * proof is worth nothing on another connection. The edge goes first: a stranger at a public port gets nothing to guess at.
+ * The handshake in which an edge and a member prove to each other that they have the cluster secret. The
+ * connection begins as an HTTP upgrade on the member's normal port, and continues with the same TLS that Raft
+ * peers use. Each side sends a MAC of the TLS channel binding, so a proof cannot be replayed on another
+ * connection. The edge sends first, so an unauthenticated client gets no MAC from which to guess the secret.
  */
 import { createHmac } from "node:crypto";
 import type { Socket } from "node:net";
@@ -9,21 +10,28 @@ import { bindingOf } from "../../../../cluster/transport/peer-tls.js";
 
 export const EDGE_PATH = "cluster/edges";
 export const EDGE_PROTOCOL = "jangada-edge";
-/** A `Purpose`. */
+/** The HTTP header in which an edge states the `Purpose` of its connection. */
 export const PURPOSE_HEADER = "jangada-purpose";
-/** "yes" from an edge that has a secret. */
+/** The HTTP header that says whether the edge has a cluster secret: "yes" or "no". */
 export const SECRET_HEADER = "jangada-has-secret";
 /**
- * A header that HTTP proxies do not pass on (RFC 9110, 7.6.1). Without it, a request from loopback may be that of any client of a
- * proxy on the member's machine: nginx adds no header of its own unless it is told to.
+ * A hop-by-hop header, which HTTP proxies do not forward (RFC 9110, 7.6.1), so its presence shows a direct
+ * connection. A request from loopback could otherwise come from any client of a local proxy, since nginx adds
+ * no headers of its own by default.
  */
 export const DIRECT_HEADER = "keep-alive";
 
-/** A connection carries the feed, or one request of management that the edge passes on. */
+/**
+ * What an edge's connection to a member carries: the replication stream ("feed"), or one forwarded management
+ * request ("request").
+ */
 export type Purpose = "feed" | "request";
 
 export const PROOF_BYTES = 32;
-/** From the first packet to the last proof. An edge must have time for a second member before the leader misses it. */
+/**
+ * The timeout of the whole handshake, from the first packet to the last proof. It leaves an edge time to try
+ * a second member before the leader declares it down.
+ */
 export const GREETING_MS = 2_000;
 
 export function proofOf(
@@ -38,7 +46,10 @@ export function proofOf(
     .digest();
 }
 
-/** Reads the other side's proof, and leaves later bytes in the socket. Rejects if it closes first. */
+/**
+ * Reads the other side's proof of the cluster secret, and leaves any later bytes in the socket. Rejects if
+ * the socket closes first.
+ */
 export function readProof(socket: Socket): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     const closed = (): void => reject(new Error("the connection closed before the secret was proved"));

@@ -1,4 +1,7 @@
-/** Sockets that have yet to prove a secret. A real peer does that at once, so the oldest socket makes room for a new one. */
+/**
+ * Limits the number and lifetime of sockets that have not authenticated yet. A legitimate peer authenticates
+ * immediately, so the oldest socket is closed when the limit is reached.
+ */
 import type { Clock } from "../../../base/runtime/clock.js";
 
 interface Socket {
@@ -15,7 +18,7 @@ export interface WaitingRoomLimits {
 export class WaitingRoom {
   readonly #clock: Clock;
   readonly #limits: WaitingRoomLimits;
-  /** Oldest first. */
+  /** The sockets that have not authenticated yet, oldest first. */
   readonly #sockets = new Set<Socket>();
 
   constructor(clock: Clock, limits: WaitingRoomLimits) {
@@ -23,7 +26,10 @@ export class WaitingRoom {
     this.#limits = limits;
   }
 
-  /** Returns the function that lets the socket out; without that call it is destroyed. */
+  /**
+   * Starts tracking an unauthenticated socket. Returns a function to call once it has authenticated;
+   * otherwise the socket is destroyed after the timeout.
+   */
   enter(socket: Socket): () => void {
     const [oldest] = this.#sockets;
     if (this.#sockets.size >= this.#limits.socketsMax) oldest?.destroy();
