@@ -134,7 +134,9 @@ function wireEdge(front: Front, core: EdgeCore, attachment: Attachment, options:
   if (isWorker) front.onClose(reportUsageToNode(uplink, front.wired.gate.usage));
   const { metrics } = front.parts;
   registerServingGauges(metrics, { ...serving, replica: mirror, clients: front.clients });
-  metrics.gauge("edge_has_member", "1 while a member feeds this edge", () => Number(uplink.trouble === null));
+  metrics.gauge("edge_has_member", "1 while this edge is connected to a member", () =>
+    Number(uplink.trouble === null),
+  );
 }
 
 function createEdgeCore(front: Front, { isWorker, members, connect }: Attachment): EdgeCore {

@@ -216,7 +216,11 @@ export class Front {
     );
     servers.push(mqtt, http);
     const { requests } = backing.serving;
-    metrics.gauge("requests_waiting", "HTTP requests that wait for a reply", () => requests.size);
+    metrics.gauge(
+      "requests_waiting",
+      "HTTP request-reply calls that are waiting for a reply",
+      () => requests.size,
+    );
     parts.lifecycle.onPause = () => {
       sendAway(mqtt, http);
       requests.abandon(PAUSED);
@@ -450,7 +454,7 @@ function bufferBudget({ config, metrics }: FrontParts): BufferBudget {
   );
   metrics.gauge(
     "buffers_limit_bytes",
-    "Size of these buffers at which connections are closed",
+    "Total size of MQTT and event stream buffers at which connections are closed",
     () => budget.bytesMax,
   );
   return budget;

@@ -81,7 +81,7 @@ async function ask(
   if (status < 300 && ticket.success) return ticket.data;
   const problem = problemShape.safeParse(body);
   const code = problem.success ? problem.data.code : `http_${status}`;
-  const detail = problem.success ? problem.data.detail : "the answer is not one of a Jangada node";
+  const detail = problem.success ? problem.data.detail : "the response is not from a Jangada node";
   if (status >= 500) return { reason: `${code}: ${detail}` };
   // Another membership change is under way: retry.
   if (code === "change_pending") return { reason: detail };
@@ -99,7 +99,7 @@ function tlsRemedy({ code = "" }: NodeJS.ErrnoException): string {
 
 function secretRemedy(secret: Uint8Array | null): string {
   return (
-    `a closed cluster takes only nodes that have its secret, and this node has ${secret === null ? "none" : "another"}: ` +
+    `a cluster that requires authentication accepts only nodes that have its secret, and this node has ${secret === null ? "none" : "another"}: ` +
     "give it the members' --cluster-secret-file. If they have none, make one (openssl rand -hex 32) and restart all of them with it"
   );
 }

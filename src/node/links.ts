@@ -23,7 +23,7 @@ const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
 function handlerOf(answer: (question: unknown) => Promise<unknown>) {
   return async ({ question }: CallParams): Promise<Partial<Answer>> => {
     const bytes = Buffer.from(JSON.stringify(await answer(question)));
-    if (bytes.length > ANSWER_BYTES_MAX) throw new Error("the answer is too large");
+    if (bytes.length > ANSWER_BYTES_MAX) throw new Error("the response is too large");
     return { bytes };
   };
 }

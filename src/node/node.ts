@@ -167,7 +167,7 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
     front.onClose(keepLimitsOfNode({ ...own, verdicts: front.loginService, workers: workers.names }));
   }
   registerGauges(metrics, { ...storage, ...member, ...serving, clients: front.clients });
-  metrics.gauge("edges", "Edges and workers that this member feeds", () => member.feeds.list().length);
+  metrics.gauge("edges", "Edges and workers connected to this member", () => member.feeds.list().length);
 }
 
 function createEdgeGate(front: Front, core: Core): EdgeGate {

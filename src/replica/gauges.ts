@@ -31,34 +31,51 @@ export interface GaugeSources {
 
 export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   const { raft, replica, store, log } = sources;
-  metrics.gauge("raft_term", "Current term", () => raft.status().term);
-  metrics.gauge("raft_is_leader", "1 while this node leads", () => (raft.status().role === "leader" ? 1 : 0));
-  metrics.gauge("raft_has_leader", "1 while a leader is known", () =>
+  metrics.gauge("raft_term", "The current Raft term", () => raft.status().term);
+  metrics.gauge("raft_is_leader", "1 if this node is the Raft leader, otherwise 0", () =>
+    raft.status().role === "leader" ? 1 : 0,
+  );
+  metrics.gauge("raft_has_leader", "1 if this node knows the current Raft leader, otherwise 0", () =>
     raft.status().leaderId === "" ? 0 : 1,
   );
-  metrics.gauge("raft_voters", "Voting members", () => raft.status().voters.length);
-  metrics.gauge("raft_learners", "Members without a vote", () => raft.status().learners.length);
-  metrics.gauges("raft_peer_alive", "1 while something is heard from a peer", "peer", () =>
-    raft.peers().map(({ id, isAlive }) => [id, isAlive ? 1 : 0] as const),
+  metrics.gauge("raft_voters", "Number of voting members in the cluster", () => raft.status().voters.length);
+  metrics.gauge(
+    "raft_learners",
+    "Number of learners (non-voting members) in the cluster",
+    () => raft.status().learners.length,
+  );
+  metrics.gauges(
+    "raft_peer_alive",
+    "1 if this node has recently received data from the peer, otherwise 0",
+    "peer",
+    () => raft.peers().map(({ id, isAlive }) => [id, isAlive ? 1 : 0] as const),
   );
   registerCatchUpGauges(metrics, raft);
-  metrics.gauge("raft_commit_index", "Highest committed entry", () => raft.status().commit);
-  metrics.gauge("raft_applied_index", "Highest applied entry", () => replica.appliedIndex);
+  metrics.gauge(
+    "raft_commit_index",
+    "Index of the highest committed Raft log entry",
+    () => raft.status().commit,
+  );
+  metrics.gauge(
+    "raft_applied_index",
+    "Index of the highest Raft log entry applied on this node",
+    () => replica.appliedIndex,
+  );
   metrics.gauge(
     "raft_durable_index",
-    "Highest entry whose effect is durable without the log",
+    "Index of the highest Raft log entry included in a checkpoint on disk",
     () => replica.durableIndex,
   );
-  metrics.gauge("raft_log_bytes", "Bytes of the Raft log", () => log.bytes());
-  metrics.gauge("store_bytes", "Bytes of the message segments", () => store.bytes());
+  metrics.gauge("raft_log_bytes", "Size of the Raft log", () => log.bytes());
+  metrics.gauge("store_bytes", "Size of the segment files that store messages", () => store.bytes());
   metrics.gauge(
     "store_packed_bytes",
-    "Bytes of the packed message segments",
+    "Size of the compressed (packed) message segments",
     () => store.figures?.packedBytes ?? 0,
   );
   metrics.gauge(
     "store_cache_bytes",
-    "Memory of the indexes and unpacked messages that are kept for readers of the past",
+    "Memory used to cache indexes and decompressed messages for history reads",
     () => store.figures?.cacheBytes ?? 0,
   );
   registerDiskGauges(metrics, sources);
@@ -80,34 +97,46 @@ export function registerServingGauges(
   );
   metrics.gauge(
     "wall_clock_offset_seconds",
-    "By how much this node's wall clock is ahead of the log's time",
+    "How far this node's wall clock is ahead of the cluster's date and time",
     () => clock.wallOffsetMs / 1000,
   );
-  metrics.gauges("build_info", "Always 1; the label has this build's version", "version", () => [
+  metrics.gauges("build_info", "Always 1; the label holds this build's version", "version", () => [
     [version(), 1],
   ]);
-  metrics.gauge("build_behaviour", "The newest behaviour that this build knows", () => NEWEST_BEHAVIOUR);
-  metrics.gauge("behaviour", "The behaviour that the cluster follows now", () => replica.machine.behaviour);
+  metrics.gauge(
+    "build_behaviour",
+    "The highest cluster version (behaviour) that this build supports",
+    () => NEWEST_BEHAVIOUR,
+  );
+  metrics.gauge("behaviour", "The current cluster version (behaviour)", () => replica.machine.behaviour);
   for (const feature of FEATURES) feature.metrics?.(metrics, () => replica.machine);
   registerMemoryGauges(metrics, sources.memory);
   metrics.gauge(
     "users_at_disk_quota",
-    "Users whose writes are refused for their disk quota",
+    "Users whose writes are rejected because they have reached their disk quota",
     () => sources.fullSignal.usersAtQuota,
   );
-  metrics.gauge("topic_brokers", "Topic brokers at work", () => brokers.stats().brokers);
-  metrics.gauge("subscriptions", "Running subscriptions", () => brokers.stats().subscriptions);
+  metrics.gauge(
+    "topic_brokers",
+    "Active topic brokers, each of which serves the subscribers that have the same topic filters",
+    () => brokers.stats().brokers,
+  );
+  metrics.gauge("subscriptions", "Active subscriptions", () => brokers.stats().subscriptions);
   metrics.gauge(
     "subscriptions_behind",
-    "Subscriptions that read from memory or the store",
+    "Subscriptions that are behind the live stream and catching up from memory or the store",
     () => brokers.stats().behind,
   );
   metrics.gauge(
     "queued_messages",
-    "Messages waiting for the next flush",
+    "Messages queued for the next flush to subscribers",
     () => brokers.stats().queuedMessages,
   );
-  metrics.gauge("queued_bytes", "Bytes waiting for the next flush", () => brokers.stats().queuedBytes);
+  metrics.gauge(
+    "queued_bytes",
+    "Size of the messages queued for the next flush to subscribers",
+    () => brokers.stats().queuedBytes,
+  );
   metrics.gauges("connections", "Connected clients, by protocol", "edge", () => {
     const counts = new Map<string, number>([
       ["mqtt", 0],
@@ -126,7 +155,7 @@ function registerCatchUpGauges(metrics: Metrics, raft: RaftNode): void {
     });
   metrics.gauges(
     "raft_catch_up_bytes",
-    "Bytes left for a peer that this leader brings up to date",
+    "Bytes that this leader still has to send to a peer that is catching up",
     "peer",
     left("bytesLeft"),
   );
@@ -149,28 +178,39 @@ function registerDiskGauges(metrics: Metrics, { disk, raft, fullSignal }: GaugeS
     "Size of the data directory's disk",
     () => disk.space?.totalBytes ?? Number.NaN,
   );
-  metrics.gauge("disk_reserve_bytes", "Bytes set aside for a disk that runs out", () => disk.reserveBytes);
-  metrics.gauge("disk_full", "1 while this node refuses publishes because of its disk", () =>
-    Number(disk.full || raft.diskPressure.isPaused || fullSignal.usersAtQuota > 0),
+  metrics.gauge(
+    "disk_reserve_bytes",
+    "Size of the reserve file, which the node deletes to free space when the disk runs out",
+    () => disk.reserveBytes,
   );
-  metrics.gauge("disk_paused", "1 while this member is behind for lack of room", () =>
+  metrics.gauge(
+    "disk_full",
+    "1 while this node rejects publishes because its disk is full or a user has reached its disk quota",
+    () => Number(disk.full || raft.diskPressure.isPaused || fullSignal.usersAtQuota > 0),
+  );
+  metrics.gauge("disk_paused", "1 while this member has paused replication for lack of disk space", () =>
     Number(raft.diskPressure.isPaused),
   );
 }
 
 function registerMemoryGauges(metrics: Metrics, memory: MemoryWatch): void {
-  metrics.gauges("memory_used_bytes", "Memory that counts against the limit, by its holder", "holder", () => {
-    const { stateBytes, clientBytes } = memory.report();
-    return Object.entries({ state: stateBytes, clients: clientBytes });
-  });
+  metrics.gauges(
+    "memory_used_bytes",
+    "Memory counted against the memory limit, by holder (state or clients)",
+    "holder",
+    () => {
+      const { stateBytes, clientBytes } = memory.report();
+      return Object.entries({ state: stateBytes, clients: clientBytes });
+    },
+  );
   metrics.gauge(
     "memory_limit_bytes",
-    "Memory of state and clients at which this node is full",
+    "This node's limit on the memory used by the replicated state and by clients",
     () => memory.report().limitBytes,
   );
   metrics.gauge(
     "memory_full",
-    "1 while this node's memory is full, so that no member takes new topics or kept sessions",
+    "1 while this node's memory is full, so that no member accepts new topics or persistent sessions",
     () => {
       const [{ usedBytes, limitBytes }] = memory.uses();
       return Number(usedBytes >= limitBytes);

@@ -474,7 +474,7 @@ export class Replica implements StateMachine {
       fileBytes ??= await stateFileBytes(view);
       const owedBytes = fileBytes - writtenBytes + this.unstoredBytes + (messageStore.unwrittenBytes ?? 0);
       if (leftBytes() - owedBytes < Math.min(fileBytes, SEGMENTS_LEFT_BY_SNAPSHOT * segmentBytes))
-        throw new ClusterError("disk_full", "the disk has no room for another copy of the state");
+        throw new ClusterError("disk_full", "the disk has no free space for another copy of the state");
     };
   }
 

@@ -321,7 +321,7 @@ function inTemporary<Result>(write: () => Result): Result {
 function noRoom(cause: unknown): FatalError {
   return new FatalError(
     "check_failed",
-    `the check cannot copy the state and the log to ${tmpdir()} (${asError(cause).message}): set TMPDIR to another folder with room for them`,
+    `the check cannot copy the state and the log to ${tmpdir()} (${asError(cause).message}): set TMPDIR to another folder with enough free space`,
     { cause },
   );
 }

@@ -12,7 +12,7 @@ import type { Ledger } from "./ledger.js";
 
 const CLEAR = "delete some by retaining an empty payload";
 const CANCEL = "wait until some are due, or cancel some with `jangada delayed clear`";
-const END = "end some sessions with `jangada sessions rm`";
+const END = "remove some sessions with `jangada sessions rm`";
 
 const REFUSALS: Readonly<Record<Pool, readonly [code: ErrorCode, subject: string, remedy: string]>> = {
   topics: ["too_many_topics", "topics", "delete topics or raise --max-topics"],
@@ -23,7 +23,7 @@ const REFUSALS: Readonly<Record<Pool, readonly [code: ErrorCode, subject: string
   delayedBytes: ["delayed_full", "bytes of delayed messages", CANCEL],
   sessions: ["too_many_sessions", "sessions", END],
   subscriptions: ["too_many_subscriptions", "subscriptions", END],
-  willBytes: ["too_many_sessions", "bytes of wills", END],
+  willBytes: ["too_many_sessions", "bytes of will messages", END],
 };
 
 /**
@@ -72,7 +72,7 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
     sums[pool] = sum;
     if (sum <= fairRoom({ max, used, held: holding[pool] }, isWork ? WORK_SHARE : GROWTH_SHARE)) continue;
     const [code, subject, remedy] = REFUSALS[pool];
-    const detail = `this user has its fair share of the ${max} ${subject}, and the rest is for other users; ${remedy}`;
+    const detail = `this user has reached its quota of the ${max} ${subject}, and the rest is for other users; ${remedy}`;
     return { kind: "failed", code, detail };
   }
   reservation.demands = demands;

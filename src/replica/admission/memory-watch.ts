@@ -180,7 +180,7 @@ export class MemoryWatch {
     const clientBytes = this.clientBytesOf(user);
     const advice =
       holding.items === 0 && clientBytes === 0 ? "send less" : `its ${memoryAdvice(holding, clientBytes)}`;
-    return `this would take the user beyond its fair share of the memory; ${advice}, or give the nodes more memory`;
+    return `this would exceed the user's memory quota; ${advice}, or give the nodes more memory`;
   }
 
   #advice({ usedBytes }: MemoryUse, holdings?: Parameters<typeof memoryAdvice>[2]): string {

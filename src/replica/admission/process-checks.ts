@@ -9,13 +9,13 @@ const STALLED: Failed = Object.freeze({
   kind: "failed",
   code: "not_ready",
   detail:
-    "this node has just stood still for so long that the request may be out of date, so it was not applied; send it again",
+    "this node was just stalled for so long that the request may be out of date, so it was not applied; send it again",
 });
 const QUEUE_FULL: Failed = Object.freeze({ kind: "failed", code: "overloaded" });
 const QUEUE_QUOTA_USED: Failed = Object.freeze({
   ...QUEUE_FULL,
   detail:
-    "this user has its fair share of the writes that wait for their commit, where a patch counts as much as the message that it changes; send fewer at once",
+    "this user has reached its quota of uncommitted writes, where a patch counts as much as the message that it changes; send fewer at once",
 });
 
 /**

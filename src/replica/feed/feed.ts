@@ -242,7 +242,7 @@ export class Feed {
     if (behaviour < EDGES_SINCE)
       return [
         "member_unfit",
-        "the cluster takes edges once every member runs a release that knows them: finish the upgrade",
+        "the cluster accepts edges once every member runs a release that supports them: finish the upgrade",
       ];
     if (replica.needsSnapshot || (status().isPaused && !this.isWorker)) return ["member_unfit", PAUSED];
     if (!isCurrent) return ["member_unfit", "the member is behind this edge, and has no leader"];

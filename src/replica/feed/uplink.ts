@@ -153,7 +153,7 @@ export class Uplink {
   ): Promise<Answer> {
     const { clock, mirror, limits } = this.#options;
     return new Promise((resolve, reject) => {
-      let reason = "this edge is behind its member, or the member does not answer";
+      let reason = "this edge is behind its member, or the member does not respond";
       let cancelStep: Cancel = () => undefined;
       let isOver = false;
       const cancelDeadline = clock.after(patienceMs, () => {

@@ -77,7 +77,7 @@ it("delayed messages and filters fill only their user's share of the memory, and
   await billing.do("POST /topic/messages?topic=billing/state&retain=true", "x");
   expect((await delay(greedy, "greedy/later", large)).json).toMatchObject({
     code: "memory_full",
-    detail: expect.stringMatching(/fair share.*delayed messages take most.*jangada delayed clear/),
+    detail: expect.stringMatching(/memory quota.*delayed messages take most.*jangada delayed clear/),
   });
   expect((await root.do("GET /overview")).problems).toContainEqual(
     expect.objectContaining({ remedy: expect.stringMatching(/^Delayed messages take most.*"greedy"/) }),

@@ -65,7 +65,7 @@ describe("the memory", () => {
   ])("keeps room for others beside one user's %s, unless that is the only user", (_, named, make) => {
     const { driver, small, memory } = watched();
     expect(fill(driver, small, "greedy", make).refusal).toMatch(
-      new RegExp(`^memory_full.*fair share.*its ${named}`),
+      new RegExp(`^memory_full.*quota.*its ${named}`),
     );
     expect(chargedBytesOf(driver.machine.size)).toBeGreaterThan(0.89 * LIMIT);
     expect(memory.advisedUses()[0]?.advice).toMatch(new RegExp(`^${named}.*"greedy"`));
@@ -130,7 +130,7 @@ it.each<[MachineOptions, string, Make]>([
 ])("each user gets nine tenths of what the others leave of %j", (options, code, make) => {
   const { driver, pools } = watched(options);
   const { taken, refusal } = fill(driver, pools, "greedy", make);
-  expect(refusal).toContain(`${code}: this user has its fair share`);
+  expect(refusal).toContain(`${code}: this user has reached its quota`);
   expect(taken).toBeOneOf([88, 89, 90]);
   expect(fill(driver, pools, "ana", make).taken).toBeOneOf([8, 9]);
 });
@@ -204,6 +204,6 @@ it("a retained message that has expired does not suspend the shares of the other
   const { driver, pools } = watched({ retainedMessagesMax: 200 });
   driver.apply(by("greedy", publish("old", { retain: true, payload, expiresAtMs: driver.timeMs + 1 })));
   driver.timeMs += 1;
-  expect(fill(driver, pools, "greedy", retained).refusal).toMatch(/^retained_full.*fair share/);
+  expect(fill(driver, pools, "greedy", retained).refusal).toMatch(/^retained_full.*quota/);
   expect(fill(driver, pools, "ana", retained).taken).toBeGreaterThan(10);
 });

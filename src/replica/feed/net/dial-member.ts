@@ -23,14 +23,14 @@ import {
 const OTHER_SECRET =
   "the member has another cluster secret: give this edge the members' --cluster-secret-file";
 const NO_EDGES =
-  "what answers here takes no edges: name the HTTP port of a member that runs this release, and let a proxy in between pass on the Upgrade header";
+  "the server at this address does not accept edges: name the HTTP port of a member that runs this release, and let a proxy in between pass on the Upgrade header";
 const REMEDIES: Readonly<Record<string, string>> = {
   ECONNREFUSED:
     "nothing listens there: start the member, or correct --edge-of; a member with a certificate is reached by https:// at its --https-port",
   ENOTFOUND: "the name is not known: correct --edge-of",
-  EAI_AGAIN: "no name server answers for the name",
+  EAI_AGAIN: "no name server responds for the name",
   EPROTO: "the port does not speak TLS: write http://, or name the member's --https-port",
-  ABORT_ERR: "there was no answer in time: check that the member runs, and that no firewall is in between",
+  ABORT_ERR: "there was no response in time: check that the member runs, and that no firewall is in between",
 };
 
 /**

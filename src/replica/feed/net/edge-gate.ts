@@ -81,9 +81,9 @@ export class EdgeGate {
     if (hasSecret)
       return "this edge has a cluster secret and the member has none: start the members with the same --cluster-secret-file";
     if (!isOpen())
-      return `a cluster that requires logins takes only edges that have its secret, and it has none: ${MAKE_SECRET}`;
+      return `a cluster that requires authentication accepts only edges that have its secret, and it has none: ${MAKE_SECRET}`;
     if (hasKey())
-      return `a cluster that has rules of access or has made a ticket takes only edges that have its secret, and it has none: ${MAKE_SECRET}`;
+      return `a cluster that has access rules or has issued a ticket accepts only edges that have its secret, and it has none: ${MAKE_SECRET}`;
     const isLocal =
       isLoopback(socket.remoteAddress?.replace(/^::ffff:/, "") ?? "") &&
       headers[DIRECT_HEADER] === EDGE_PROTOCOL &&
