@@ -1,4 +1,7 @@
-/** A member's part of retention. The rules themselves are replicated (state-machine/retention/). */
+/**
+ * The retention service that runs on each member. The rules are replicated state (see
+ * state-machine/retention/).
+ */
 
 import type { RaftNode } from "../../../cluster/node.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -22,7 +25,10 @@ export interface RetentionParts
   extends Pick<PostponementOptions, "directory">,
     Pick<HousekeepingOptions, "onFailed"> {
   readonly config: Pick<ServeConfig, "nodeId">;
-  /** A getter, because a joining member learns its settings after this service is created. */
+  /**
+   * Returns the member's retention settings. This is a function because a joining member learns its settings
+   * after the service is created.
+   */
   readonly settings: () => RetentionSettings;
   readonly limits: Pick<HousekeepingOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs">;
   readonly storage: Storage;
@@ -31,7 +37,7 @@ export interface RetentionParts
   readonly submitter: Pick<Submitter, "submit">;
   readonly contact: { readonly currentAtMs: number };
   readonly feeds: { retained(): void };
-  /** `nowMs` is the log's time. */
+  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "sessionMessagesLost">;
@@ -114,7 +120,7 @@ function createPostponement({
         ? clock.nowMs()
         : Math.max(replica.machine.timeMs, contact.currentAtMs),
     storedBytes: () => store.bytes(),
-    // A little before publishes are refused.
+    // End the grace period shortly before low disk space would cause publishes to be rejected.
     needsRoom: () => space.bytesAbove("resume") < 0,
     clock,
     logger,
@@ -169,9 +175,11 @@ function createHousekeeping(
     retentionPeriodMs: limits.retentionPeriodMs,
     rules,
     postponement,
-    // The other half is for the log, and for the snapshot that lets go of the old files.
+    // Use at most half of the free disk space. The rest is for the log and the snapshot that releases the old
+    // files.
     roomBytes: () => space.freeBytes() / 2,
-    // A paused peer waits for this node's messages to fit on its disk.
+    // Reclaim space eagerly if any member's disk is full: a paused peer waits until this node's messages fit
+    // on its disk.
     isEager: () => [...raft.diskPressure.disks().values()].some(({ state }) => state !== "ok"),
     isTight: () => space.leftBytes() !== null,
     onSessionLoss: (loss) => {

@@ -1,4 +1,7 @@
-/** Finds the times of a cron expression for the leader. A node with newer zone data may have accepted a zone that it lacks, so then it asks its peers. */
+/**
+ * Computes the occurrences of cron expressions for the leader. If the leader does not know a time zone, it
+ * asks its peers, because a node with newer time zone data may have accepted the schedule.
+ */
 import type { CallAnswer, Calls } from "../../../cluster/calls.js";
 import { isCount } from "../../../cluster/log/snapshot-meta.js";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
@@ -8,7 +11,7 @@ import type { CronRule } from "../../state-machine/delays/commands.js";
 import { lastOccurrence } from "./cron.js";
 
 export interface CronTimesOptions {
-  /** As `nextOccurrence`. */
+  /** Computes a rule's next occurrence with this node's own time zone data, like `nextOccurrence`. */
   readonly own: (rule: CronRule, afterMs: number) => number;
   readonly calls: Pick<Calls, "call" | "handle">;
   readonly peers: () => readonly string[];
@@ -16,13 +19,16 @@ export interface CronTimesOptions {
   readonly logger: Logger;
 }
 
-/** The times on both sides of a moment. */
+/** The last occurrence of a schedule at or before a given time, and the next occurrence after it. */
 export interface Around {
   readonly lastMs: number;
   readonly nextMs: number;
 }
 
-/** The last time after `fromMs` that was not after `nowMs`, if there was one, and coming times. */
+/**
+ * The cached occurrences of a cron rule. `times` holds the last occurrence after `fromMs` and at or before
+ * `nowMs`, if there is one, followed by future occurrences.
+ */
 interface Answer {
   readonly fromMs: number;
   readonly nowMs: number;
@@ -31,7 +37,10 @@ interface Answer {
 
 const METHOD = "occurrences";
 const TIMEOUT_MS = 1_000;
-/** A peer names several coming times, because the first may have passed when the leader looks again. */
+/**
+ * The number of future occurrences in a peer's response. The first may have passed by the time the leader
+ * uses it.
+ */
 const TIMES_PER_ANSWER = 8;
 const QUESTIONS_MAX = 16;
 const ANSWERS_MAX = 4_096;
@@ -39,7 +48,9 @@ const ANSWERS_MAX = 4_096;
 export class CronTimes {
   readonly #options: CronTimesOptions;
   readonly #log: RateLimitedLog;
-  /** Both by zone and expression. */
+  /**
+   * The cached occurrences, keyed by time zone and cron expression. Pending peer requests use the same keys.
+   */
   readonly #answers = new Map<string, Answer>();
   readonly #questions = new Set<string>();
 
@@ -54,7 +65,10 @@ export class CronTimes {
     });
   }
 
-  /** For a schedule that has been due since `dueMs`. `null` if the peers have to be asked first. */
+  /**
+   * Returns the occurrences just before and after `nowMs` for a schedule that has been due since `dueMs`.
+   * Returns `null` if they must first be fetched from peers.
+   */
   around(rule: CronRule, dueMs: number, nowMs: number): Around | null {
     const key = `${rule.zone}\n${rule.cron}`;
     if (this.#questions.has(key)) return null;
@@ -75,7 +89,10 @@ export class CronTimes {
     return null;
   }
 
-  /** As `Answer.times`; none if this node does not know the zone. */
+  /**
+   * Computes the last missed occurrence, if any, and the next `count` occurrences. Returns an empty array if
+   * this node does not know the time zone.
+   */
   #ownTimes(rule: CronRule, fromMs: number, nowMs: number, count: number): number[] {
     const next = (afterMs: number): number => this.#options.own(rule, afterMs);
     try {

@@ -1,31 +1,45 @@
-/** The times of a cron expression. They depend on this process's zone data, so the state machine must never ask for them. */
+/**
+ * Computes the occurrences of cron expressions. The results depend on this process's time zone data, so the
+ * deterministic state machine must never call these functions.
+ */
 import { Cron } from "croner";
 import { JangadaError } from "../../base/errors.js";
 import { DAY_MS } from "../../config/units.js";
 import { offsetMs, type Zone, zoneNamed } from "../../config/zone.js";
 import type { CronRule } from "../../state-machine/delays/commands.js";
 
-/** Completes a sentence that ends in "is". */
+/** Describes the cron syntax in user-facing text. It is worded to follow "cron is". */
 export const CRON_RULE =
   "minute, hour, day, month and weekday, such as 0 3 * * MON-FRI, with optional seconds before them, or a name such as @daily";
 
 const CRON_LENGTH_MAX = 255;
-/** The library would also take a date. A `?` stands only for a day, which reveals AWS's six fields: they end with a year. */
+/**
+ * Matches the accepted forms of cron expression. It is stricter than the library, which would also accept a
+ * date. `?` is allowed only in the day fields, which rejects AWS's six-field format that ends with a year.
+ */
 const EXPRESSION = /^(?:@[a-z]+|(?:[\d*,/-]+ ){2,3}[\w*,/?-]+ [\w*,/-]+ [\w*,/?#+-]+)$/i;
-/** No `*` or step before the last three fields. */
+/** Matches cron expressions with fixed times of day: no `*` or step before the last three fields. */
 const FIXED_TIME = /^[\d, -]+(?: \S+){3}$/;
-/** Quartz's seventh field, and AWS's sixth, which shows in a number or in the place of the `?`. */
+/**
+ * Matches cron expressions that end with a year: Quartz's seven fields, or AWS's six fields, which are
+ * recognized by a four-digit number or by the position of the `?`.
+ */
 const WITH_YEAR = /^(?:(?:\S+ ){6}\S+|(?:\S+ ){5}\d{4}\S*|(?:\S+ ){2}(?:\? \S+ \S+|\S+ \S+ \?) \S+)$/;
 const WEEKDAYS = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"] as const;
 const OPTIONS = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
 const ANSWERS_MAX = 4_096;
 
-/** The last answer for each rule, since a fleet's schedules share a few. */
+/**
+ * Caches the last computed occurrence per cron rule, since a fleet's many schedules share only a few rules.
+ */
 const answers = new Map<string, { readonly afterMs: number; readonly nextMs: number }>();
 
 const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
-/** The first occurrence after a time. Throws `invalid_request` for a bad expression, one that never occurs, or an unknown zone. */
+/**
+ * Returns a cron rule's first occurrence after `afterMs`. Throws `invalid_request` if the expression is
+ * invalid or never occurs, or if the time zone is unknown.
+ */
 export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): number {
   const key = `${zone}\n${cron}`;
   const known = answers.get(key);
@@ -45,8 +59,9 @@ export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): numbe
 }
 
 /**
- * A `?` for the day is the mark of Quartz and AWS, which count weekdays from 1. Spring takes it too and counts as cron does, so the
- * expression keeps its meaning. The result ends a sentence that begins with the option's name.
+ * Returns a warning if the expression's numeric weekdays may be off by one. A `?` in the day field suggests
+ * Quartz or AWS, where Sunday is 1. Spring also uses `?` but numbers weekdays like cron, so the expression is
+ * not reinterpreted. The text is worded to follow the option's name.
  */
 export function warningOfCron(cron: string): string | undefined {
   const [day, , weekday = ""] = cron.split(" ").slice(-3);
@@ -57,7 +72,10 @@ export function warningOfCron(cron: string): string | undefined {
   return `has the weekday ${first}, which is read as ${WEEKDAYS[first % 7]}. In Quartz and AWS it is ${WEEKDAYS[first - 1]}, since they count Sunday as 1: write the weekdays as names`;
 }
 
-/** The last time of a rule that is not after `nowMs`, or `fromMs` if none lies between them. It halves the span, since a month has millions. */
+/**
+ * Returns the last occurrence at or before `nowMs`, or `fromMs` if there has been none since then. Uses
+ * binary search, because a month can contain millions of occurrences.
+ */
 export function lastOccurrence(next: (afterMs: number) => number, fromMs: number, nowMs: number): number {
   let lastMs = fromMs;
   let endMs = nowMs;
@@ -83,7 +101,10 @@ function search(cron: string, timezone: string, afterMs: number): number {
   return next.getTime();
 }
 
-/** The library would search 400 years, which takes 80 ms. These 28 have every kind of year. */
+/**
+ * Returns whether the expression matches any date. Searches only the 28 years from 2001, which include every
+ * possible calendar layout. The library would search 400 years, which takes 80 ms.
+ */
 function everOccurs(cron: string): boolean {
   if (cron.startsWith("@") || cron.endsWith(" * *")) return true;
   const days = `0 0 0 ${cron.split(" ").slice(-3).join(" ")} 2001-2028`;
@@ -94,8 +115,9 @@ function everOccurs(cron: string): boolean {
 }
 
 /**
- * The library moves a fixed time that the clocks skip to the end of the gap, but drops it if that is on the next day, as in
- * Greenland. Returns that midnight if the next time of day is such a one.
+ * Works around a daylight saving bug in the cron library. It moves a fixed time that the clocks skip to the
+ * end of the gap, but drops it if the gap ends on the next day, as in Greenland. Returns that midnight if the
+ * next occurrence is affected, otherwise `null`.
  */
 function skippedBeforeMidnight(cron: string, zone: Zone, afterMs: number): number | null {
   if (zone.name === "UTC" || !FIXED_TIME.test(cron)) return null;

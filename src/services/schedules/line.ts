@@ -1,11 +1,14 @@
-/** One user's schedules that are due, by the last time that each has missed. */
+/** A priority queue of one user's due schedules, ordered by each schedule's last missed occurrence. */
 import { DueTimes } from "../../state-machine/due-times.js";
 
 export interface Place {
   readonly number: number;
-  /** The schedule's last missed time as of `foundMs`. It can only have grown since, so it is checked when the place comes first. */
+  /**
+   * The schedule's last missed occurrence as of `foundMs`. It can only have increased since then, so it is
+   * rechecked only when the entry reaches the front of the queue.
+   */
   readonly dueMs: number;
-  /** 0 if `dueMs` is only its first missed time. */
+  /** When `dueMs` was computed, or 0 if `dueMs` is still the schedule's first missed occurrence. */
   readonly foundMs: number;
 }
 
@@ -17,7 +20,7 @@ export class Line {
     return this.#numbers.size;
   }
 
-  /** A schedule that is in line already keeps its place. */
+  /** Adds a schedule to the queue. A schedule that is already queued keeps its position. */
   add(place: Place): void {
     if (this.#numbers.has(place.number)) return;
     this.#numbers.add(place.number);

@@ -1,7 +1,9 @@
 /**
- * The leader proposes the occurrences that are due. The machine does not publish them by itself, as it does a single delay: a
- * schedule writes without end, so a full disk and its user's rate must be able to hold it back. Users take turns, and the occurrences
- * of each go by their last missed time.
+ * Runs on the leader and proposes the due occurrences of recurring schedules.
+ *
+ * The state machine publishes one-time delayed messages by itself, but not schedules: a schedule writes
+ * indefinitely, so a full disk or its user's rate limit must be able to hold it back. Users are served round
+ * robin, and each user's schedules are ordered by their last missed occurrence.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -17,31 +19,45 @@ import type { Around, CronTimes } from "./cron-times.js";
 import { Line } from "./line.js";
 
 export interface ScheduleKeeperOptions {
-  /** `nowMs` is the log's time. */
+  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
   readonly clock: Clock;
   readonly submit: (command: Command, done: (result: CommandResult) => void) => void;
   readonly isLeader: () => boolean;
-  /** A getter because a snapshot replaces the machine. */
+  /**
+   * Returns the current state machine. This is a function because installing a snapshot replaces the
+   * instance.
+   */
   readonly machine: () => Pick<Machine, "schedules" | "access" | "behaviour" | "offsetMs">;
   readonly cronTimes: Pick<CronTimes, "around">;
-  /** See `DiskShares.roomOf`. */
+  /** Returns the number of bytes left in a user's disk quota. See `DiskShares.roomOf`. */
   readonly diskRoomOf?: (user: string) => number;
 }
 
-/** These bound the pause of one step, and of applying its command. A batch is never split. */
+/**
+ * The limits for one scheduling step, which bound how long the step and applying its command block the event
+ * loop. The messages of one scheduled batch are never split across steps.
+ */
 const STEP = { messages: 1_024, bytes: 1024 * 1024, ms: 5 } as const;
-/** More than a step publishes, so that a backlog gathers in the lines of its users, where it holds up no other. */
+/**
+ * The maximum number of due schedules queued per step. It exceeds what a step can publish, so that a backlog
+ * accumulates in the per-user queues, where it does not delay other users.
+ */
 const LINED_UP_PER_STEP = 8 * STEP.messages;
-/** The least time between two steps, each of which is a write to the disk. */
+/** The minimum interval between scheduling steps, each of which causes a disk write. */
 const GAP_MS = 10;
-/** For an occurrence that could not be published. */
+/** The delay before retrying an occurrence that could not be published. */
 const RETRY_MS = 1_000;
-/** The log's time can run ahead of a timer. */
+/**
+ * The maximum sleep between checks for due schedules, because log time can advance faster than a local timer.
+ */
 const REST_MS_MAX = 1_000;
-/** For so long after an outage, the order of all that is late goes before the turns. Then one user's backlog holds up no other user's. */
+/**
+ * How long after an outage the order of overdue messages takes priority over fairness between users. After
+ * that, one user's backlog no longer delays other users.
+ */
 const CATCH_UP_MS = 5_000;
 
-/** The next command, while it is put together. */
+/** The occurrences collected so far for the next `recur` command. */
 interface Batch {
   readonly occurrences: Occurrence[];
   messages: number;
@@ -53,21 +69,33 @@ const emptyBatch = (): Batch => ({ occurrences: [], messages: 0, bytes: 0 });
 export class ScheduleKeeper {
   readonly #options: ScheduleKeeperOptions;
   readonly #usage: Usage;
-  /** The schedules that were taken as due, by user. Some may have ended or occurred since. */
+  /**
+   * The queues of due schedules, keyed by user. A queued schedule may since have been removed or published.
+   */
   readonly #lines = new Map<string, Line>();
-  /** The numbers of those that could not be published. They are tried again together, which keeps their order. */
+  /**
+   * The numbers of the schedules that could not be published. They are retried together to preserve their
+   * order.
+   */
   #retries = new Set<number>();
-  /** The former retries, on their way back into the lines. */
+  /**
+   * The numbers of the schedules whose retry delay has elapsed and that are being moved back into the queues.
+   */
   #returning = new Set<number>();
-  /** The topics of those that wait for a budget, on which no other may go first. */
+  /**
+   * The topics with a schedule that is blocked by a full budget or quota. Other schedules on them must wait
+   * too.
+   */
   readonly #fullTopics = new Set<string>();
   #retryMs = Number.POSITIVE_INFINITY;
   #batch = emptyBatch();
-  /** When the last step or proposal ended, and when the present run of steps began. */
+  /**
+   * When the last step or proposal finished. `#resumedMs` is when the current unbroken series of steps began.
+   */
   #workedMs = 0;
   #resumedMs = 0;
   #catchesUpUntilMs = 0;
-  /** After a refused proposal. */
+  /** The time until which all schedules are paused after a rejected proposal. */
   #pausedUntilMs = 0;
   #alarm: { readonly dueMs: number; readonly cancel: Cancel } | null = null;
   #isRunning = false;
@@ -88,7 +116,10 @@ export class ScheduleKeeper {
     this.#alarm?.cancel();
   }
 
-  /** Called after each envelope and each election. */
+  /**
+   * Sets the timer for the next scheduling step. Called after each applied batch of commands and each
+   * election.
+   */
   wake(): void {
     const { clock, isLeader, machine } = this.#options;
     if (!this.#isRunning || this.#isProposing || !isLeader()) return;
@@ -106,7 +137,8 @@ export class ScheduleKeeper {
       if (isLeader()) this.#step();
       this.wake();
     });
-    // An alarm that cannot come sooner is not set again, or a run of envelopes could put it off for ever.
+    // Record a due time of 0 if the timer already has the minimum delay, so that it is never reset. A steady
+    // stream of commands could otherwise postpone it forever.
     this.#alarm = { dueMs: waitMs === GAP_MS ? 0 : nowMs + waitMs, cancel };
   }
 
@@ -114,7 +146,7 @@ export class ScheduleKeeper {
     const { clock, machine } = this.#options;
     const { schedules } = machine();
     const nowMs = clock.nowMs();
-    // Not for longer, in case the node's time has fallen back.
+    // Honor the pause only if it ends within `RETRY_MS`, in case the node's time has moved backwards.
     if (nowMs < this.#pausedUntilMs && this.#pausedUntilMs <= nowMs + RETRY_MS) return;
     this.#pausedUntilMs = 0;
     const isBehind = (): boolean => isLate(schedules.nextDueMs() || nowMs, nowMs);
@@ -126,7 +158,8 @@ export class ScheduleKeeper {
     }
     const catchesUp = nowMs < this.#catchesUpUntilMs;
     this.#lineUp(nowMs);
-    // The order is not known while late ones are outside the lines.
+    // While catching up, propose nothing until all overdue schedules are queued, as their order is unknown
+    // until then.
     const isReady = !(catchesUp && isBehind()) && (this.#choose(nowMs) || !catchesUp);
     this.#workedMs = clock.nowMs();
     if (isReady) this.#propose(catchesUp && this.#lines.size > 0 ? 0 : nowMs);
@@ -142,7 +175,8 @@ export class ScheduleKeeper {
     submit({ kind: "recur", occurrences, ...(isOrdered && { delaysThroughMs }) }, ({ kind }) => {
       this.#isProposing = false;
       this.#workedMs = clock.nowMs();
-      // All wait, or one that becomes due just after a full disk has room again would overtake the others.
+      // Pause all schedules after a rejection. Otherwise a schedule that becomes due just after disk space is
+      // freed would overtake those already waiting.
       if (kind !== "done") this.#pausedUntilMs = this.#workedMs + RETRY_MS;
       for (const { number, dueMs } of occurrences) {
         const left = machine().schedules.byNumber(number);
@@ -180,7 +214,10 @@ export class ScheduleKeeper {
     }
   }
 
-  /** Gives each line a turn, until the batch is full or all lines are empty or over their rate. False if the step's time ended before. */
+  /**
+   * Fills the batch from the users' queues, round robin, until it is full or every queue is empty or rate
+   * limited. Returns false if the step ran out of time first.
+   */
   #choose(nowMs: number): boolean {
     const { clock } = this.#options;
     const endMs = clock.monotonicMs() + STEP.ms;
@@ -196,14 +233,15 @@ export class ScheduleKeeper {
     return true;
   }
 
-  /** Deals with the first of a line. False if its user is over the rate. */
+  /** Processes the first schedule in a user's queue. Returns false if the user is over its rate limit. */
   #takeTurn(line: Line, nowMs: number): boolean {
     const { machine, diskRoomOf } = this.#options;
     const { schedules, access } = machine();
     const place = line.take();
     const due = place && schedules.byNumber(place.number);
     if (place === undefined || due === undefined) return true;
-    // A node's time can fall back between two of its terms as the leader.
+    // Put the schedule back if it is not due after all: a node's time can move backwards between its terms as
+    // leader.
     if (due.dueMs > nowMs) {
       schedules.putBack(due);
       return true;
@@ -218,7 +256,8 @@ export class ScheduleKeeper {
     if (!hasShare || schedules.exceedsBudget(due)) this.#fullTopics.add(topic);
     const times = this.#fullTopics.has(topic) ? null : this.#timesOf(due, nowMs);
     if (times === null) this.#retryLater(number, nowMs);
-    // It steps back only once, or a schedule that is faster than its user's rate would never come first.
+    // Requeue the schedule under its last missed occurrence, but only once. Otherwise a schedule that fires
+    // faster than its user's rate limit would never reach the front.
     else if (times.lastMs > place.dueMs && place.foundMs < this.#resumedMs)
       line.add({ number, dueMs: times.lastMs, foundMs: nowMs });
     else {
@@ -236,7 +275,10 @@ export class ScheduleKeeper {
     return true;
   }
 
-  /** See `Occurrence`; `null` if they are not known yet. */
+  /**
+   * Returns a schedule's last missed and next occurrence (see `Occurrence`), or `null` if they are not known
+   * yet.
+   */
   #timesOf({ schedule, dueMs }: Repeating, nowMs: number): Around | null {
     if (!("cron" in schedule)) return { lastMs: lastOnGrid(dueMs, schedule.everyMs, nowMs), nextMs: 0 };
     const { offsetMs } = this.#options.machine();
@@ -250,7 +292,7 @@ export class ScheduleKeeper {
     );
   }
 
-  /** `null` for a user without a rate. */
+  /** Returns the rate limit account of the schedule's user, or `null` if the user has no rate limit. */
   #accountOf(due: Repeating): Account | null {
     const { access } = this.#options.machine();
     const { limits } = access.rightsOf(loginIn(due.body), "");

@@ -1,4 +1,7 @@
-/** Tells passwords, tokens, certificates, cookies and the local secret apart, and makes a login of each. The gate decides whether that login is admitted. */
+/**
+ * Authenticates clients: recognizes passwords, tokens, certificates, cookies and the local admin secret, and
+ * resolves each to an identity. `Gate` then decides whether that identity is allowed in.
+ */
 import { LOCAL_LOGIN, type Login, NO_LOGIN } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
@@ -25,9 +28,14 @@ export interface AuthenticatorOptions {
   readonly logger: Logger;
   readonly localSecret: string;
   readonly metrics?: Pick<Metrics, "totals">;
-  /** A worker's way to its node's `passwords`. */
+  /**
+   * Overrides password verification. A worker process uses this to delegate the check to its node's main
+   * process.
+   */
   readonly passwords?: Pick<Passwords, "fits"> | undefined;
-  /** The login service; it gives `null` for a refusal. */
+  /**
+   * The external login service, if one is configured. `logIn` returns `null` if it rejects the credentials.
+   */
   readonly service?: { logIn(question: LoginQuestion): Login | null | Promise<Login | null> } | undefined;
 }
 
@@ -36,12 +44,15 @@ export interface OwnAuthenticator extends Authenticator {
   close(): void;
 }
 
-/** A JSON object in base64url begins with "e". The white space is the line end of a token that was read from a file. */
+/**
+ * Matches a JWT sent as a password. A base64url-encoded JSON object starts with "e". Trailing whitespace is
+ * allowed because a token read from a file often ends with a newline.
+ */
 const TOKEN_AS_PASSWORD = /^(?:[Bb]earer )?(e[\w=-]+\.[\w=-]+\.[\w=-]*)\s*$/;
 
 const WRONG_PASSWORD = "the name or the password is wrong";
 
-/** Whether a password has the form of a token or of the local secret, which log in without a user name. */
+/** Returns whether a password looks like a JWT or the local admin secret, which need no user name. */
 export function needsNoName(password: Uint8Array): boolean {
   const text = Buffer.from(password).toString("latin1");
   return text.startsWith(LOCAL_SECRET_PREFIX) || TOKEN_AS_PASSWORD.test(text);
@@ -114,7 +125,8 @@ class NodeAuthenticator implements OwnAuthenticator {
       );
     const latestMs = this.#clock.nowMs() + loginLimits.cookieMs;
     const expiresAtMs = Math.min(login.expiresAtMs || latestMs, latestMs);
-    // A connection remembers its login, and a cookie of that old revision could count as logged out from the start.
+    // Use the current revision of the access rules. A connection caches its identity, and a cookie with that
+    // old revision could count as logged out as soon as it is issued.
     const revision = rules.admits(login) ? rules.revision : login.revision;
     const value = writeCookie({ ...login, revision, expiresAtMs }, key);
     if (value.length <= loginLimits.cookieBytesMax) return { value, expiresAtMs };
@@ -142,7 +154,8 @@ class NodeAuthenticator implements OwnAuthenticator {
     const byToken = token === undefined ? null : this.#tokens.logIn(token, address);
     if (byToken !== null) return byToken;
     const rules = this.#rules();
-    // The password of a local user never leaves the node, and the service cannot let anyone in under that name.
+    // Never ask the login service about a user who has a local password. That password must not leave the
+    // node, and the service must not be able to authenticate anyone under that name.
     const byService = rules.user(user)?.password
       ? null
       : this.#byService(credentials, address, WRONG_PASSWORD);
@@ -153,7 +166,10 @@ class NodeAuthenticator implements OwnAuthenticator {
     return typeof verdict === "boolean" ? answer(verdict) : verdict.then(answer);
   }
 
-  /** `null` where no service is asked: it sees no secret of the cluster, not even an outdated one. */
+  /**
+   * Authenticates through the login service, or returns `null` if the service is not consulted. Local secrets
+   * and tickets are never sent to it, even if they are outdated.
+   */
   #byService(
     credentials: Parameters<typeof questionOf>[0],
     address: string,
@@ -182,7 +198,10 @@ class NodeAuthenticator implements OwnAuthenticator {
   }
 }
 
-/** The message depends on the form of the secret alone, so it does not show which users exist. */
+/**
+ * Throws `login_failed`. The message depends only on the secret's format, so it does not reveal which users
+ * exist.
+ */
 function refuse(secret: string, otherwise: string): never {
   if (secret.startsWith(LOCAL_SECRET_PREFIX)) {
     throw new JangadaError(

@@ -1,7 +1,10 @@
-/** Which certificates of a CA file a chain may end at, in the form that `node:tls` takes as `ca`. */
+/**
+ * Selects the trust anchors among the certificates of a CA file, and formats them for the `ca` option of
+ * `node:tls`.
+ */
 import type { X509Certificate } from "node:crypto";
 
-/** An extended key usage (RFC 5280, 4.2.1.12), which is 1.3.6.1.5.5.7.3 and this number. */
+/** The last component of each extended key usage OID under 1.3.6.1.5.5.7.3 (RFC 5280, 4.2.1.12). */
 const PURPOSES = { serverAuth: 1, clientAuth: 2 } as const;
 const ANY_PURPOSE = "2.5.29.37.0";
 
@@ -15,7 +18,7 @@ function hasIssued(issuer: X509Certificate, certificate: X509Certificate): boole
   return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
 }
 
-/** A cross-signed copy of a listed root is that root once more, and no intermediate. */
+/** Returns the intermediate CAs in `listed`. A cross-signed copy of a listed root counts as that root. */
 function intermediatesOf(listed: readonly X509Certificate[]): X509Certificate[] {
   const roots = listed.filter(isRoot);
   return listed.filter(
@@ -23,13 +26,19 @@ function intermediatesOf(listed: readonly X509Certificate[]): X509Certificate[] 
   );
 }
 
-/** Leaves out the authorities above a listed intermediate: they would let in the clients of all their other intermediates. */
+/**
+ * Returns the CAs to trust for client certificates. Issuers of a listed intermediate are excluded, because
+ * trusting them would also accept the clients of all their other intermediates.
+ */
 export function clientAuthorities(listed: readonly X509Certificate[]): X509Certificate[] {
   const intermediates = intermediatesOf(listed);
   return listed.filter((one) => !intermediates.some((below) => hasIssued(one, below)));
 }
 
-/** Roots that admit all their clients, although they may stand above an intermediate whose own issuer is not listed. */
+/**
+ * Returns the roots that may be trusted unintentionally. If a listed intermediate's issuer is missing from
+ * the list, it is unknown which root is above it, so those roots stay trusted for all their clients.
+ */
 export function rootsInDoubt(listed: readonly X509Certificate[]): X509Certificate[] {
   const hasGap = intermediatesOf(listed).some((one) => !listed.some((above) => hasIssued(above, one)));
   return hasGap ? clientAuthorities(listed).filter(isRoot) : [];
@@ -38,7 +47,10 @@ export function rootsInDoubt(listed: readonly X509Certificate[]): X509Certificat
 export const ROOT_IN_DOUBT =
   "admits the clients of all its intermediates; to admit only those of the listed ones, take it out of --tls-client-ca";
 
-/** OpenSSL checks neither the dates nor the purpose of an intermediate that it is told to trust, so only a valid one is marked. */
+/**
+ * Returns the CAs as PEM, with the top-level intermediates marked as trust anchors. Only valid intermediates
+ * are marked, because OpenSSL checks neither the dates nor the purpose of an explicitly trusted intermediate.
+ */
 export function trustedPems(
   authorities: readonly X509Certificate[],
   purpose: Purpose,
@@ -49,7 +61,8 @@ export function trustedPems(
     (one) =>
       Date.parse(one.validFrom) <= nowMs &&
       nowMs < Date.parse(one.validTo) &&
-      // Despite its name this is the extended key usage, and is missing where there is none.
+      // Despite its name, Node's `keyUsage` is the extended key usage. It is undefined if the certificate has
+      // none.
       (one.keyUsage?.some((usage) => fitting.includes(usage)) ?? true) &&
       !authorities.some((above) => hasIssued(above, one)),
   );
@@ -57,8 +70,9 @@ export function trustedPems(
 }
 
 /**
- * What `openssl x509 -addtrust PURPOSE` writes: the certificate, then SEQUENCE { SEQUENCE { purpose } }. Unmarked, a chain has to reach a
- * root. Node's `allowPartialTrustChain` is missing before 20.18.
+ * Encodes a certificate as a trust anchor, like `openssl x509 -addtrust PURPOSE`: the certificate followed by
+ * SEQUENCE { SEQUENCE { purpose } }. Without this mark, a chain must end at a root. Node's
+ * `allowPartialTrustChain` is not available before 20.18.
  */
 function markedAsTrusted({ raw }: X509Certificate, purpose: Purpose): string {
   const trust = Buffer.from(`300c300a06082b0601050507030${PURPOSES[purpose]}`, "hex");

@@ -1,4 +1,7 @@
-/** Reads and checks the files of `--tls-cert`, `--tls-key` and `--tls-client-ca`. Every refusal is a `ConfigError` with cause and remedy. */
+/**
+ * Reads and validates the files given by `--tls-cert`, `--tls-key` and `--tls-client-ca`. Every failure
+ * throws a `ConfigError` that states the cause and how to fix it.
+ */
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { isIP } from "node:net";
@@ -9,30 +12,36 @@ import { yamlText } from "../../config/encoding.js";
 import { isRoot } from "./authorities.js";
 
 export interface TlsFile {
-  /** The flag and the path, for messages. */
+  /** The flag and path that identify this file in error messages. */
   readonly place: string;
   readonly bytes: Buffer;
-  /** The setting that takes the key, for messages; `--tls-key` unless it is set. */
+  /** The name of the private key setting, for use in error messages. Defaults to `--tls-key`. */
   readonly keySetting?: string;
 }
 
 export interface CertificatePair {
-  /** PEM, as `node:tls` takes it. */
+  /** The certificate chain in PEM format, ready to pass to `node:tls`. */
   readonly cert: string;
   readonly key: string;
-  /** The key's certificate, then its issuers in order, then the others of the file. */
+  /** The leaf certificate, then its issuers in order, then any other certificates in the file. */
   readonly chain: readonly [X509Certificate, ...X509Certificate[]];
-  /** Host names and addresses; the common name if the certificate lists none. */
+  /** The host names and IP addresses that the certificate covers, or its common name if it lists none. */
   readonly names: readonly string[];
   readonly validFromMs: number;
-  /** The earlier of the certificate's end and its issuer's. Clients may replace the certificates above those with their own. */
+  /**
+   * When the certificate or its direct issuer expires, whichever is earlier. Certificates higher in the chain
+   * are ignored, because clients may substitute their own.
+   */
   readonly expiresAtMs: number;
 }
 
-/** All public authorities together have about 250 KiB. */
+/** The maximum size of a certificate or key file. A bundle of all public CAs is only about 250 KiB. */
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
 const PEM_BLOCK = /-----BEGIN ([A-Z0-9 ]+)-----(?:(?!-----).)*-----END \1-----/gs;
-/** A sequence that begins with version 3 (RFC 7292, 4), in hexadecimal digits. */
+/**
+ * Matches the hex-encoded start of a PKCS#12 file: an ASN.1 sequence that begins with version 3 (RFC 7292,
+ * 4).
+ */
 const PKCS12_START = /^30(?:80|82.{4}|83.{6})020103/;
 const ENCRYPTED_KEY = "the key has a passphrase; remove it: openssl pkey -in FILE -out server.key";
 const READ_FAILURES: Readonly<Record<string, string>> = {
@@ -56,7 +65,9 @@ export async function readTlsFile(flag: string, path: string): Promise<TlsFile> 
   return refuse({ place }, "this is a folder, a pipe or larger than 4 MiB; name the PEM file itself");
 }
 
-/** Without `keyPath` the key is in the certificate's file. */
+/**
+ * Reads the certificate and key files. If `keyPath` is `null`, the key is expected in the certificate file.
+ */
 export async function readPairFiles(certPath: string, keyPath: string | null): Promise<[TlsFile, TlsFile]> {
   const cert = await readTlsFile("--tls-cert", certPath);
   return [cert, keyPath === null ? cert : await readTlsFile("--tls-key", keyPath)];
@@ -69,7 +80,9 @@ export async function readCertificatePair(
   return pairOf(...(await readPairFiles(certPath, keyPath)));
 }
 
-/** Does not judge the dates. */
+/**
+ * Parses a certificate chain and its private key, and checks that they match. Validity dates are not checked.
+ */
 export function pairOf(certFile: TlsFile, keyFile: TlsFile): CertificatePair {
   const certificates = certificatesIn(certFile).sort((a, b) => endOf(b) - endOf(a));
   const privateKey = keyIn(keyFile);
@@ -77,7 +90,7 @@ export function pairOf(certFile: TlsFile, keyFile: TlsFile): CertificatePair {
     certificates.find((certificate) => certificate.checkPrivateKey(privateKey)) ??
     refuse(keyFile, `the key does not belong to ${certFile.place}; give the key that it was issued for`);
   const path = new Set([leaf]);
-  // The loop also visits the issuers that it adds.
+  // Follow the chain upward from the leaf. Iterating a Set also visits the issuers added during the loop.
   for (const link of path) path.add(certificates.find((issuer) => link.checkIssued(issuer)) ?? link);
   const [, ...others] = new Set([...path, ...certificates]);
   const cert = [leaf, ...others].join("");
@@ -98,7 +111,7 @@ export function pairOf(certFile: TlsFile, keyFile: TlsFile): CertificatePair {
   };
 }
 
-/** The certificates of a CA file. */
+/** Parses a CA file and returns its certificates. Throws if it contains a revocation list or no CA. */
 export function authoritiesOf(file: TlsFile): X509Certificate[] {
   const certificates = certificatesIn(file);
   if (blocksIn(file, "X509 CRL").length > 0)
@@ -111,9 +124,10 @@ export function authoritiesOf(file: TlsFile): X509Certificate[] {
   return certificates;
 }
 
-/** Whether a client that dials this name or address finds it in the certificate. */
+/** Returns whether the certificate covers this host name or IP address. */
 export function isCertified({ chain: [leaf] }: CertificatePair, host: string): boolean {
-  // OpenSSL throws at some texts, and takes a leading dot for any name below.
+  // Reject malformed hosts first: OpenSSL throws on some strings, and treats a leading dot as "any
+  // subdomain".
   if (!/^[\w:][\w.:-]*$/.test(host)) return false;
   return (isIP(host) === 0 ? leaf.checkHost(host) : leaf.checkIP(host)) !== undefined;
 }
@@ -123,13 +137,13 @@ function endOf({ validTo }: X509Certificate): number {
 }
 
 function namesOf(leaf: X509Certificate): string[] {
-  // Node quotes a name with unusual characters, and escapes its commas.
+  // Splitting on ", " is safe, because Node quotes names with unusual characters and escapes their commas.
   const entries = leaf.subjectAltName?.split(", ") ?? [];
   const names = entries.flatMap((entry) => /^(?:DNS|IP Address):([^"]+)$/.exec(entry)?.[1] ?? []);
   return names.length > 0 ? names : [leaf.toLegacyObject().subject?.CN ?? []].flat();
 }
 
-/** The PEM blocks whose label ends in `label`, without indentation and empty lines. */
+/** Returns the file's PEM blocks whose label ends in `label`, with indentation and blank lines removed. */
 function blocksIn(file: TlsFile, label: string): string[] {
   if (PKCS12_START.test(file.bytes.toString("hex", 0, 8)))
     refuse(file, "this is PKCS#12 (.pfx, .p12); convert it: openssl pkcs12 -in FILE -nodes -out server.pem");

@@ -1,4 +1,7 @@
-/** The certificate that a client has shown in its TLS handshake, and the login that follows from it: CN is the user, each O a group. */
+/**
+ * Client certificate (mTLS) authentication. The certificate's common name (CN) becomes the user, and each
+ * organization (O) becomes a group.
+ */
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { isUserName } from "../../base/access/check.js";
@@ -12,7 +15,8 @@ const EXPIRED = "or its issuer has expired; issue a new one";
 const CAUSES: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: EXPIRED,
   CERT_NOT_YET_VALID: "is not valid yet; check the clocks of the node and of the authority",
-  // The chain reached a listed intermediate that `trustedPems` did not mark.
+  // This error means that the chain reached a configured intermediate CA that `trustedPems` did not mark as
+  // trusted.
   UNABLE_TO_GET_ISSUER_CERT:
     "has an issuer in --tls-client-ca that has expired, is not valid yet or is not meant for clients; renew that issuer",
   INVALID_PURPOSE: "is not meant for clients; issue one with the extended key usage clientAuth",
@@ -20,10 +24,13 @@ const CAUSES: Readonly<Record<string, string>> = {
 
 const shown = new WeakMap<Duplex, ClientCertificate>();
 
-/** To be called at the end of the handshake. A resumed session has the certificate and the verdict of its first handshake. */
+/**
+ * Records the socket's client certificate. Call this when the TLS handshake completes. A resumed session has
+ * the certificate and verification result of its original handshake.
+ */
 export function noteCertificate(socket: TLSSocket): void {
   const { raw, subject, valid_to: validTo } = socket.getPeerCertificate();
-  // `authorized` alone would not do: it is true for a resumed TLS 1.3 session without any certificate.
+  // Check that a certificate is present: `authorized` is also true for a resumed TLS 1.3 session without one.
   if (raw === undefined) return;
   shown.set(socket, {
     kind: "certificate",
@@ -38,7 +45,7 @@ export function certificateOf(socket: Duplex): ClientCertificate | null {
   return shown.get(socket) ?? null;
 }
 
-/** Throws `login_failed`. */
+/** Returns the identity for a client certificate, or throws `login_failed` if it is not acceptable. */
 export function certificateLogin(certificate: ClientCertificate, rules: AccessRules, nowMs: number): Login {
   const { failure, commonNames, organizations, expiresAtMs } = certificate;
   if (failure !== null) {
@@ -47,7 +54,8 @@ export function certificateLogin(certificate: ClientCertificate, rules: AccessRu
     refuse(CAUSES[failure] ?? `is not trusted (${failure}); ${remedy}`);
   }
   if (!(expiresAtMs > nowMs)) refuse(EXPIRED);
-  // Directories put containers first: CN=Users, CN=alice. Guessing could give two clients one name.
+  // Require exactly one common name. Directory services list containers first (CN=Users, CN=alice), and
+  // guessing could give two clients the same user name.
   const [user = ""] = commonNames;
   if (commonNames.length > 1 || !isUserName(user))
     refuse("names no user; issue one with a single common name (CN) that does not begin with @");

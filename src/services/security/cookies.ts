@@ -1,11 +1,17 @@
-/** A login as a cookie's value, signed with the cluster's key. No node stores it, and every node can read it. */
+/**
+ * Encodes an identity as a cookie value signed with the cluster's key. Cookies are stateless: no node stores
+ * them, and every node can verify them.
+ */
 import { createHmac, randomBytes } from "node:crypto";
 import type { Login } from "../../base/access/model.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { digestsOf, type GroupDigests } from "./group-digests.js";
 
-/** The kind and the version of a value are signed too, so that a ticket never passes for a cookie, nor one format for another. */
+/**
+ * The type and version of a signed value. The signature covers them, so a ticket cannot be used as a cookie
+ * and versions cannot be confused.
+ */
 type Format = "cookie 1" | "ticket 1";
 
 const KEY_BYTES = 32;
@@ -19,7 +25,10 @@ export function signed(format: Format, body: string, key: string, digests?: stri
   return `${body}.${createHmac("sha256", key).update(`${format} ${body}${end}`).digest("base64url")}${end}`;
 }
 
-/** The parts of a value; `null` unless it was signed with this key. A cluster without a key has signed nothing. */
+/**
+ * Verifies a signed value and returns its parts. Returns `null` if it was not signed with `key`, or if the
+ * cluster has no key yet.
+ */
 export function verified(
   format: Format,
   value: string,
@@ -31,23 +40,32 @@ export function verified(
   return { json: Buffer.from(body, "base64url").toString(), signature, digests };
 }
 
-/** Characters of the signature that name a cookie: 96 bits. */
+/** The number of leading signature characters (96 bits) that serve as a cookie's id. */
 const NAME_LENGTH = 16;
 
-/** The nonce makes two cookies of one token differ, so that the logout of one leaves the other. */
+/**
+ * Encodes an identity as a cookie body. A random nonce makes each cookie unique, so logging out of one does
+ * not invalidate other cookies issued for the same token.
+ */
 function bodyOf(login: Login): string {
   const body = JSON.stringify({ ...login, nonce: randomBytes(9).toString("base64url") });
   return Buffer.from(body).toString("base64url");
 }
 
-/** Where the names of the groups make it too long, their digests follow the signature. */
+/**
+ * Returns the signed cookie value for an identity. If the group names would make it too long, they are
+ * replaced by digests appended after the signature.
+ */
 export function writeCookie(login: Login, key: string): string {
   const value = signed("cookie 1", bodyOf(login), key);
   if (value.length <= loginLimits.cookieBytesMax) return value;
   return signed("cookie 1", bodyOf({ ...login, groups: [] }), key, digestsOf(login.groups, key));
 }
 
-/** `null` unless the value was signed with this key. Without `groups`, digests give no groups. */
+/**
+ * Returns the identity in a cookie, or `null` if it was not signed with `key`. Group digests are resolved to
+ * names only if `groups` is given.
+ */
 export function readCookie(value: string, key: string, groups?: GroupDigests): Login | null {
   const parts = verified("cookie 1", value, key);
   if (parts === null) return null;

@@ -1,10 +1,10 @@
-/** Port: from the secrets that a client shows to its login. */
+/** The authentication interface, which resolves the credentials that a client presents to an identity. */
 import type { Login } from "../../base/access/model.js";
 import type { AccessListener } from "../../replica/broker.js";
 
 export interface ClientCertificate {
   readonly kind: "certificate";
-  /** OpenSSL's code for a certificate that is not valid. */
+  /** OpenSSL's verification error code, or `null` if the certificate is valid. */
   readonly failure: string | null;
   readonly commonNames: readonly string[];
   readonly organizations: readonly string[];
@@ -12,21 +12,30 @@ export interface ClientCertificate {
 }
 
 export type Credentials =
-  /** MQTT and HTTP Basic. The password may also be a token or the local secret, under any name. Only MQTT has `clientId`. */
+  /**
+   * Credentials from MQTT CONNECT or HTTP Basic. The password may also be a token or the local admin secret,
+   * with any user name. `clientId` is set only for MQTT.
+   */
   | {
       readonly kind: "password";
       readonly user: string;
       readonly password: Uint8Array;
       readonly clientId?: string;
     }
-  /** A token, or the local secret. */
+  /** An HTTP bearer token, which may also be the local admin secret. */
   | { readonly kind: "bearer"; readonly token: string }
   | { readonly kind: "cookie"; readonly value: string }
   | ClientCertificate;
 
-/** The keys that issuers take out of their key sets. Each node learns of that by itself. */
+/**
+ * Tracks the signing keys that token issuers remove from their JWKS. Each node detects removals
+ * independently.
+ */
 export interface Withdrawals {
-  /** For a login that comes without its token: fetches the issuer's keys where this node's are missing or old. */
+  /**
+   * Fetches the issuer's keys if this node's copy is missing or stale, and returns a promise if the caller
+   * must wait. Used for an identity presented without its original token, as in a cookie.
+   */
   lookUpKey(login: Login): Promise<void> | null;
   isWithdrawn(login: Login): boolean;
   onWithdrawal(listener: AccessListener): void;
@@ -34,15 +43,17 @@ export interface Withdrawals {
 
 export interface Authenticator {
   readonly withdrawals?: Withdrawals;
-  /** A login service is asked about the credentials that are not the cluster's own. */
+  /** Whether an external login service checks the credentials that the cluster does not manage itself. */
   readonly hasService?: boolean;
   /**
-   * Answers without a promise where no slow hash or key is needed. `address` is the client's, for the throttle on guesses. Throws or rejects with
-   * `JangadaError` `login_failed`, or with `rate_limited`, `overloaded` or `not_ready` where a later attempt may succeed.
+   * Verifies credentials and returns the client's identity, synchronously unless a slow hash or a key fetch
+   * is needed. The client's `address` is used to rate limit failed attempts. Throws or rejects with a
+   * `JangadaError`: `login_failed`, or `rate_limited`, `overloaded` or `not_ready` if a later attempt may
+   * succeed.
    */
   verify(credentials: Credentials, address: string): Login | Promise<Login>;
-  /** The hash to store of a password that a person chose. */
+  /** Hashes a user-chosen password for storage. */
   hash(password: Uint8Array): Promise<string>;
-  /** A value that every node takes for this login until `expiresAtMs`. */
+  /** Returns a cookie value that every node accepts as this identity until `expiresAtMs`. */
   cookieOf(login: Login): { readonly value: string; readonly expiresAtMs: number };
 }

@@ -1,4 +1,7 @@
-/** The protocol servers' one way to access control: logins, their rights, and notice of changes. */
+/**
+ * The protocol servers' single entry point to access control: authentication, permissions and change
+ * notifications.
+ */
 import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../base/access/model.js";
 import { NO_RIGHTS, type Rights } from "../../base/access/rights.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -9,20 +12,25 @@ import { Usage } from "./usage.js";
 export interface GateOptions {
   readonly broker: Pick<Broker, "state" | "listenToAccess">;
   readonly authenticator: Authenticator;
-  /** `nowMs` gives the date by which logins expire. */
+  /** The clock whose wall-clock time (`nowMs`) determines when identities expire. */
   readonly clock: Clock;
-  /** The node listens on loopback or has `--allow-anonymous`. This counts until there is a user. */
+  /**
+   * Whether the node skips authentication until the first user is created. True if it listens on loopback or
+   * has `--allow-anonymous`.
+   */
   readonly startsOpen: boolean;
 }
 
-/** An expiry is by the wall clock, which may jump, so it is looked at again after this long. */
+/** The maximum interval between checks of an identity's expiry, which uses the wall clock and so may jump. */
 const EXPIRY_LOOK_MS = 60_000;
 
 export class Gate {
   readonly authenticator: Authenticator;
   readonly usage: Usage;
   readonly #options: GateOptions;
-  /** HTTP asks with every request. */
+  /**
+   * Caches the permissions of identities without a client id, because HTTP looks them up on every request.
+   */
   #withoutClientId = new WeakMap<Login, Rights>();
 
   constructor(options: GateOptions) {
@@ -44,12 +52,15 @@ export class Gate {
     return this.authenticator.hasService === true;
   }
 
-  /** The date by which logins expire. */
+  /** Returns the current wall-clock time, against which identities expire. */
   nowMs(): number {
     return this.#options.clock.nowMs();
   }
 
-  /** Throws or rejects as `Authenticator.verify` does. An open node looks at no credentials. */
+  /**
+   * Authenticates a client, and throws or rejects like `Authenticator.verify`. A node that does not require
+   * authentication (`isOpen`) ignores the credentials.
+   */
   logIn(credentials: Credentials | null, address: string): Login | Promise<Login> {
     if (this.isOpen) return OPEN_LOGIN;
     return credentials === null ? NO_LOGIN : this.authenticator.verify(credentials, address);
@@ -60,7 +71,7 @@ export class Gate {
     return this.#options.broker.state.access.admits(login);
   }
 
-  /** None for a login that is not admitted. */
+  /** Returns an identity's permissions. An expired or revoked identity has none. */
   rightsOf(login: Login, clientId = ""): Rights {
     if (this.#isExpired(login)) return NO_RIGHTS;
     const known = clientId === "" ? this.#withoutClientId.get(login) : undefined;
@@ -71,13 +82,16 @@ export class Gate {
     return rights;
   }
 
-  /** As `Broker.listenToAccess`, and also when an issuer withdraws a key. */
+  /**
+   * Calls `listener` when the access rules change (see `Broker.listenToAccess`) or an issuer withdraws a
+   * signing key.
+   */
   onChange(listener: AccessListener): void {
     this.#options.broker.listenToAccess(listener);
     this.authenticator.withdrawals?.onWithdrawal(listener);
   }
 
-  /** Runs `task` when the login expires, if it ever does. */
+  /** Runs `task` when the identity expires. Does nothing if it has no expiry. */
   atExpiry(login: Login, task: () => void): Cancel {
     if (login.expiresAtMs === 0) return nothing;
     const { clock } = this.#options;

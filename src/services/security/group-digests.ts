@@ -1,10 +1,16 @@
-/** A short form for groups whose names do not fit into a cookie, such as the 200 ids that Microsoft Entra may send. */
+/**
+ * Encodes group names as short digests when they do not fit in a cookie, such as the 200 group ids that
+ * Microsoft Entra may send.
+ */
 import { createHmac } from "node:crypto";
 import { isGroupName } from "../../base/access/check.js";
 import type { Login } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 
-/** Enough, because the digest has a secret key: a name that collides with another group's cannot be searched for. */
+/**
+ * The length of a group digest. Eight bytes suffice because the digest uses a secret key, so an attacker
+ * cannot search for a colliding group name.
+ */
 const DIGEST_BYTES = 8;
 
 function digestOf(group: string, key: string): Buffer {
@@ -15,7 +21,10 @@ export function digestsOf(groups: readonly string[], key: string): string {
   return Buffer.concat(groups.map((group) => digestOf(group, key))).toString("base64url");
 }
 
-/** Finds the names again among the groups that have grants or limits, or make administrators. No other group makes a difference to a login's rights. */
+/**
+ * Resolves group digests back to names. Only admin groups and groups with grants or limits are resolved,
+ * because no other group affects permissions.
+ */
 export class GroupDigests {
   readonly #rules: () => AccessRules;
   #known = { revision: -1, byDigest: new Map<bigint, string>() };
@@ -24,7 +33,10 @@ export class GroupDigests {
     this.#rules = rules;
   }
 
-  /** Its `groups` follow the rules, so a later grant also reaches the streams and connections that hold this login. */
+  /**
+   * Returns the identity with its `groups` resolved from `digests`. They are resolved again whenever the
+   * access rules change, so later grants also apply to open streams and connections.
+   */
   loginWith(login: Login, digests: string): Login {
     const bytes = Buffer.from(digests, "base64url");
     let found = { revision: -1, groups: login.groups };

@@ -1,10 +1,13 @@
-/** The throttle on guessed passwords. It counts for each name and source, so other users behind the same address are not affected. */
+/**
+ * Rate limits password guessing. Attempts are counted per user name and source address, so other users behind
+ * the same address are not affected.
+ */
 import { JangadaError } from "../../base/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { Recent } from "./recent.js";
 
-/** So many guesses at once, then one for each period. */
+/** A rate limit on failed attempts: a burst of `max`, then one per `periodMs`. */
 interface Allowance {
   readonly max: number;
   readonly periodMs: number;
@@ -17,13 +20,17 @@ const OF_PASSWORDS: Allowance = {
   what: "wrong passwords for this name",
 };
 
-/** An IPv4 address, or the /64 of an IPv6 address, within which a host may pick any address. A port is left out. */
+/**
+ * Returns the rate limiting key for a client address, without the port: the IPv4 address, or the /64 prefix
+ * of an IPv6 address, since a host can choose any address within its /64.
+ */
 export function sourceOf(address: string): string {
   const [ipv4] = /\d+\.\d+\.\d+\.\d+/.exec(address) ?? [];
   if (ipv4 !== undefined) return ipv4;
   const halves = address.replace(/^\[|[%\]].*/g, "").split("::");
   const [head = [], tail = []] = halves.map((half) => half.split(":").filter((group) => group !== ""));
-  // "::" stands for at least two groups (RFC 5952, 4.2.2), also where a port without brackets looks like one more.
+  // Expand "::" to at least two groups (RFC 5952, 4.2.2), even if an unbracketed port looks like an extra
+  // group.
   const zeros = Array.from({ length: Math.max(2, 8 - head.length - tail.length) }, () => "0");
   return [...head, ...zeros, ...tail].slice(0, 4).join(":");
 }
@@ -31,7 +38,7 @@ export function sourceOf(address: string): string {
 export class Guesses {
   readonly #clock: Clock;
   readonly #allowance: Allowance;
-  /** When all guesses under a key will have lapsed, by the monotonic clock. */
+  /** For each key, the monotonic time at which all its counted attempts will have expired. */
   readonly #lapseAtMs = new Recent<number>();
 
   constructor(clock: Clock, allowance = OF_PASSWORDS) {
@@ -39,7 +46,7 @@ export class Guesses {
     this.#clock = clock;
   }
 
-  /** Throws `rate_limited` while no guess is left. */
+  /** Throws `rate_limited` if `key` has no attempts left. */
   check(key: string): void {
     const { max, periodMs, what } = this.#allowance;
     const waitMs = this.#debtMs(key) - (max - 1) * periodMs;
@@ -49,7 +56,7 @@ export class Guesses {
     throw new JangadaError("rate_limited", detail, { retryAfterSeconds });
   }
 
-  /** Counts a guess, or takes one back. */
+  /** Counts an attempt against `key` (1), or refunds an attempt (-1). */
   add(key: string, guesses: 1 | -1): void {
     const debtMs = this.#debtMs(key) + guesses * this.#allowance.periodMs;
     if (debtMs > 0) this.#lapseAtMs.set(key, this.#clock.monotonicMs() + debtMs);

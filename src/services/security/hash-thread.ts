@@ -1,4 +1,7 @@
-/** One thread for slow hashes, which runs only while it has work. Node's own pool is left to the Raft log. */
+/**
+ * A dedicated thread for slow password hashes, which runs only while there is work. This keeps Node's thread
+ * pool free for the Raft log.
+ */
 import { Worker } from "node:worker_threads";
 import { asError } from "../../../common/errors.js";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
@@ -28,7 +31,10 @@ export class HashThread {
     this.#log = new RateLimitedLog(logger, clock);
   }
 
-  /** Rejects with `not_ready` when the thread fails. The next job starts a new one. */
+  /**
+   * Computes a password digest on the hashing thread. Rejects with `not_ready` if the thread fails, in which
+   * case the next job starts a new thread.
+   */
   digest(job: HashJob): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       this.#callers.push({ resolve, reject });
@@ -49,7 +55,8 @@ export class HashThread {
   }
 
   #start(): Worker {
-    // Without the process's options, so that modules preloaded for the node do not run here.
+    // Do not inherit the process's options, so that modules preloaded for the node do not also run in this
+    // thread.
     const worker = new Worker(this.#program, { eval: true, execArgv: [], env: {} });
     worker.on("message", (digest: Uint8Array) => {
       if (worker !== this.#worker) return;

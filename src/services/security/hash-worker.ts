@@ -1,4 +1,7 @@
-/** The program of the hashing thread. It answers each job with its digest, in order. An error ends the thread. */
+/**
+ * The entry point of the password hashing thread. It returns a digest for each job, in order, and exits on
+ * error.
+ */
 import { parentPort } from "node:worker_threads";
 import { argon2id } from "hash-wasm";
 import { nativeDigest, type Recipe } from "./passwords.js";

@@ -1,4 +1,4 @@
-/** The settings of an issuer of tokens, checked as an administrator gives them. */
+/** Validates the settings of a JWT issuer as an administrator provides them. */
 import { isUtf8 } from "node:buffer";
 import { createPublicKey } from "node:crypto";
 import { isGroupName, isImpliedGroup, isUserName } from "../../base/access/check.js";
@@ -9,19 +9,25 @@ import { isLoopback } from "../../config/hosts.js";
 import { ALGORITHMS, isHmac, isRecord, type JWK, usableKeys } from "./token-keys.js";
 
 export interface IssuerSettings {
-  /** Must be in a token's `aud`, or be the `client_id` of a token without one. */
+  /**
+   * The required audience. It must be in a token's `aud` claim, or equal `client_id` if the token has no
+   * `aud`.
+   */
   readonly audience: string;
   readonly algorithms: string[];
-  /** Either these or `jwksUrl`. */
+  /** The keys that verify the issuer's tokens. Exactly one of `keys` and `jwksUrl` must be set. */
   readonly keys?: JWK[];
   readonly jwksUrl?: string;
-  /** "sub" by default. */
+  /** The token claim that contains the user name. Defaults to "sub". */
   readonly userClaim?: string;
-  /** Without it, tokens confer no groups. */
+  /** The token claim that lists the user's groups. If unset, tokens confer no groups. */
   readonly groupsClaim?: string;
-  /** Keeps the users of several issuers apart. */
+  /** A prefix added to this issuer's user names, so that they cannot collide with those of other issuers. */
   readonly userPrefix?: string;
-  /** With its `@`. Tokens that have this group in `groupsClaim` are administrators. */
+  /**
+   * The name of the administrators' group, including its `@`. A token that lists it in `groupsClaim` is an
+   * admin.
+   */
   readonly adminGroup?: string;
 }
 
@@ -33,7 +39,10 @@ function refuse(detail: string): never {
   throw new JangadaError("invalid_request", detail);
 }
 
-/** Gives the fields in a fixed order, so that equal settings are equal JSON. Throws `invalid_request`. */
+/**
+ * Validates issuer settings and returns their fields in a fixed order, so that equal settings serialize to
+ * equal JSON. Throws `invalid_request` if they are invalid.
+ */
 export function checkIssuer(given: unknown): IssuerSettings {
   if (!isRecord(given)) refuse("an issuer is an object with audience, algorithms, and keys or jwksUrl");
   const unknown = Object.keys(given).find((field) => !FIELDS.includes(field));
@@ -71,18 +80,21 @@ function checkAdminGroup(name: string, groupsClaim: string | undefined): string 
   return group;
 }
 
-/** Tokens and certificates name a group with or without its `@`. */
+/** Adds the leading `@` to a group name if it is missing. Tokens and certificates may use either form. */
 export function asGroup(name: string): string {
   return name.startsWith("@") ? name : `@${name}`;
 }
 
-/** Leaves out `keys` where they are shared secrets. */
+/** Returns the issuer settings without `keys` if those are shared (HMAC) secrets. */
 export function withoutSecrets(settings: IssuerSettings): IssuerSettings {
   const { keys: _secrets, ...rest } = settings;
   return settings.algorithms.some(isHmac) ? rest : settings;
 }
 
-/** Reads PEM keys or certificates, a JWK, a JWKS or a shared secret. Of a private key it gives the public part. Throws `invalid_request`. */
+/**
+ * Parses a key file containing PEM keys or certificates, a JWK, a JWKS or a shared secret. For a private key,
+ * only the public part is returned. Throws `invalid_request` if the file is invalid.
+ */
 export function keysOfFile(bytes: Uint8Array, algorithms: readonly string[]): JWK[] {
   const pinned = checkAlgorithms(algorithms);
   const encoding = markedEncoding(bytes);
@@ -99,7 +111,7 @@ function keysOfJson(text: string): unknown {
     const parsed: JWK = JSON.parse(text);
     return Array.isArray(parsed) ? parsed : (parsed["keys"] ?? [parsed]);
   } catch {
-    // The parser's message would quote the file.
+    // Do not pass on the parser's error message, which would quote the key file.
     return refuse("the key file begins like JSON but is not valid JSON");
   }
 }
@@ -110,7 +122,8 @@ function keysOfPem(text: string): JWK[] {
     refuse("the key file has no PEM key or certificate (-----BEGIN PUBLIC KEY-----), JWK or JWKS");
   if (text.includes("ENCRYPTED"))
     refuse("the key is encrypted; give its public part: openssl pkey -in FILE -pubout");
-  // In a chain, the certificates after the first belong to authorities, whose keys must not sign tokens.
+  // Use only the first certificate of a chain. The others belong to CAs, whose keys must not be accepted for
+  // tokens.
   const [, ...authorities] = blocks.filter((block) => block.includes("CERTIFICATE-----"));
   try {
     return blocks

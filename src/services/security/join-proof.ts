@@ -1,14 +1,15 @@
 /**
- * A joining node shows that it has the cluster secret without sending it. The proof covers the whole request, so a copy can only ask for the same
- * member again, which changes nothing: ids are never reused.
+ * Lets a joining node prove that it knows the cluster secret without sending it. The proof covers the whole
+ * request, so a replay can only add the same member again, which has no effect because node ids are never
+ * reused.
  */
 import { createHmac } from "node:crypto";
 import { isSameSecret } from "../../base/runtime/same-secret.js";
 
-/** Not `Authorization`, which a proxy in front of the member may take for its own. */
+/** The HTTP header that carries the join proof. `Authorization` is avoided because a proxy may consume it. */
 export const JOIN_PROOF_HEADER = "jangada-join-proof";
 
-/** The proof for the body of a POST /cluster/members. */
+/** Returns the HMAC that authenticates the body of a POST /cluster/members request. */
 export function joinProof(secret: Uint8Array, body: string | Uint8Array): string {
   return createHmac("sha256", secret).update("jangada join 1\n").update(body).digest("base64url");
 }

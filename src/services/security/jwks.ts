@@ -8,23 +8,25 @@ import { isRecord, type TokenKey, usableKeys } from "./token-keys.js";
 
 const { issuerKeysMax, jwksBytesMax, jwksFreshMs, jwksOutageMs, jwksPauseMs, jwksTimeoutMs } = loginLimits;
 const NEVER = Number.NEGATIVE_INFINITY;
-/** The issuer says that it has no keys here. Any other failure is an outage. */
+/**
+ * The HTTP statuses that mean the issuer has no keys at the JWKS URL. Any other failure counts as an outage.
+ */
 const GONE_STATUSES = [404, 410];
 
 export interface JwksOptions {
   readonly url: string;
   readonly algorithms: readonly string[];
   readonly clock: Clock;
-  /** False once the issuer is removed or has other settings. */
+  /** Returns false once the issuer has been removed or its settings have changed. */
   isInUse(): boolean;
   onFailure(reason: string): void;
-  /** `hasWithdrawn` may have become true for some keys. */
+  /** Called when the issuer may have removed signing keys, so callers should check `hasWithdrawn` again. */
   onWithdrawal(): void;
 }
 
 export class Jwks {
   readonly #options: JwksOptions;
-  /** `null` until the issuer has said which keys it has. */
+  /** The issuer's signing keys, or `null` until they have been fetched for the first time. */
   #keys: readonly TokenKey[] | null = null;
   #fetching: Promise<void> | null = null;
   #fetchedAtMs = NEVER;
@@ -38,7 +40,9 @@ export class Jwks {
     this.#options = options;
   }
 
-  /** A key stays the same object for as long as the issuer lists it. */
+  /**
+   * The issuer's usable signing keys. Each key keeps its object identity for as long as the issuer lists it.
+   */
   get keys(): readonly TokenKey[] {
     return this.#ageMs(this.#fetchedAtMs) < jwksOutageMs ? (this.#keys ?? []) : [];
   }
@@ -47,7 +51,10 @@ export class Jwks {
     return this.#failedAtMs !== NEVER;
   }
 
-  /** Whether the logins that this key has proved must end. An outage ends none. */
+  /**
+   * Returns whether the issuer has removed this key, which revokes the identities that it verified. An outage
+   * of the issuer revokes nothing.
+   */
   hasWithdrawn(keyId: string): boolean {
     return this.#keys?.every(({ id }) => id !== keyId) ?? false;
   }
@@ -57,14 +64,20 @@ export class Jwks {
     this.#cancelNext?.();
   }
 
-  /** Fetches the keys if they are old. Gives a promise if the login has to wait for that, which in a known outage it does not. */
+  /**
+   * Fetches the keys if they are stale. Returns a promise if authentication must wait for the fetch. During a
+   * known outage, it does not wait.
+   */
   refresh(): Promise<void> | null {
     if (this.#ageMs(this.#fetchedAtMs) < jwksFreshMs) return null;
     const fetching = this.#fetch();
     return this.#ageMs(this.#failedAtMs) < jwksFreshMs ? null : fetching;
   }
 
-  /** For a token that fits no key: the issuer may have a new one. */
+  /**
+   * Refetches the keys, subject to a rate limit, after a token matched none of them. The issuer may have a
+   * new key.
+   */
   lookAgain(): Promise<void> | null {
     if (this.#ageMs(this.#missedAtMs) < jwksPauseMs) return this.#fetching;
     this.#missedAtMs = this.#options.clock.monotonicMs();
@@ -101,7 +114,10 @@ export class Jwks {
     }
   }
 
-  /** Open connections show no token again, so without this a withdrawal could go unnoticed. */
+  /**
+   * Schedules the next periodic fetch. Open connections never present their token again, so a removed key
+   * could otherwise go unnoticed.
+   */
   #fetchLater(): void {
     const { clock, isInUse } = this.#options;
     this.#cancelNext?.();
@@ -111,7 +127,10 @@ export class Jwks {
     });
   }
 
-  /** A set replaces the keys even if none of its own is usable: it still says that the old ones are withdrawn. */
+  /**
+   * Replaces the keys with a fetched key set. This happens even if none of its keys is usable, because the
+   * set still shows that the old keys were removed.
+   */
   #takeSet(listed: readonly unknown[]): void {
     const { algorithms, clock, onFailure } = this.#options;
     const { keys, problem } = usableKeys(listed.slice(0, issuerKeysMax), algorithms);
@@ -124,7 +143,10 @@ export class Jwks {
       onFailure(`the answer has more than ${issuerKeysMax} keys; the further ones are not used`);
   }
 
-  /** Tokens are refused at once. Open connections get a second look, because some proxies answer 404 while the issuer restarts. */
+  /**
+   * Handles a 404 or 410 from the JWKS URL. New tokens are rejected immediately. Open connections are closed
+   * only if a later fetch confirms the status, because some proxies return 404 while the issuer restarts.
+   */
   #takeGone(status: number): void {
     const { clock, onFailure } = this.#options;
     this.#fetchedAtMs = NEVER;
@@ -138,16 +160,17 @@ export class Jwks {
     const before = this.#keys;
     const known = new Map(before?.map((key) => [JSON.stringify(key.jwk), key]));
     this.#keys = keys.map((key) => known.get(JSON.stringify(key.jwk)) ?? key);
-    // Before the first answer, cookies from other nodes were taken without a look at their key.
+    // Also notify after the first fetch: until then, cookies from other nodes were accepted without checking
+    // their key.
     if (before?.some(({ id }) => this.hasWithdrawn(id)) ?? true) this.#options.onWithdrawal();
   }
 }
 
-/** The body, or one of `GONE_STATUSES`. */
+/** Downloads a JWKS. Returns the body, or the HTTP status if it is in `GONE_STATUSES`. */
 async function download(url: URL, signal: AbortSignal): Promise<Buffer | number> {
   const headers = { accept: "application/json, application/jwk-set+json", "user-agent": "jangada" };
   const response = await roundTrip(url, {
-    // The proxy of NODE_USE_ENV_PROXY may be the only way to the issuer.
+    // Use the proxy enabled by NODE_USE_ENV_PROXY, which may be the only route to the issuer.
     agent: await agentFor(url),
     lookup: urgentLookup,
     headers: { ...headers, connection: "close" },
@@ -158,14 +181,16 @@ async function download(url: URL, signal: AbortSignal): Promise<Buffer | number>
   if (status !== 200) {
     response.destroy();
     if (GONE_STATUSES.includes(status)) return status;
-    // A redirect could lead to plain HTTP, or to a host that the administrator did not name.
+    // Do not follow redirects, which could lead to plain HTTP or to a host that the administrator did not
+    // configure.
     throw new Error(
       status >= 300 && status < 400 ? "the address redirects; give the final one" : `status ${status}`,
     );
   }
   const body = await readBody(response, jwksBytesMax);
   if (body === null) throw new Error(`the answer has more than ${jwksBytesMax} bytes`);
-  // A store of static files sends a compressed one as it is, also to those who have not asked for that.
+  // Decompress the body if needed: static file hosts serve precompressed files even without
+  // `Accept-Encoding`.
   const coding = response.headers["content-encoding"] ?? "";
   const unpack = /gzip|deflate/i.test(coding)
     ? unzipSync

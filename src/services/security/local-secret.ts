@@ -1,4 +1,7 @@
-/** The file admin.json in the data directory. A process that can read it is an administrator at this node, until the node stops. */
+/**
+ * The local admin secret, stored in admin.json in the data directory. Any process that can read the file has
+ * administrator access to this node until the node stops.
+ */
 import { randomBytes } from "node:crypto";
 import { rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -7,9 +10,9 @@ import type { Logger } from "../../base/runtime/logger.js";
 import { readUpTo } from "../../config/paths.js";
 
 export interface LocalSecret {
-  /** A bearer token, or an MQTT password under any name. */
+  /** The admin secret. It is accepted as a bearer token, or as an MQTT password with any user name. */
   readonly secret: string;
-  /** `host:port` at which this machine reaches the node. */
+  /** The `host:port` at which local processes can reach the node's HTTP listener. */
   readonly http: string;
   readonly mqtt: string;
 }
@@ -17,14 +20,14 @@ export interface LocalSecret {
 export const LOCAL_SECRET_FILE = "admin.json";
 export const LOCAL_SECRET_PREFIX = "jangada-local-";
 
-/** A node writes about 150 bytes. */
+/** The maximum number of bytes read from admin.json. A node writes about 150. */
 const FILE_BYTES_MAX = 4_096;
 
 export function newLocalSecret(): string {
   return LOCAL_SECRET_PREFIX + randomBytes(32).toString("base64url");
 }
 
-/** `null` if the file is missing, unreadable or damaged. */
+/** Reads admin.json from the data directory. Returns `null` if the file is missing, unreadable or invalid. */
 export function readLocalSecret(dataDir: string): LocalSecret | null {
   try {
     const { secret, http, mqtt } = JSON.parse(
@@ -36,7 +39,7 @@ export function readLocalSecret(dataDir: string): LocalSecret | null {
   }
 }
 
-/** The node's side. */
+/** Generates a running node's local admin secret, and writes and removes the file that holds it. */
 export class LocalSecretFile {
   readonly secret = newLocalSecret();
   readonly #file: string;
@@ -48,14 +51,17 @@ export class LocalSecretFile {
     this.#logger = logger;
   }
 
-  /** Takes the addresses that the node listens on. A failure is only logged, because the node can serve without the file. */
+  /**
+   * Writes the secret and the node's listening addresses to the file. A failure is only logged, because the
+   * node can serve clients without the file.
+   */
   async write(http: string, mqtt: string): Promise<void> {
     const text = `${JSON.stringify({ version: 1, secret: this.secret, http: dialled(http), mqtt: dialled(mqtt) })}\n`;
     if (text === this.#written) return;
     const file = this.#file;
     const aside = `${file}.tmp`;
     try {
-      // A new file: one that is left over would keep its mode.
+      // Remove any leftover temporary file first, because an existing file would keep its old permissions.
       await rm(aside, { force: true });
       await writeFile(aside, text, { mode: 0o600, flag: "wx" });
       await rename(aside, file);
@@ -74,13 +80,16 @@ export class LocalSecretFile {
     }
   }
 
-  /** A file that stays behind is harmless: its secret ends with the process. */
+  /**
+   * Deletes the file and ignores errors. A leftover file is harmless, as its secret is valid only for this
+   * process.
+   */
   async remove(): Promise<void> {
     await rm(this.#file).catch(() => undefined);
   }
 }
 
-/** A listener on `::` takes IPv4 too. */
+/** Replaces a wildcard listening address with 127.0.0.1. That works for `::` too, which also accepts IPv4. */
 function dialled(listening: string): string {
   return listening.replace(/^(0\.0\.0\.0|\[::\]):/, "127.0.0.1:");
 }

@@ -1,16 +1,28 @@
-/** The question that a node asks a login service, and the answer. It is the package's public typing, so it imports nothing. */
+/**
+ * The request that a node sends to a login service, and the service's response. These types are part of the
+ * package's public API, so this file has no imports.
+ */
 
-/** Plain data. `--login-url` gets the same as JSON. A field that the client did not send is "". */
+/**
+ * The credentials that a login service is asked to check, as plain data. The service at `--login-url`
+ * receives the same fields as JSON. A field that the client did not send is "".
+ */
 export interface LoginQuestion {
-  /** MQTT over WebSocket is "mqtt". */
+  /** The client's protocol. MQTT over WebSocket counts as "mqtt". */
   readonly protocol: "mqtt" | "http";
-  /** The name from MQTT's CONNECT or from HTTP Basic. */
+  /** The user name from the MQTT CONNECT packet or from HTTP Basic authentication. */
   readonly user: string;
-  /** "" only if there is a `token`. Bytes that are not UTF-8 appear as U+FFFD. */
+  /**
+   * The client's password, which is "" only if `token` is set. Bytes that are not valid UTF-8 appear as
+   * U+FFFD.
+   */
   readonly password: string;
-  /** The exact bytes of a password that is not UTF-8. Other passwords do not have this field. */
+  /** The password's exact bytes in base64. Present only if the password is not valid UTF-8. */
   readonly passwordBase64?: string;
-  /** From `Authorization: Bearer`. An MQTT client sends a token as its password. */
+  /**
+   * The token from `Authorization: Bearer`, or a user name that was sent without a password. A token that an
+   * MQTT client sends as its password arrives in `password`.
+   */
   readonly token: string;
   /** The MQTT client id. */
   readonly clientId: string;
@@ -24,23 +36,32 @@ export interface LoginGrant {
   readonly filter: string;
 }
 
-/** What a token would carry. */
+/**
+ * The identity that a login service returns for accepted credentials, comparable to the claims of a token.
+ */
 export interface LoginAnswer {
-  /** It need not be the name in the question. */
+  /** The authenticated user's name, which may differ from the name that the client sent. */
   readonly user: string;
-  /** With or without their `@`. Built-in groups such as `@admins` are left out. */
+  /** The user's groups, with or without the leading `@`. Built-in groups such as `@admins` are ignored. */
   readonly groups?: readonly string[] | undefined;
-  /** Rights of this login, in addition to those that the cluster grants to its user and groups. */
+  /** Permissions for this client, in addition to those that the cluster grants to its user and groups. */
   readonly grants?: readonly LoginGrant[] | undefined;
-  /** Seconds until the login ends. Without an expiry it lasts as long as its connection. */
+  /**
+   * The number of seconds until the authentication expires. Without an expiry, it lasts as long as the
+   * connection.
+   */
   readonly expiresIn?: number | undefined;
-  /** The time at which the login ends, in JSON as ISO 8601 with a time zone. If both are given, the earlier counts. */
+  /**
+   * When the authentication expires. In JSON, use ISO 8601 with a time zone. If `expiresIn` is also set, the
+   * earlier time applies.
+   */
   readonly expiresAt?: Date | string | undefined;
 }
 
 /**
- * `null`, `undefined` and `false` refuse the client. An exception, or any other value that is not an answer, is a failure of the
- * service: the client is told to try again. `signal` aborts when the node no longer waits.
+ * Checks a client's credentials. Return a `LoginAnswer` to accept the client, or `null`, `undefined` or
+ * `false` to reject it. An exception or any other value counts as a service failure, and the client is told
+ * to retry. `signal` is aborted when the node stops waiting for the result.
  */
 export type Authenticate = (
   credentials: LoginQuestion,

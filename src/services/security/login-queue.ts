@@ -1,9 +1,12 @@
-/** Work for clients that are not known yet. Sources take turns, so a flood from one address barely delays the others. */
+/**
+ * Queues expensive authentication work for unauthenticated clients. Source addresses are served round robin,
+ * so a flood from one address barely delays the others.
+ */
 import { FairQueue } from "../../../common/fair-queue.js";
 import { JangadaError } from "../../base/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 
-/** An estimate of a job's closures, promises and timer. */
+/** The estimated memory used by a queued job's closures, promises and timer. */
 const JOB_BYTES = 3 * 1_024;
 
 export function tooManyLogins(): JangadaError {
@@ -14,19 +17,25 @@ export function tooManyLogins(): JangadaError {
 
 export class LoginQueue {
   readonly #queue: FairQueue;
-  /** The memory of each source's waiting jobs. */
+  /** The memory held by waiting jobs, keyed by source address. */
   readonly #bytes = new Map<string, number>();
   #freeBytes = loginLimits.waitingBytesMax;
 
-  /** See `FairQueue`. */
+  /**
+   * `costMax` limits the total cost of running jobs, and `sourceCostMax` the cost per source. See
+   * `FairQueue`.
+   */
   constructor(costMax: number, sourceCostMax?: number) {
     this.#queue = new FairQueue(costMax, sourceCostMax);
   }
 
-  /** `heldBytes` is the memory that `task` holds while it waits. Throws `overloaded`. */
+  /**
+   * Queues `task` for a source address. `heldBytes` is the memory that the task holds while it waits. Throws
+   * `overloaded` if the source already holds too much memory.
+   */
   run<Result>(source: string, cost: number, heldBytes: number, task: () => Promise<Result>): Promise<Result> {
     const bytes = JOB_BYTES + heldBytes;
-    // A source holds no more than is still free, which leaves room for the next source.
+    // Limit each source to the amount of memory that is still free, so that some is left for other sources.
     if ((this.#bytes.get(source) ?? 0) + bytes > this.#freeBytes) throw tooManyLogins();
     this.#count(source, bytes);
     const start = (): Promise<Result> => {

@@ -1,7 +1,9 @@
 /**
- * The rules of a mosquitto ACL file as grants, which only add up. mosquitto (2.0, security_default.c) asks in this order:
- * the user's `topic deny` lines, the user's other lines, `pattern deny` lines, the other patterns. A rule that a deny line
- * limits is left out, so that the grants never allow more, and the difference is told.
+ * Translates the rules of a mosquitto ACL file into grants, which can only allow and never deny.
+ *
+ * mosquitto (2.0, security_default.c) evaluates rules in this order: the user's `topic deny` lines, the
+ * user's other lines, `pattern deny` lines, and the other patterns. A rule that is restricted by a deny line
+ * is omitted, so that the grants do not allow more than the ACL did, and the difference is reported.
  */
 import { covers, overlap } from "../../base/access/filters.js";
 import { type AccessGrant, ANONYMOUS, EVERYONE, type Right, USERS } from "../../base/access/model.js";
@@ -10,19 +12,21 @@ import { isTopicFilter } from "../../base/topic-names/topic-name.js";
 
 export interface AclRule {
   readonly line: number;
-  /** None for `deny`. */
+  /** The permissions that the rule grants. Empty for a `deny` rule. */
   readonly rights: readonly Right[];
-  /** As in a grant: `%%` is a percent sign. */
+  /** The rule's topic filter in grant syntax, where `%%` is a literal percent sign. */
   readonly filter: string;
 }
 
 export interface Acl {
-  /** By user, or `ANONYMOUS`. */
+  /** The `topic` rules, keyed by user name, or by `ANONYMOUS` for clients without a name. */
   readonly topics: Map<string, AclRule[]>;
   readonly patterns: AclRule[];
 }
 
-/** A grant that the import did not make, and that an administrator may want in place of a line. */
+/**
+ * A grant that the import did not create, but suggests to the administrator in place of an omitted ACL line.
+ */
 export interface Offer {
   readonly effect: string;
   readonly to: string;
@@ -30,7 +34,10 @@ export interface Offer {
   readonly filter: string;
 }
 
-/** A line of the ACL file that does not work here as it is written. */
+/**
+ * Describes a line of a mosquitto ACL file that could not be translated exactly or may not mean what it seems
+ * to.
+ */
 export interface Difference {
   readonly line: number;
   readonly detail: string;
@@ -42,7 +49,10 @@ export interface Sink {
   differs(line: number, detail: string, offers?: readonly Offer[]): void;
 }
 
-/** Rules are compared in pairs, in one turn of the event loop: about half a second. */
+/**
+ * The maximum number of pairwise rule comparisons in an import. They block the event loop, and this many take
+ * about half a second.
+ */
 const STEPS_MAX = 1_000_000;
 const NAMED_MAX = 5;
 const PLACEHOLDER = /%[uc%]/g;
@@ -61,19 +71,25 @@ function some(texts: readonly (string | number)[]): string {
   );
 }
 
-/** The levels of a filter, with `+` for each that depends on the client. */
+/** Splits a filter into levels, replacing each level that contains `%u` or `%c` with `+`. */
 function levelsOf(filter: string): string[] {
   return filter.split("/").map((level) => (has(level, "%u") || has(level, "%c") ? "+" : level));
 }
 
 const widest = (filter: string): string => (filter.includes("%") ? levelsOf(filter).join("/") : filter);
 
-/** With `%u` as a name that no other level has: what meets this filter meets it for every user. */
+/**
+ * Replaces `%u` with a name that no literal level can equal, so that any filter that overlaps the result
+ * overlaps this filter for every user.
+ */
 function ofAnyUser(filter: string): string {
   return widest(filter.replace(PLACEHOLDER, (found) => (found === "%u" ? "\0" : found)));
 }
 
-/** A pattern as mosquitto fills it in for a user; `null` where it does not apply. */
+/**
+ * Substitutes `user` for `%u` in a pattern, as mosquitto does. Returns `null` if the pattern does not apply
+ * to the user.
+ */
 function filledIn(rule: AclRule, user: string): AclRule | null {
   if (!has(rule.filter, "%u")) return rule;
   if (user === ANONYMOUS || /[+#]/.test(user)) return null;
@@ -83,7 +99,11 @@ function filledIn(rule: AclRule, user: string): AclRule | null {
   return isTopicFilter(filter) ? { ...rule, filter } : null;
 }
 
-/** The filter with `NAME` at a level by which it avoids each deny line; `null` if one has no such level. */
+/**
+ * Builds a narrower filter that avoids every deny rule by replacing wildcard levels with the placeholder
+ * `NAME`. `except` lists the values that `NAME` must not take. Returns `null` if some deny rule cannot be
+ * avoided this way.
+ */
 function avoiding(filter: string, denies: readonly AclRule[]): { filter: string; except: string[] } | null {
   const levels = filter.split("/");
   const named = new Set<number>();
@@ -116,7 +136,7 @@ function offersFor(to: string, { rights, filter }: AclRule, denies: readonly Acl
 export class AclTranslation {
   readonly #sink: Sink;
   readonly #acl: Acl;
-  /** Every user whose name is known, and `ANONYMOUS` if mosquitto lets such clients in. */
+  /** All known user names, plus `ANONYMOUS` if mosquitto allows anonymous clients. */
   readonly #subjects: ReadonlySet<string>;
   readonly #topicDenies = new Map<string, readonly AclRule[]>();
   readonly #patternDenies: readonly AclRule[];
@@ -135,7 +155,7 @@ export class AclTranslation {
       if (subjects.has(subject) && rules.some(isDeny)) this.#topicDenies.set(subject, rules.filter(isDeny));
   }
 
-  /** Throws `invalid_request` for a file that takes too long. */
+  /** Translates all ACL rules. Throws `invalid_request` if that would need too many comparisons. */
   run(): void {
     for (const [subject, rules] of this.#acl.topics) {
       for (const rule of rules.filter((one) => !isDeny(one))) {
@@ -170,7 +190,8 @@ export class AclTranslation {
   #grantUnlessDenied(to: string, rule: AclRule, denies: readonly AclRule[]): void {
     const limiting = this.#limiting(rule, denies);
     if (limiting.length === 0) this.#grant(to, rule);
-    // mosquitto allowed nothing by a rule that a deny line covers.
+    // Report the omission unless a deny line covers the whole rule, in which case it allowed nothing in
+    // mosquitto either.
     else if (!limiting.some(({ filter }) => covers(filter, rule.filter))) this.#leaveOut(to, rule, limiting);
   }
 
@@ -182,7 +203,10 @@ export class AclTranslation {
     );
   }
 
-  /** Under `$` clients can only read `$SYS`, and write the state of a bridge. Lines for `$share` need no grant. */
+  /**
+   * Emits the grants for an ACL rule. Among `$` topics, clients can only read `$SYS` and write a bridge's
+   * connection state. Rules for `$share` need no grant.
+   */
   #grant(to: string, { line, rights, filter }: AclRule): void {
     const isReserved = filter.startsWith("$");
     if (isReserved && !/^\$(SYS|share)(\/|$)/.test(filter))
@@ -196,7 +220,8 @@ export class AclTranslation {
 
   #pattern(rule: AclRule): void {
     const patternDenies = this.#limiting(rule, this.#patternDenies);
-    // A name with / makes a deny line longer, so that it may meet other patterns.
+    // Check users with a / in their name individually: the name adds levels to a deny pattern, which may then
+    // overlap other patterns.
     const special = new Set([...this.#topicDenies.keys(), ...this.#withSlash]);
     this.#spend(special.size + this.#withWildcard.length);
     const limited = [...special].filter((subject) => {
@@ -214,12 +239,16 @@ export class AclTranslation {
     }
   }
 
-  /** One difference for the group, rather than the same one for each user. */
+  /**
+   * Handles a pattern that a deny line restricts for all users. Reports one difference instead of one per
+   * user.
+   */
   #patternLimitedForAll(rule: AclRule, patternDenies: readonly AclRule[], users: readonly string[]): void {
     const ofUsers = users.flatMap((subject) => this.#limiting(rule, this.#deniesOf(subject)));
     if (!patternDenies.some(({ filter }) => covers(filter, rule.filter)))
       this.#leaveOut(USERS, rule, [...patternDenies, ...ofUsers]);
-    // A deny line may miss clients without a name, and names with /.
+    // Evaluate anonymous clients and names containing / separately, because the deny line may not apply to
+    // them.
     for (const subject of [ANONYMOUS, ...this.#withSlash])
       if (this.#subjects.has(subject)) this.#patternFor(subject, rule);
   }
@@ -230,11 +259,11 @@ export class AclTranslation {
       `a deny line limits this pattern for some users, so it is granted to each user by name and not to ${USERS}; a user who is added later, or is known only by a certificate, needs a grant`,
     );
     this.#spend(this.#subjects.size);
-    // mosquitto applies no pattern to a name with a wildcard.
+    // Skip user names that contain a wildcard, to which mosquitto applies no patterns.
     for (const subject of this.#subjects) if (!/[+#]/.test(subject)) this.#patternFor(subject, rule);
   }
 
-  /** The deny lines that mosquitto asks before a pattern. */
+  /** Returns the deny rules that mosquitto checks for this user before it applies a pattern. */
   #deniesOf(subject: string): readonly AclRule[] {
     this.#spend(this.#patternDenies.length);
     const ofPatterns = this.#patternDenies.flatMap((deny) => filledIn(deny, subject) ?? []);

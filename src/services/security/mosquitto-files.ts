@@ -1,4 +1,4 @@
-/** mosquitto's password file and ACL file as changes of access. */
+/** Converts mosquitto's password file and ACL file into changes to users and grants. */
 import { isUserName } from "../../base/access/check.js";
 import {
   type AccessChange,
@@ -16,31 +16,41 @@ import { isPasswordHash } from "./passwords.js";
 export interface MosquittoFiles {
   readonly passwords?: string | undefined;
   readonly acl?: string | undefined;
-  /** mosquitto's `allow_anonymous`. */
+  /** The value of mosquitto's `allow_anonymous` setting. */
   readonly anonymous?: boolean | undefined;
 }
 
-/** The cluster that takes the import. */
+/** Describes the cluster into which the mosquitto files are imported. */
 export interface ImportTarget {
-  /** Then a password file alone grants nothing: importing new passwords must not undo the rules. */
+  /**
+   * Whether the cluster already has grants. If so, a password file without an ACL file grants nothing,
+   * because importing new passwords must not override the existing access rules.
+   */
   readonly hasGrants: boolean;
   readonly users: Iterable<string>;
-  /** The most changes that are made at once. */
+  /** The maximum number of users and grants in one import. */
   readonly entriesMax: number;
 }
 
 export interface Imported {
   readonly changes: readonly AccessChange[];
-  /** By line; at most `DIFFERENCES_MAX`. */
+  /**
+   * The ACL lines that were not translated exactly, sorted by line number and limited to `DIFFERENCES_MAX`.
+   */
   readonly differences: readonly Difference[];
   readonly differenceCount: number;
 }
 
-/** Takes a line, and gives its problem if it has one. A problem never quotes the line, which may hold a password. */
+/**
+ * Parses one line and returns an error message if it is invalid. The message never quotes the line, which may
+ * contain a password.
+ */
 type LineReader = (line: string, number: number) => string | undefined;
 
 const PROBLEMS_SHOWN_MAX = 10;
-/** With the comments, blank lines and `user` lines around it. */
+/**
+ * The number of file lines allowed per imported entry, to allow for comments, blank lines and `user` lines.
+ */
 const LINES_PER_ENTRY = 4;
 const DIFFERENCES_MAX = 1_000;
 const BAD_NAME = "the user's name is empty or too long, begins with @, or has a control character";
@@ -50,7 +60,7 @@ const RIGHTS: ReadonlyMap<string, readonly Right[]> = new Map([
   ["readwrite", ["read", "write"]],
   ["deny", []],
 ]);
-/** mosquitto without an ACL file allows everything. */
+/** The grants to import when there is no ACL file, in which case mosquitto allows everything. */
 const WITHOUT_ACL = [
   ["read", "#"],
   ["write", "#"],
@@ -59,7 +69,7 @@ const WITHOUT_ACL = [
 const QUOTED = /^["'“‘].*["'”’]$/;
 const COMMENT = /[ \t]#/;
 
-/** What an import has found so far. Every part is bounded. */
+/** Accumulates the changes, differences and errors of an import. Each collection has a size limit. */
 class Findings implements Sink {
   readonly changes = new Map<string, AccessChange>();
   readonly differences: Difference[] = [];
@@ -107,7 +117,10 @@ class Findings implements Sink {
   }
 }
 
-/** Throws `invalid_request` with the file and number of each bad line. */
+/**
+ * Converts mosquitto's files into access changes. Throws `invalid_request`, listing the file and line number
+ * of invalid lines.
+ */
 export function importOfMosquitto(
   { passwords, acl, anonymous = false }: MosquittoFiles,
   { hasGrants, users, entriesMax }: ImportTarget,
@@ -144,7 +157,7 @@ function readLines(file: string, text: string, read: LineReader, found: Findings
   }
   let number = 0;
   let isEmpty = true;
-  // Not `split`: its list for a file of line ends alone would fill the heap.
+  // Iterate instead of using `split`, whose result could exhaust the heap for a file full of newlines.
   for (const [raw] of text.matchAll(/[^\r\n]*(?:\r\n?|\n|$)/g)) {
     number += 1;
     found.assertRoom(number, LINES_PER_ENTRY, "lines");
@@ -160,7 +173,7 @@ function readLines(file: string, text: string, read: LineReader, found: Findings
 
 function passwordReader(lineOf: Map<string, number>, found: Findings): LineReader {
   return (line, number) => {
-    // mosquitto ignores a third field.
+    // Ignore any third field, as mosquitto does.
     const [name = "", password = ""] = line.split(":", 2).map((field) => field.trim());
     if (password === "")
       return /^(user|topic|pattern)\s/.test(line)
@@ -187,7 +200,7 @@ function aclReader({ topics, patterns }: Acl, found: Findings): LineReader {
     topics.set(subject, rules);
     return rules;
   };
-  // `topic` lines before the first `user` line are for clients without a name.
+  // `topic` lines before the first `user` line apply to anonymous clients.
   let subject = ANONYMOUS;
   return (line, number) => {
     const [written, rest] = firstWord(line);
@@ -216,10 +229,11 @@ function aclReader({ topics, patterns }: Acl, found: Findings): LineReader {
   };
 }
 
-/** The rule after `topic` or `pattern`, or its problem. */
+/** Parses the text after the keyword `topic` or `pattern`. Returns the rule, or an error message. */
 function ruleOf(text: string, isPattern: boolean): Omit<AclRule, "line"> | string {
   const [word, tail] = firstWord(text);
-  // mosquitto would take `topic read` for a topic of that name. It is more likely a line that was cut short.
+  // Reject a line such as `topic read`. mosquitto would treat "read" as the topic, but the line is probably
+  // truncated.
   if (tail === "" && (word === "" || RIGHTS.has(word))) return "the topic is missing";
   const rights = RIGHTS.get(tail === "" ? "readwrite" : word.toLowerCase());
   const written = tail || word;
@@ -234,7 +248,7 @@ function ruleOf(text: string, isPattern: boolean): Omit<AclRule, "line"> | strin
   return filter && isTopicFilter(filter) ? { rights, filter } : "the topic filter is not valid";
 }
 
-/** The rest may contain spaces. */
+/** Splits `text` into its first word and the remainder, which may contain spaces. */
 function firstWord(text: string): readonly [word: string, rest: string] {
   const end = text.search(/[ \t]/);
   return end === -1 ? [text, ""] : [text.slice(0, end), text.slice(end).trim()];

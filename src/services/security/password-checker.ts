@@ -1,4 +1,7 @@
-/** Decides whether a password fits a hash. Verdicts are remembered, so a slow hash is computed once for each password. */
+/**
+ * Verifies passwords against their hashes. Results are cached, so a slow hash is computed only once per
+ * password.
+ */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { JangadaError } from "../../base/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
@@ -16,16 +19,19 @@ import {
 } from "./passwords.js";
 import { Recent } from "./recent.js";
 
-/** The work that the thread is given ahead, so that it does not wait for the event loop between cheap hashes. */
+/**
+ * The estimated amount of work sent to the hashing thread in advance, so that it does not wait for the event
+ * loop between cheap hashes.
+ */
 const AHEAD_MS = 50;
-/** For a longer name the throttle stores a fingerprint. */
+/** The longest user name that is used directly in a rate limiting key. Longer names are hashed. */
 const PLAIN_NAME_LENGTH_MAX = 64;
 
 interface Attempt {
   readonly hash: string;
-  /** Covers name, hash and password together. */
+  /** A keyed digest of the user name, the stored hash and the submitted password. */
   readonly fingerprint: string;
-  /** The key of name and source in `Guesses`. */
+  /** The rate limiting key in `Guesses`, made of the source address and the user name. */
   readonly guesser: string;
   readonly user: string;
 }
@@ -37,11 +43,17 @@ export class PasswordChecker {
   readonly #clock: Clock;
   readonly #guesses: Guesses;
   readonly #queue = new LoginQueue(AHEAD_MS);
-  /** Clients cannot compute a fingerprint without it, so the time that comparing two takes tells them nothing. */
+  /**
+   * A random secret mixed into password fingerprints. Clients cannot compute a fingerprint without it, so
+   * comparing fingerprints leaks nothing through timing.
+   */
   readonly #pepper = randomBytes(16).toString("hex");
-  /** By user. */
+  /** Caches the last successful password attempt of each user, keyed by user name. */
   readonly #right = new Recent<Attempt>();
-  /** By fingerprint. A device that repeats an outdated password is not guessing, and must not lock out others of its name. */
+  /**
+   * The fingerprints of recently rejected passwords. Repeating one does not count as a guess, so a device
+   * with an outdated password cannot lock out other clients of the same user.
+   */
   readonly #wrong = new Recent<true>();
   readonly #pending = new Map<string, Promise<boolean>>();
 
@@ -51,7 +63,10 @@ export class PasswordChecker {
     this.#guesses = new Guesses(clock);
   }
 
-  /** `hash` is "" for a name without a password, which is throttled like any other. Throws `rate_limited`, `overloaded` or `not_ready`. */
+  /**
+   * Returns whether the password `given` matches `hash`. Pass "" as the hash for a name without a password,
+   * which is rate limited like any other. Throws `rate_limited`, `overloaded` or `not_ready`.
+   */
   fits(user: string, hash: string, given: Uint8Array, address: string): boolean | Promise<boolean> {
     const password = hashedPart(hash, given);
     if (password.length === 0) return false;
@@ -60,7 +75,8 @@ export class PasswordChecker {
     if (this.#wrong.get(fingerprint)) return false;
     const source = sourceOf(address);
     const guesser = `${source} ${user.length > PLAIN_NAME_LENGTH_MAX ? this.#fingerprint(user, "", "") : user}`;
-    // Before the remembered password, or a throttled client could still tell a right guess from a wrong one.
+    // Check the rate limit before the cached password, or a throttled client could still tell when a guess is
+    // correct.
     this.#guesses.check(guesser);
     const right = this.#right.get(user);
     if (right?.fingerprint === fingerprint) return true;
@@ -68,14 +84,14 @@ export class PasswordChecker {
     if (pending !== undefined) return pending;
 
     const attempt = { user, hash, fingerprint, guesser };
-    // Once the right password is known, any other is wrong without a hash.
+    // Skip hashing if the correct password for this hash is cached, since any other password must be wrong.
     const parsed = right?.hash === hash ? null : parseHash(hash);
     if (parsed === null || costMsOf(parsed.recipe) === 0) {
       this.#guesses.add(guesser, 1);
       return this.#remember(attempt, fitsAtOnce(parsed, password));
     }
     const digest = this.#digest(source, parsed.recipe, password);
-    // Counted before the verdict, or guesses that are sent together would all be tried.
+    // Count the attempt before its result is known, so that concurrent guesses cannot bypass the rate limit.
     this.#guesses.add(guesser, 1);
     return this.#share(
       fingerprint,
@@ -106,7 +122,7 @@ export class PasswordChecker {
   }
 
   #digest(source: string, recipe: Recipe, password: Uint8Array): Promise<Uint8Array> {
-    // Copies: a view would keep its whole buffer alive, and send all of it to the thread.
+    // Copy the salt and password: a view would keep its whole buffer alive and send all of it to the thread.
     const job = {
       recipe: { ...recipe, salt: new Uint8Array(recipe.salt) },
       password: new Uint8Array(password),
@@ -116,7 +132,10 @@ export class PasswordChecker {
     );
   }
 
-  /** One answer for all equal attempts. After its deadline they are refused at once, until the verdict is there. */
+  /**
+   * Shares one pending result among identical password attempts. After a timeout, those attempts are rejected
+   * immediately until the hash has been computed.
+   */
   #share(fingerprint: string, verdict: Promise<boolean>): Promise<boolean> {
     const answer = new Promise<boolean>((resolve, reject) => {
       const cancel = this.#clock.after(loginLimits.hashWaitMs, () => reject(tooManyLogins()));
@@ -131,14 +150,18 @@ export class PasswordChecker {
   }
 }
 
-/** True for the right one only. A generated password cannot be guessed, so the throttle never holds it back. */
+/**
+ * Returns whether `hash` belongs to a generated password and `password` matches it. Generated passwords
+ * cannot be guessed, so a correct one bypasses the rate limit.
+ */
 export function isGeneratedPassword(hash: string, password: Uint8Array): boolean {
   return hash.startsWith("$sha256$") && fitsAtOnce(parseHash(hash), password);
 }
 
 /**
- * mosquitto reads a password up to its first NUL, which some firmware sends along. PBKDF2 ignores NULs at the end anyway, so without the cut
- * two passwords would fit, and the one that is remembered would lock out the other.
+ * Truncates the password at its first NUL if `hash` came from mosquitto, which does the same. Some firmware
+ * sends a trailing NUL. PBKDF2 ignores trailing NULs, so without truncation two passwords would match and the
+ * cached one would lock out the other.
  */
 function hashedPart(hash: string, password: Uint8Array): Uint8Array {
   const end = hash.startsWith("$6$") || hash.startsWith("$7$") ? password.indexOf(0) : -1;

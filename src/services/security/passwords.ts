@@ -1,11 +1,12 @@
 /**
- * Password hashes as text. Jangada writes `$sha256$` for generated passwords and `$argon2id$` for chosen ones. It also reads mosquitto's `$6$`
- * (salted SHA-512, unrelated to crypt(3)) and `$7$` (PBKDF2 with SHA-512).
+ * Parses and formats password hashes. Jangada writes `$sha256$` for generated passwords and `$argon2id$` for
+ * user-chosen passwords. It also reads mosquitto's `$6$` (salted SHA-512, unrelated to crypt(3)) and `$7$`
+ * (PBKDF2 with SHA-512).
  */
 import { createHash, pbkdf2Sync, randomBytes } from "node:crypto";
 import { loginLimits } from "../../base/limits/limits.js";
 
-/** All that a digest depends on besides the password. */
+/** The parameters of a password hash: its algorithm, salt and cost. */
 export type Recipe = NativeRecipe | Argon2Recipe;
 
 type NativeRecipe =
@@ -28,12 +29,17 @@ export interface PasswordHash {
 
 const BASE64 = "[A-Za-z0-9+/]";
 const NUMBER = "([1-9]\\d{0,8})";
-/** mosquitto's salts have 12 bytes, and 64 from version 2.1. */
+/**
+ * The pattern for the salt and digest of a mosquitto hash. The salt has 12 bytes, or 64 since mosquitto 2.1.
+ */
 const SALT_AND_SHA512 = `(${BASE64}{16}|${BASE64}{86}==)\\$(${BASE64}{86}==)$`;
 const SHA256 = new RegExp(`^\\$sha256\\$(${BASE64}{43})$`);
 const SHA512 = new RegExp(`^\\$6\\$${SALT_AND_SHA512}`);
 const PBKDF2 = new RegExp(`^\\$7\\$${NUMBER}\\$${SALT_AND_SHA512}`);
-/** Only digests of 16, 32 and 64 bytes, so that a line that was cut short is noticed. */
+/**
+ * Matches an argon2id hash. Only digests of 16, 32 or 64 bytes are accepted, so that a truncated line is
+ * detected.
+ */
 const ARGON2 = new RegExp(
   `^\\$argon2id\\$v=19\\$m=${NUMBER},t=${NUMBER},p=${NUMBER}\\$(${BASE64}{11,86})\\$(${BASE64}{22}|${BASE64}{43}|${BASE64}{86})$`,
 );
@@ -43,7 +49,10 @@ const UNSALTED: NativeRecipe = { scheme: "sha256", salt: new Uint8Array() };
 const bytesOf = (text = ""): Buffer => Buffer.from(text, "base64");
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64").replaceAll("=", "");
 
-/** `null` for an unknown scheme, a damaged hash, or a cost above the ceilings. */
+/**
+ * Parses a password hash. Returns `null` if it is malformed, uses an unknown scheme or exceeds the cost
+ * limits.
+ */
 export function parseHash(text: string): PasswordHash | null {
   const sha256 = SHA256.exec(text);
   if (sha256 !== null) return { recipe: UNSALTED, digest: bytesOf(sha256[1]) };
@@ -61,7 +70,7 @@ function parseArgon2(text: string): PasswordHash | null {
   const parts = ARGON2.exec(text);
   if (parts === null) return null;
   const [kib = 0, passes = 0, lanes = 0] = parts.slice(1, 4).map(Number);
-  // Each lane needs 8 KiB (RFC 9106, 3.1).
+  // Check the cost limits, and that each Argon2 lane has the required 8 KiB (RFC 9106, 3.1).
   if (kib < 8 * lanes || kib > loginLimits.argon2KibMax || kib * passes > loginLimits.argon2KibPassesMax)
     return null;
   const digest = bytesOf(parts[5]);
@@ -75,13 +84,16 @@ export function isPasswordHash(text: string): boolean {
   return parseHash(text) !== null;
 }
 
-/** 128 random bits need no salt and no slow hash. Hexadecimal digits need no quotes in a shell or a URL. */
+/**
+ * Generates a random password and its hash. With 128 random bits, it needs neither a salt nor a slow hash. It
+ * is hexadecimal so that it needs no quoting in a shell or URL.
+ */
 export function generatePassword(): { readonly password: string; readonly hash: string } {
   const password = randomBytes(16).toString("hex");
   return { password, hash: `$sha256$${textOf(nativeDigest(UNSALTED, Buffer.from(password)))}` };
 }
 
-/** The hash of a chosen password: argon2id with 19 MiB and two passes. */
+/** Hashes a user-chosen password with argon2id, using 19 MiB and two passes. */
 export async function chosenHash(digestOf: (recipe: Recipe) => Promise<Uint8Array>): Promise<string> {
   const recipe: Recipe = {
     scheme: "argon2id",
@@ -95,13 +107,16 @@ export async function chosenHash(digestOf: (recipe: Recipe) => Promise<Uint8Arra
   return `$argon2id$v=19$m=${kib},t=${passes},p=${lanes}$${textOf(salt)}$${textOf(await digestOf(recipe))}`;
 }
 
-/** Computed on the calling thread. */
+/** Computes a SHA or PBKDF2 password digest synchronously, on the calling thread. */
 export function nativeDigest(recipe: NativeRecipe, password: Uint8Array): Uint8Array {
   if (recipe.scheme === "pbkdf2") return pbkdf2Sync(password, recipe.salt, recipe.rounds, 64, "sha512");
   return createHash(recipe.scheme).update(password).update(recipe.salt).digest();
 }
 
-/** An estimate: a round of PBKDF2, or a pass of argon2id over a KiB, takes about a microsecond. */
+/**
+ * Estimates the time to compute a hash. One PBKDF2 round, or one argon2id pass over a KiB, takes about a
+ * microsecond.
+ */
 export function costMsOf(recipe: Recipe): number {
   if (recipe.scheme === "argon2id") return (recipe.kib * recipe.passes) / 1_000;
   return recipe.scheme === "pbkdf2" ? recipe.rounds / 1_000 : 0;

@@ -1,14 +1,15 @@
-/** From a client's credentials to the question for a login service. */
+/** Converts a client's credentials into the request for a login service. */
 import { isUtf8 } from "node:buffer";
 import type { Credentials } from "./credentials.js";
 import type { LoginQuestion } from "./login-question.js";
 
-/** Of so many characters in a row, a text is taken to quote a secret. */
+/** The number of consecutive characters that a text must share with a secret to count as quoting it. */
 const QUOTE_LENGTH = 4;
 
 /**
- * A name without a password is a token, as devices with an access key and `curl -u KEY:` send it. A service thus never sees a name with an
- * empty password, which LDAP would take for an anonymous login and accept.
+ * Builds the login service request for a client's credentials. A user name without a password is passed as a
+ * token, since that is how devices with an access key and `curl -u KEY:` send one. The service therefore
+ * never sees a name with an empty password, which LDAP would accept as an anonymous bind.
  */
 export function questionOf(
   credentials: Extract<Credentials, { kind: "password" | "bearer" }>,
@@ -29,7 +30,10 @@ export function questionOf(
   return { ...client, user, password: bytes.toString(), ...exact, token: "" };
 }
 
-/** The errors of databases and parsers quote their input, whole or in part. Some devices send their token as the name. */
+/**
+ * Returns whether `text` contains part of the client's credentials. Database and parser errors often quote
+ * their input. The user name is checked too, because some devices send their token as the name.
+ */
 export function quotesSecret(text: string, question: LoginQuestion): boolean {
   const { user, password, passwordBase64 = "", token } = question;
   return [user, password, passwordBase64, token].some((secret) => {

@@ -1,4 +1,7 @@
-/** A table that keeps the entries used last. It forgets the older half at once, which costs less than an exact order. */
+/**
+ * An approximate LRU cache. It evicts the older half of its entries at once, which is cheaper than exact
+ * ordering.
+ */
 import { loginLimits } from "../../base/limits/limits.js";
 
 export class Recent<Value> {
@@ -8,7 +11,7 @@ export class Recent<Value> {
   readonly #weightMax: number;
   readonly #weigh: (value: Value) => number;
 
-  /** By default each entry weighs 1. */
+  /** `weightMax` limits the total weight of the cached entries. By default, each entry has a weight of 1. */
   constructor(weightMax = loginLimits.rememberedMax, weigh: (value: Value) => number = () => 1) {
     this.#weightMax = weightMax;
     this.#weigh = weigh;
