@@ -16,7 +16,6 @@ export const CHART = "steady-hour.svg";
 export const RUN_FILE = "hour.json";
 /** Below the repository. */
 export const KEPT_DIRECTORY = join("test-output", "hour");
-const PEAKS_SHOWN = 10;
 
 type Read = (sample: Sample) => number | null;
 
@@ -116,9 +115,9 @@ function methodOf(run: Run): string {
   return `- commit: ${run.commit}, measured ${new Date(run.beganAtMs).toISOString().slice(0, 10)} by \`npm run bench hour\`
 - machine: ${run.machine}
 - method: one run of ${formatNumber(plan.seconds / 60)} minutes after ${formatNumber(plan.warmUpSeconds)} s of warm-up, of \`jangada serve ${flagsOf(plan).join(" ")}\`${options}.
-  Latency counts from the moment when a message, or its reader's return, was due.
-- processor: the node took ${formatPercent(middle((one) => one.core))} of a core, and the load ${formatPercent(middle((one) => one.loadCore))}
-- store: between ${formatNumber(store.leastMib)} and ${formatNumber(store.mostMib)} MiB, of which ${formatPercent(middle((one) => (one.packedMib ?? 0) / (one.storeMib ?? 0)))} were packed. Retention removed ${formatNumber(store.removed)} messages in ${store.removals} steps,
+  Latency counts from the moment when a message, or its subscriber's reconnect, was scheduled.
+- CPU: the node used ${formatPercent(middle((one) => one.core))} of a core, and the load generator ${formatPercent(middle((one) => one.loadCore))}
+- store: between ${formatNumber(store.leastMib)} and ${formatNumber(store.mostMib)} MiB, of which ${formatPercent(middle((one) => (one.packedMib ?? 0) / (one.storeMib ?? 0)))} were compressed. Retention removed ${formatNumber(store.removed)} messages in ${store.removals} steps,
   at most ${formatNumber(store.quietMinutes)} minutes apart.`;
 }
 
@@ -128,7 +127,7 @@ function verdictOf(run: Run): string {
   const level = isJudged(run)
     ? "Memory, descriptors and latency were level in the second half."
     : `A run of less than ${GROWTH_MINUTES_MIN} minutes is too short to say what is level.`;
-  return `Nothing was lost, doubled or out of order. ${level}`;
+  return `Nothing was lost, duplicated or out of order. ${level}`;
 }
 
 function stallsOf(run: Run): string {
@@ -137,10 +136,10 @@ function stallsOf(run: Run): string {
   const unlogged = (samples.at(-1)?.stalls ?? 0) - (first.stalls ?? 0) - stalls.length;
   const stolenMs = steals.reduce((sum, steal) => sum + steal.stolenMs, 0);
   return [
-    `- peaks of latency over ${PEAK_MS} ms: ${peaks.length}, of which unexplained: ${peaks.filter((peak) => !explain(peak, run).isExplained).length}`,
+    `- latency peaks over ${PEAK_MS} ms: ${peaks.length}, of which unexplained: ${peaks.filter((peak) => !explain(peak, run).isExplained).length}`,
     `- stalls that the node logged: ${stalls.length}${causes.length > 0 ? ` (${causes.join(", ")})` : ""}${unlogged > 0 ? `; it counted ${unlogged} more` : ""}`,
-    `- full garbage collections of the node: ${collections.length}${collections.length > 0 ? `, in the median ${formatNumber(median(collections.map(({ ms }) => ms)))} ms from the start of marking` : ""}`,
-    `- pauses and full collections of the load over ${PEAK_MS} ms: ${pauses.filter(({ ms }) => ms > PEAK_MS).length}; steal time: ${formatNumber(stolenMs / 1000)} s`,
+    `- full garbage collections of the node: ${collections.length}${collections.length > 0 ? `, with a median of ${formatNumber(median(collections.map(({ ms }) => ms)))} ms from the start of marking` : ""}`,
+    `- pauses and full collections of the load generator over ${PEAK_MS} ms: ${pauses.filter(({ ms }) => ms > PEAK_MS).length}; steal time: ${formatNumber(stolenMs / 1000)} s`,
   ].join("\n");
 }
 
@@ -149,8 +148,6 @@ const untitled = (table: Table): string => renderMarkdown(table).replace(/^## .*
 /** It shows the trends of latency only for the pairs and the streams, and for any that is not level. */
 export function hourSectionOf(run: Run, chartPath = `../docs/${CHART}`): string {
   const trends = trendsOf(run).filter(({ name, isFlat }) => !isFlat || !/ of (?!pairs|streams)/.test(name));
-  const longest = [...run.peaks].sort((a, b) => b.ms - a.ms).slice(0, PEAKS_SHOWN);
-  const shown = run.peaks.filter((peak) => longest.includes(peak));
   return [
     HEADING,
     verdictOf(run),
@@ -159,8 +156,6 @@ export function hourSectionOf(run: Run, chartPath = `../docs/${CHART}`): string 
     untitled(loadTable(run)),
     ...(isJudged(run) ? [untitled(trendTable(trends))] : []),
     stallsOf(run),
-    ...(shown.length < run.peaks.length ? [`These are the ${PEAKS_SHOWN} highest peaks.`] : []),
-    ...(shown.length > 0 ? [untitled(peakTable(shown, run))] : []),
   ].join("\n\n");
 }
 

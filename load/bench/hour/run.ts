@@ -1,13 +1,13 @@
 /** The plan of a steady hour, and what is kept of it. Times named `…AtMs` are of the wall clock, which all processes share. */
 
 export const KINDS = {
-  pairs: "kept MQTT pairs at QoS 1",
+  pairs: "persistent MQTT pairs at QoS 1",
   streams: "event streams with a topic each",
   common: "event streams of one common topic",
   consumer: "a consumer with a pulling worker",
-  visitors: "MQTT clients with ever new ids",
-  sessions: "kept sessions that leave and return",
-  resumers: "streams that return with `Last-Event-ID`",
+  visitors: "MQTT clients with a new id on each connection",
+  sessions: "persistent sessions that disconnect and reconnect",
+  resumers: "streams that resume with `Last-Event-ID`",
 } as const;
 export type Kind = keyof typeof KINDS;
 export const KIND_NAMES = Object.keys(KINDS) as readonly Kind[];

@@ -75,7 +75,7 @@ const LOADS: Record<string, (settings: Settings) => Measure<Entrance>> = {
 
 export const grants: Part = {
   title: "A user with ten grants",
-  columns: { cpuEach: "processor each" },
+  columns: { cpuEach: "CPU time each" },
   note: "Both nodes share one core at the same time, so that noise hits both alike. Proof: every publish is answered or delivered, and its topic exists.",
   async run(settings) {
     const contestants = closedAndOpen(settings, async (administrator) => {
@@ -103,7 +103,7 @@ export const grants: Part = {
 
 export const logins: Part = {
   title: "Devices that log in again",
-  columns: { rate: "connects/s", cpuEach: "processor each" },
+  columns: { rate: "connects/s", cpuEach: "CPU time each" },
   note: "A user with a generated password for each device, clean sessions, 200 connecting at a time. Proof: every connection is accepted.",
   run(settings) {
     const count = settings.given.number("devices", 10_000);

@@ -15,7 +15,7 @@ import { jangadaStore } from "../stores/jangada.js";
 import { nats } from "../stores/nats.js";
 import { judgeAnswers, type Store } from "../stores/store.js";
 
-const COLUMNS: Columns = { rate: "publishes/s", ...LATENCY, cpuEach: "processor each", ...CPU };
+const COLUMNS: Columns = { rate: "publishes/s", ...LATENCY, cpuEach: "CPU time each", ...CPU };
 /** Servers still write and compact after a run. */
 export const SETTLE_MS = 300;
 let runs = 0;
@@ -44,7 +44,7 @@ const warmingUp =
 export const cluster: Part = {
   title: "One publisher on three nodes",
   columns: COLUMNS,
-  note: "On the leader, on all cores. NATS has a JetStream stream of three replicas and, like Jangada, syncs before it answers. Both publishers copy a prepared frame, and use no client library. Processor time is that of the three servers together. Proof: every acknowledged publish is counted on each node; for NATS in the stream with both replicas current.",
+  note: "The publisher connects to the leader, and the servers use all cores. NATS has a JetStream stream of three replicas and, like Jangada, syncs before it acknowledges. Both publishers copy a prepared frame, and use no client library. CPU time is the total of the three servers. Proof: every acknowledged publish is counted on each node; for NATS in the stream with both replicas current.",
   run(settings) {
     const { given } = settings;
     const sizes = given.numbers("bytes", [PAYLOAD_BYTES]);

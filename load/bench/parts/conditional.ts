@@ -29,8 +29,8 @@ function writing(settings: Settings, writers: number): Measure<Buckets> {
 
 export const conditional: Part = {
   title: "Conditional writes on three nodes",
-  columns: { rate: "writes/s", ...LATENCY, cpuEach: "processor each", ...CPU },
-  note: "Each writer has a key and a connection to the leader of its own, and names the version from its last answer. All servers have three replicas and sync before they answer. No writer uses a client library. Proof: a stale version is refused for every key, and exactly the acknowledged writes are stored.",
+  columns: { rate: "writes/s", ...LATENCY, cpuEach: "CPU time each", ...CPU },
+  note: "Each writer has its own key and connection to the leader, and sends the version from its last response. All servers have three replicas and sync before they acknowledge. No writer uses a client library. Proof: a stale version is refused for every key, and exactly the acknowledged writes are stored.",
   run(settings) {
     // An older build may ignore the conditions.
     const ours = { ...settings, old: undefined };

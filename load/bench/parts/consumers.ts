@@ -34,12 +34,12 @@ function working(jobs: number, workers: number, readsAhead: boolean): Measure<Qu
 export const pulling: Part = {
   title: "Workers on three nodes",
   hasOwnTime: true,
-  columns: { rate: "jobs/s", cpuEach: "processor each", ...CPU },
+  columns: { rate: "jobs/s", cpuEach: "CPU time each", ...CPU },
   note: [
-    "Workers at the consumer's leader empty a backlog in batches of 100, on all cores. NATS has a stream and a durable consumer of three replicas in files, explicit acknowledgements, and every write synced.",
-    "Both servers commit a delivery before they send it, and an acknowledgement before they answer it.",
-    "Jangada's worker uses Node's HTTP client: it waits for its pull, then for the answer to one acknowledgement of the batch. That of NATS uses the client for Node: it waits for fetch(), calls ack() for 99 messages, and waits for ackAck() of the last.",
-    "Reading ahead, Jangada's worker sends the next pull beside the acknowledgement and waits for both; that of NATS calls consume() with 200 messages and a threshold of 100, and waits only for the very last acknowledgement.",
+    "Workers connected to the consumer's leader drain a backlog in batches of 100, on all cores. NATS has a stream and a durable consumer of three replicas in files, explicit acknowledgements, and every write synced.",
+    "Both servers commit a delivery before they send it, and an acknowledgement before they confirm it.",
+    "Jangada's worker uses Node's HTTP client: it waits for its pull, then for the response to one acknowledgement of the batch. The NATS worker uses the NATS client for Node: it waits for fetch(), calls ack() for 99 messages, and waits for ackAck() of the last.",
+    "Reading ahead, Jangada's worker sends the next pull concurrently with the acknowledgement and waits for both; the NATS worker calls consume() with 200 messages and a threshold of 100, and waits only for the very last acknowledgement.",
     "Proof: each job came once, and the server counts all as acknowledged.",
   ].join(" "),
   run(settings) {

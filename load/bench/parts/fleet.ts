@@ -125,10 +125,10 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
     columns: {
       ...LATENCY,
       worstP99: "worst p99",
-      processor: "processor",
+      processor: "server CPU",
       memory: "memory",
-      entry: "time to get in",
-      entryCpu: "processor for that",
+      entry: "connect time",
+      entryCpu: "connect CPU time",
       loadCpu: "load CPU",
     },
     hasAllRatios: true,
@@ -164,20 +164,20 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
 }
 
 /** For the results page, above the tables of the fleets. */
-export const FLEET_METHOD = `The first three tables have many clients that each send little, on all cores. A row names its measured time. Before it come
-${WARM_UP_SECONDS} s of the same load, at ${formatNumber(WARM_UP_RATE_MIN)} messages a second or more unless it goes from few to many. A row with a worst p99 has the medians of several runs.
+export const FLEET_METHOD = `The first three tables measure many clients with a low rate each, on all cores. Each row states its duration, which follows a warm-up with
+${WARM_UP_SECONDS} s of the same load, at ${formatNumber(WARM_UP_RATE_MIN)} messages a second or more except in the broadcast test. A row with a worst p99 shows the medians of several runs.
 
-- The clients connect to a new server, 400 at a time, while another publishes. The time to get in ends when all are connected and subscribed.
-  The load connects no faster than the floor accepts, so the column beside it has the server's own processor time.
-- They then send 64 bytes at the given rate, all together, on a schedule that does not wait for answers. Latency runs from the
-  moment at which a message is due to its arrival, and includes up to 1 ms of the load's timer. Memory is the peak.
-- The floor is the least that a broker in Node can do with a synced write: it has no sessions, no history and no checks.
+- The clients connect to a new server, 400 at a time, while another client publishes. The connect time ends when all are connected and subscribed.
+  The load generator limits the connection rate to that of "floor", so the next column shows the server's CPU time for connecting.
+- They then send 64-byte messages at the given total rate, on a schedule that does not wait for acknowledgements. Latency runs from the
+  moment at which a message is due to its arrival, and includes up to 1 ms of timer delay in the load generator. Memory is the peak.
+- "floor" is a minimal Node broker that syncs each write. It has no sessions, no history and no checks.
 - Proof: every publish is acknowledged and reaches exactly the subscribers that it is meant for, once; no connection is closed.`;
 
 export const pairs = fleetPart(
   "Pairs",
   "pairs",
-  "MQTT at QoS 1 with kept sessions. Each publisher has a topic and a subscriber of its own.",
+  "MQTT at QoS 1 with persistent sessions. Each publisher has its own topic and subscriber.",
   [
     { clients: 100, rate: 50, seconds: MINUTE, page: ["jangada", "mosquitto"] },
     { clients: 2_000, rate: 1_000 },
@@ -199,7 +199,7 @@ export const share = fleetPart(
 );
 
 export const broadcast = fleetPart(
-  "Few to many",
+  "Broadcast",
   "broadcast",
   "MQTT at QoS 1 on one topic. Every subscriber gets every message.",
   [
@@ -212,7 +212,7 @@ export const broadcast = fleetPart(
 export const streams = fleetPart(
   "Event streams with a topic each",
   "streams",
-  "Each message is an HTTP POST. Centrifugo keeps a history in memory and nothing on disk; it checks a token for each stream and a key for each POST, while Jangada is open. Fastify, with @fastify/sse, keeps nothing.",
+  "Each message is an HTTP POST. Centrifugo keeps a history in memory and nothing on disk; it checks a token for each stream and a key for each POST, while Jangada runs without authentication. Fastify, with @fastify/sse, keeps nothing.",
   [
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 1_000 },

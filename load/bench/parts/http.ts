@@ -145,7 +145,7 @@ function worksOf(settings: Settings, counts: readonly number[]): Contest<{ http:
 export const http: Part = {
   title: "HTTP publishes",
   columns: { rate: "publishes/s", ...LATENCY, deliveries: "deliveries/s", serverCpu: "server CPU" },
-  note: `${CONNECTIONS} publishers, window 1, from ${hasWrk() ? "wrk" : "load/bench/loaders/http-load.ts"}. Fastify, with @fastify/sse, stores nothing. Proof: no publish is refused; ${SAMPLES} parsed streams get every answered publish once and in the same order, and the others as many bytes.`,
+  note: `${CONNECTIONS} publishers, window 1, from ${hasWrk() ? "wrk" : "load/bench/loaders/http-load.ts"}. Fastify, with @fastify/sse, stores nothing. Proof: no publish is refused; ${SAMPLES} parsed streams get every acknowledged publish once and in the same order, and the other streams get the same number of bytes.`,
   run: (settings) =>
     contestEach(settings, {
       contestants: [...jangada(settings), fastify()],

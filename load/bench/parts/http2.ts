@@ -76,7 +76,7 @@ function contestantsOf(settings: Settings): Contestant<Site>[] {
 export const http2: Part = {
   title: "Event streams over HTTP/2",
   columns: { deliveries: "deliveries/s", rate: "publishes/s", ...LATENCY, ...CPU },
-  note: "The load and the proof of the HTTP publishes, with every stream over TLS, on a connection of its own unless the row says otherwise. The publishers use a plain port, and the latency is theirs. Centrifugo answers a publish before it delivers, so its queues are made long enough for it to drop no stream.",
+  note: "The workload and proof are the same as for HTTP publishes. Every stream uses TLS, on its own connection unless the row says otherwise. The publishers use a plaintext port, and latency is measured at the publishers. Centrifugo acknowledges a publish before it delivers, so its queues are made long enough for it to drop no stream.",
   run: (settings) =>
     contestEach(settings, {
       contestants: [
@@ -123,9 +123,9 @@ export function atFixedRate(count: number, rate: number, warmUpMs: number, measu
 
 export const http2Rates: Part = {
   title: "Event streams over HTTP/2, at fixed rates",
-  columns: { ...LATENCY, processor: "processor", memory: "memory", loadCpu: "load CPU" },
+  columns: { ...LATENCY, processor: "server CPU", memory: "memory", loadCpu: "load CPU" },
   hasAllRatios: true,
-  note: `The same streams, with publishes on a schedule. Latency runs from the moment at which a message is due until a stream has it, at ${TIMED_STREAMS} streams that are spread from the first that connected to the last. Those also give the proof.`,
+  note: `The same streams, with publishes on a schedule. Latency runs from the moment at which a message is due until a stream receives it, sampled on ${TIMED_STREAMS} streams that are spread from the first that connected to the last. The proof checks the same streams.`,
   run(settings) {
     const { given, seconds } = settings;
     const works = given.numbers("subs", [1000]).flatMap((count) =>

@@ -89,14 +89,14 @@ function besideBrokers(settings: Settings, work: string, measure: Measure<Broker
 export const fanout: Part = {
   title: "MQTT fan-out",
   columns: { rate: "deliveries/s", ...CPU },
-  note: `One publisher at QoS 0, with at most ${formatNumber(OUTSTANDING)} deliveries under way. Proof: the subscribers get every byte, and ${SAMPLES} parsed ones get every message once and in the same order.`,
+  note: `One publisher at QoS 0, with at most ${formatNumber(OUTSTANDING)} deliveries in flight. Proof: the subscribers get every byte, and ${SAMPLES} parsed ones get every message once and in the same order.`,
   run: (settings) => besideBrokers(settings, "500 subscribers", fanningOut(settings, 500)),
 };
 
 export const qos1: Part = {
   title: "MQTT at QoS 1",
   columns: { rate: "publishes/s", ...LATENCY, ...CPU },
-  note: "A topic for each publisher, no subscriber. Proof: every publish is acknowledged.",
+  note: "Each publisher has its own topic, and there are no subscribers. Proof: every publish is acknowledged.",
   run: (settings) => besideBrokers(settings, "50 publishers, window 20", manyPublishers(settings)),
 };
 
@@ -115,7 +115,7 @@ function exchanging(settings: Settings, window: number): Measure<Pair> {
 export const qos2: Part = {
   title: "MQTT at QoS 2",
   columns: { rate: "deliveries/s", ...LATENCY },
-  note: "From a publisher on one follower to a subscriber on the other, beside one mosquitto, on all cores. Latency is from PUBLISH to the subscriber's PUBREL. Proof: every message arrives once and in order.",
+  note: "Messages go from a publisher on one follower to a subscriber on the other. mosquitto is a single server. Both use all cores. Latency is from PUBLISH to the subscriber's PUBREL. Proof: every message arrives once and in order.",
   run(settings) {
     const ours = builds<Pair>(settings, ", three nodes", async (group, build) => {
       const servers = await startThree(group, build);
@@ -128,7 +128,7 @@ export const qos2: Part = {
       warmUp: exchanging({ ...settings, seconds: warmUpMsOf(settings.seconds) / 1000 }, 100),
       works: settings.given
         .numbers("windows", [100])
-        .map((window) => [`kept sessions, window ${window}`, exchanging(settings, window)]),
+        .map((window) => [`persistent sessions, window ${window}`, exchanging(settings, window)]),
     });
   },
 };

@@ -128,7 +128,7 @@ export const series: Part = {
   columns: { first: "first time", again: "again", memory: "memory" },
   hasAllRatios: true,
   hasOwnTime: true,
-  note: `One device's readings, one a second, each with four numbers and a time of its own. The chart has the count, min, max, mean and last of one number, in steps of two hours. Each server has all cores, and is killed and started again before the first request, with its files in the system's cache. "Again" is the median of ${REPEATS} more requests, with no new readings. Proof: every point has the right figures.`,
+  note: `One device's readings, one a second, each with four numbers and its own timestamp. The chart has the count, min, max, mean and last of one number, in steps of two hours. Each server has all cores, and is killed and started again before the first request, with its files in the page cache. "Again" is the median of ${REPEATS} more requests, with no new readings. Proof: every point has the correct values.`,
   run(settings) {
     const to = Math.floor(Date.now() / 1000 / STEP_SECONDS) * STEP_SECONDS;
     const range = { from: to - Math.ceil(settings.given.number("days", DAYS)) * DAY_SECONDS, to };

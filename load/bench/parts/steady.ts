@@ -10,10 +10,10 @@ const DURATION_SECONDS = 15;
 const STRETCHES = 3;
 
 export const steady: Part = {
-  title: "At rest",
+  title: "Idle",
   columns: { core: "share of a core", memory: "memory" },
   hasOwnTime: true,
-  note: "The servers run at the same time, without clients. The thirds of one run stand for rounds, and the run follows a pause as long as itself.",
+  note: "The servers run at the same time, without clients. After startup, the benchmark waits for as long as it will measure. It then splits one run into three equal intervals, and reports their median and spread.",
   async run(settings) {
     const ms = 1000 * settings.given.number("duration", DURATION_SECONDS);
     // The stretches are one measurement, because the proof after each would wake the node to read its metrics.
@@ -31,7 +31,7 @@ export const steady: Part = {
     const contestants = [...jangada(settings, { pinned: false }), mosquitto({ pinned: false })];
     const rows = await contest(
       { ...settings, rounds: 1 },
-      { contestants, works: [["at rest", rest]], together: true },
+      { contestants, works: [["idle", rest]], together: true },
     );
     return rows.map((row) => ({
       ...row,
