@@ -1,103 +1,105 @@
-# Keep your changes in a file, and give it to every `helm upgrade` with -f. An upgrade that gets only --set returns all
+# Keep your changes in a file, and pass it to every `helm upgrade` with -f. An upgrade with only --set resets all
 # other values to these defaults, including the retention.
 
-# The image of Jangada's Dockerfile. Build it, and push it to a registry of your own.
+# Container image. Build it from Jangada's Dockerfile, and push it to your own registry.
 image:
-  # Required, such as registry.example/jangada.
+  # Required. Example: registry.example/jangada.
   repository: ""
-  # By default the chart's appVersion.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
-# Such as [{name: my-registry}].
+# Secrets for pulling from a private registry. Example: [{name: my-registry}].
 imagePullSecrets: []
 
-# 1, 3 or 5. Each stores everything. Three survive the loss of one, and five the loss of two.
+# Number of cluster members: 1, 3 or 5. Each stores all data. Three tolerate one failure, and five tolerate two.
 members: 3
 
-# Pods that join a running cluster, each with a node id that the cluster has never used. The others found the cluster,
-# pod 0 as node 1, pod 1 as node 2, and so on. A change restarts no pod.
+# Node ids for pods that join an existing cluster. Use ids that the cluster has never used. Unlisted pods are initial
+# members: pod 0 is node 1, pod 1 is node 2, and so on. Changing this value does not restart any pod. Examples:
 #   after pod 1 has lost its volume: {pod-1: 4}
 #   to grow from one member to three: {pod-1: 2, pod-2: 3}
 joinAs: {}
 
-# While this is true, a member's pod that starts leaves its volume alone, so that you can run `jangada restore` in it.
-# Pods that are already serving go on.
+# If true, member pods start without running a node or touching their volume, so that you can run `jangada restore`.
+# Pods that are already serving keep running.
 maintenance: false
 
-# Settings of `jangada serve` for members and edges, named like its flags. Without these two, messages are kept for
-# 24 hours and up to 1 GiB, however large the volume is:
+# Settings of `jangada serve` for members and edges, named like its flags. By default, messages are kept for
+# 24 hours and up to 1 GiB, however large the volume is. To keep more, set for example:
 #   retention-age: 30d
 #   retention-bytes: 10GiB
 settings: {}
 
-# Each member's volume. It outlasts `helm uninstall`, and a new release of the same name takes it up again.
-# Kubernetes refuses a later change here. To grow the volumes, edit their claims, delete the StatefulSet with
+# Persistent volume for each member. It survives `helm uninstall`, and a new release with the same name reuses it.
+# Kubernetes rejects later changes to these values. To grow the volumes, edit their claims, delete the StatefulSet with
 # --cascade=orphan, and then upgrade with the new size.
 persistence:
   size: 20Gi
-  # By default the cluster's default class. Choose block storage, not NFS.
+  # Defaults to the cluster's default StorageClass. Choose block storage, not NFS.
   storageClass: ""
 
-# The secret by which members and edges recognise each other, and with which they encrypt their traffic.
+# Shared secret that members and edges use to authenticate each other and encrypt their traffic.
 clusterSecret:
-  # A Secret of your own with the key `secret`, of 16 bytes or more. Without one, the chart generates NAME-cluster once.
-  # Tools that only render the chart, such as Argo CD, cannot see what it generated before, and need your own.
+  # Name of an existing Secret with the key `secret` (16 bytes or more). If empty, the chart generates NAME-cluster once.
+  # Required with tools that only render the chart, such as Argo CD, because they cannot look up the generated Secret.
   existingSecret: ""
 
-# The first administrator, who is added whenever a member starts in a cluster without users. Change the password with
-# `jangada user passwd`, because a change of the Secret does not reach a user who exists.
+# Initial administrator, created whenever a member starts in a cluster without users. Change the password with
+# `jangada user passwd`, because editing the Secret does not update an existing user.
 admin:
-  # Without an administrator, clients still have to log in. Add users with `kubectl exec`.
+  # If false, no administrator is created, but clients must still authenticate. Add users with `kubectl exec`.
   enabled: true
   name: admin
-  # A Secret of your own with the key `password`. Without one, the chart generates NAME-admin once.
+  # Name of an existing Secret with the key `password`. If empty, the chart generates NAME-admin once.
   existingSecret: ""
 
 tls:
-  # A Secret with tls.crt and tls.key, and with ca.crt if the CA is private, as cert-manager writes it. Clients then use
-  # the ports 8883 and 8443, and the plain ports are closed. A renewal needs no restart.
-  # The certificate also needs the names NAME.NAMESPACE.svc, at which pods join, and *.NAME-nodes.NAMESPACE.svc for edges.
+  # Name of a Secret with tls.crt, tls.key and, for a private CA, ca.crt (cert-manager's format). Clients then use
+  # ports 8883 and 8443, and the plaintext ports are closed. A renewal needs no restart.
+  # The certificate must also cover NAME.NAMESPACE.svc (for joining pods) and *.NAME-nodes.NAMESPACE.svc (for edges).
   existingSecret: ""
-  # A Secret with ca.crt. Every client certificate of that CA logs in, so never name a CA that also serves others.
+  # Name of a Secret with ca.crt, for mTLS. Every client certificate from that CA is accepted, so use a dedicated CA.
   clientCaSecret: ""
 
 # The Service NAME, through which clients reach the members that are ready.
 service:
   # ClusterIP, NodePort or LoadBalancer.
   type: ClusterIP
-  # Without TLS, the last two would send passwords unencrypted out of Kubernetes. Allow it if a load balancer ends TLS.
+  # Allow NodePort or LoadBalancer without TLS, which exposes unencrypted passwords outside Kubernetes.
+  # Enable this if a load balancer terminates TLS.
   allowUnencrypted: false
   annotations: {}
-  # Local keeps the clients' addresses, for the logs and for the limit on wrong passwords.
+  # Set to Local to preserve client IP addresses, which are used in logs and for the rate limit on wrong passwords.
   externalTrafficPolicy: ""
   loadBalancerClass: ""
   loadBalancerSourceRanges: []
-  # Fixed ports of the machines, such as {mqtt: 31883, http: 30080}. With TLS they serve its ports.
+  # Fixed node ports, such as {mqtt: 31883, http: 30080}. With TLS, they map to the TLS ports.
   nodePorts: {}
 
-# A member sizes its heap by the limit of memory. A limit of CPU would delay heartbeats, and so cause elections.
+# A member sizes its heap from the memory limit. Avoid a CPU limit: throttling delays heartbeats and causes elections.
 resources:
   requests: { cpu: "1", memory: 1Gi }
   limits: { memory: 2Gi }
 
-# `required` gives each member a machine of its own. `preferred` lets them share one, as in minikube or kind.
+# `required` schedules each member on a different machine. `preferred` lets them share one, as in minikube or kind.
 antiAffinity: required
 nodeSelector: {}
 tolerations: []
-# Such as one that spreads the members over topology.kubernetes.io/zone.
+# Use this, for example, to spread the members across topology.kubernetes.io/zone.
 topologySpreadConstraints: []
 
 # Edges serve clients and store nothing. Add them for more than 20,000 clients, who then use the Service NAME-edges.
 edges:
   enabled: false
-  # Enough for all clients while one is missing. An edge takes 20,000. With autoscaling, this is the minimum.
+  # Number of edges. Each accepts 20,000 clients; run enough to serve all clients while one is down.
+  # With autoscaling, this is the minimum.
   replicas: 3
-  # By the use of CPU, which needs the metrics server and does not see idle clients.
+  # Scale on CPU utilisation. This requires the Metrics Server, and does not account for idle clients.
   autoscaling:
     enabled: false
     maxReplicas: 12
     targetCPUUtilizationPercentage: 60
-  # As `service` above.
+  # Accepts the same options as `service` above.
   service:
     type: ClusterIP
     allowUnencrypted: false
@@ -108,9 +110,10 @@ edges:
   nodeSelector: {}
   tolerations: []
 
-# The rest applies to members and edges alike.
+# The remaining values apply to both members and edges.
 
-# Replaces NAME, which is the release's name, with -jangada added unless it contains that. Another name means other volumes.
+# Overrides NAME, which defaults to the release name plus -jangada (unless it already contains "jangada").
+# Changing NAME gives the members different volumes.
 fullnameOverride: ""
 podAnnotations: {}
 podLabels: {}
@@ -128,7 +131,7 @@ securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
-# In the form of a pod's spec, such as for the file of the setting login-secret-file.
+# Extra environment variables, volumes and mounts in pod spec format, for example to mount the login-secret-file.
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []

@@ -1,11 +1,11 @@
-# The settings of Jangada's service. An upgrade leaves this file as it is; the newest form of it is
+# Configuration of the Jangada service. Upgrades do not modify this file. The latest template is
 # /usr/share/jangada/jangada.yaml.
 #
-# Each setting is a flag of "jangada serve" without its dashes. To change one, remove the # before
-# its name, where you see its default or a placeholder in capitals. Then check and apply the file:
+# Each setting is a flag of "jangada serve" without the leading dashes. Commented-out settings show
+# the default or an uppercase placeholder. Uncomment and edit them, then validate and apply the file:
 #
 #     sudo jangada serve --check
 #     sudo systemctl restart jangada
 #
-# The data is in /var/lib/jangada, which the unit sets. The service runs as the user jangada, who
-# must be able to read the files that you name here. It cannot see /home, /root or /tmp.
+# The systemd unit sets the data directory to /var/lib/jangada. The service runs as the user jangada,
+# which needs read access to any files referenced here. It cannot access /home, /root or /tmp.

@@ -5,7 +5,7 @@ import { blocks, code, joined, list, sentence } from "./markdown.js";
 
 const STATUSES = {
   "Invalid requests": [400, 405, 406, 415, 426],
-  "Logins and rights": [401, 403, 421],
+  "Authentication and permissions": [401, 403, 421],
   "Missing, or in conflict": [404, 409, 412, 424],
   "A limit is reached": [413, 429, 507],
   "The node cannot serve now": [503, 504, 500],

@@ -16,7 +16,7 @@ const SECTIONS = Object.entries({
   "Clients and sessions": /^jangada_(connections|subscriptions|session|share|wills|presence|lag)/,
   "Consumers, webhooks and bridges": /^jangada_(consumer|bridge)/,
   "Alarms and delayed messages": /^jangada_(alarm|delayed)/,
-  "Users, logins and TLS": /^jangada_(user|limited|login|jwks|tls)/,
+  "Users, authentication and TLS": /^jangada_(user|limited|login|jwks|tls)/,
   "Cluster and edges": /^jangada_(raft|log|snapshots|edge|wall|build|behaviour)/,
   "Disk and memory": /^jangada_(disk|store|memory|buffers|damaged|files)/,
   Retention: /^jangada_retention/,

@@ -49,7 +49,7 @@ async function ask(port: number, path: string): Promise<string> {
 }
 
 it("three nodes, clients, a node killed and started", async () => {
-  const commands = commandsOf(readText("docker/README.md"), "Jangada in containers");
+  const commands = commandsOf(readText("docker/README.md"), "Running in Docker and Compose");
   expect(commands[0]).toBe(`${FILE} up`);
   await terminal.type(commands);
 });

@@ -28,9 +28,9 @@ export async function clear(...commands: readonly (readonly string[])[]): Promis
   for (const command of commands) await docker(...command).catch(() => undefined);
 }
 
-/** The commands of "What to watch" in docs/monitoring.md for one place that a node runs in, by the program that they begin with. */
+/** The commands of "Health checks and Prometheus metrics" in docs/monitoring.md for one place that a node runs in, by the program that they begin with. */
 export function watching(program: string): readonly string[] {
-  const commands = commandsOf(readText("docs/monitoring.md"), "What to watch");
+  const commands = commandsOf(readText("docs/monitoring.md"), "Health checks and Prometheus metrics");
   return commands.filter((command) => command.startsWith(`${program} `));
 }
 

@@ -89,7 +89,7 @@ describe("the cluster of the recipe", () => {
   });
 
   it("serves at edges that the autoscaler starts, and goes on when they are killed", async () => {
-    const commands = commandsOf(readText("docs/kubernetes.md"), "Edges that scale by themselves");
+    const commands = commandsOf(readText("docs/kubernetes.md"), "Autoscaling edges");
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
     const ready = ["--for=jsonpath={.status.readyReplicas}=3", "--timeout=5m", "deployment/jangada-edges"];

@@ -337,7 +337,7 @@ describe("a machine that runs the last release as its manual said", () => {
 
   it("switches by the printed commands, with its settings, messages, retained values and sessions", async () => {
     const commands = printedCommands(await install());
-    expect(commands).toEqual(section("upgrades", "From a service in /opt/jangada"));
+    expect(commands).toEqual(section("upgrades-before-1.0", "From a service in /opt/jangada"));
     await typeAll(commands);
     await ready();
     expect(await type(`readlink /proc/${await property("MainPID")}/exe`)).toBe(

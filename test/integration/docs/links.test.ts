@@ -18,8 +18,6 @@ const PAGES = [
   "clients/examples",
 ].flatMap(pagesIn);
 const GENERATED = pagesIn("docs/reference");
-/** Released programs print these addresses, so each still points to its successor. */
-const MOVED = ["configuration", "errors", "operations", "recovery"].map((name) => `docs/${name}.md`);
 
 const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");
 
@@ -98,7 +96,7 @@ it("README has its first command on the first screen", () => {
 it("README leads to the manual's index, and that to every page", () => {
   const filesOf = (page: string): string[] => linksOf(page).map(({ file }) => file);
   expect(filesOf("README.md")).toContain("docs/README.md");
-  expect(["docs/README.md", ...MOVED, ...filesOf("docs/README.md")]).toEqual(
+  expect(["docs/README.md", ...filesOf("docs/README.md")]).toEqual(
     expect.arrayContaining([...pagesIn("docs"), ...GENERATED]),
   );
 });
