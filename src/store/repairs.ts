@@ -1,7 +1,13 @@
-/** Port: finding damage in the files of a message store, and replacing it with the messages of other members. */
+/**
+ * The interface for finding damage in the message store's files, and repairing it with messages from other
+ * members.
+ */
 import type { Pace } from "../../common/disk.js";
 
-/** Stands for the topics of messages that no index lists. Topic ids count up from 1, and have 32 bits on disk. */
+/**
+ * The topic id of damaged messages whose topic no index records. Real ids count up from 1, and have 32 bits
+ * on disk.
+ */
 export const UNKNOWN_TOPIC = 0xffff_ffff;
 
 /** Messages of one topic, above the position `after` and up to `through`, that cannot be read. */
@@ -9,67 +15,90 @@ export interface Hole {
   readonly topicId: number;
   readonly after: number;
   readonly through: number;
-  /** With `UNKNOWN_TOPIC`, an upper bound. */
+  /** The number of missing messages. It is only an upper bound if the topic is `UNKNOWN_TOPIC`. */
   readonly messages: number;
 }
 
 export interface DamagedFile {
   readonly name: string;
-  /** Empty if only an index, a header or removed messages are damaged. */
+  /**
+   * The ranges of unreadable messages. Empty if the damage affects only an index, a header or messages that
+   * were already removed.
+   */
   readonly holes: readonly Hole[];
 }
 
 export interface BlockQuery {
   readonly after: number;
   readonly through: number;
-  /** `null` for all topics. */
+  /** The ids of the topics to fetch, or `null` for all topics. */
   readonly topicIds: readonly number[] | null;
 }
 
 export interface BlockPage {
-  /** Whole blocks or pieces as they are stored, with their checksums. They may reach beyond the query. */
+  /**
+   * Whole blocks or compressed pieces in their stored format, with checksums. They may contain messages
+   * outside the queried range.
+   */
   readonly bytes: Uint8Array;
-  /** The next page's `after`. */
+  /** The position to pass as `after` to fetch the next page. */
   readonly next: number;
-  /** Blocks are left out because they are damaged there too. */
+  /**
+   * Whether the responding member's own copy of the range is damaged, so that blocks may be missing from the
+   * page.
+   */
   readonly isDamaged: boolean;
 }
 
-/** Another member's `Repairs.blocks`. Rejects if the member does not answer. */
+/** Calls `Repairs.blocks` on another member. Rejects if the member does not respond. */
 export type BlockSource = (query: BlockQuery) => Promise<BlockPage>;
 
 /**
- * Why no copy of some messages was found: a source has not answered, every copy is damaged (or there is no source), or the
- * retention of every source has removed them.
+ * The reason why no copy of some messages was found:
+ * - "unanswered": a peer has not responded.
+ * - "damaged": every remaining copy is damaged, or there is no peer.
+ * - "removed": retention has removed the messages on every peer.
  */
 export type Shortfall = "unanswered" | "damaged" | "removed";
 
 export interface RepairPolicy {
-  /** These three as in `RewritePolicy`. */
+  /**
+   * Whether a lost segment may be rebuilt in compressed form. `RewritePolicy` describes this field,
+   * `roomBytes` and `atCheckpoint`.
+   */
   readonly mayPack?: boolean;
   readonly roomBytes: number;
   readonly atCheckpoint: <T>(work: (mark: { readonly segment: number }) => Promise<T>) => Promise<T>;
   readonly sources: readonly BlockSource[];
-  /** The reasons for which messages are given up. */
+  /** The failure reasons for which the repair discards unrecoverable messages instead of waiting. */
   readonly givesUp: readonly Shortfall[];
 }
 
 export type RepairOutcome =
   | { readonly kind: "repaired"; readonly lost: readonly Hole[] }
-  /** The file stays as it is. "busy": a snapshot or a backup holds the files, or they have changed meanwhile. */
+  /**
+   * The file was not repaired. "busy" means that a snapshot or backup is using the files, or that they
+   * changed during the repair.
+   */
   | { readonly kind: Shortfall | "busy" | "no-room" };
 
 export interface Repairs {
   /** The files in which `examine` has found damage. */
   readonly damaged: readonly DamagedFile[];
-  /** No file is damaged, and none waits for `examine`. */
+  /** Whether no file is damaged or waiting for `examine`. */
   readonly isSound: boolean;
-  /** Reads every file once. A file that does not check is left to `examine`, as after any other read. */
+  /**
+   * Reads every file once to verify its checksums. A corrupt file is queued for `examine`, as after any other
+   * failed read.
+   */
   scrub(pace: Pace): Promise<void>;
-  /** Finds out what is damaged in the files of which a read has failed. */
+  /** Determines what is damaged in each file that had a read error. */
   examine(): Promise<void>;
   /** Replaces a damaged file with a verified one. Calls of `examine` and `repair` must not overlap. */
   repair(name: string, policy: RepairPolicy): Promise<RepairOutcome>;
-  /** The sound blocks of a range, for another member's repair. Rejects with `not_ready` if this store ends before it. */
+  /**
+   * Returns the intact blocks of a range, for another member's repair. Rejects with `not_ready` if this store
+   * has not reached the end of the range.
+   */
   blocks(query: BlockQuery): Promise<BlockPage>;
 }

@@ -1,10 +1,11 @@
 /**
- * The message store on disk: append-only segments shared by all topics, written behind the log, with the newest messages in memory.
- * This file coordinates writer, reader, recovery and reclaimer.
+ * The message store on disk: append-only segments that all topics share, written asynchronously after the
+ * Raft log, with the newest messages in memory. This file coordinates the writer, reader, recovery and
+ * reclaimer.
  *
- * A snapshot is restored by `replace`, which only puts its files aside, and `open` at its mark, which swaps them in: until then the
- * old messages can be read. The new files have the names of old ones, so nothing of the old store touches a name from then on:
- * readers wait for the new one.
+ * A snapshot is restored in two steps. `replace` stages its files, while the old messages remain readable.
+ * `open` with the snapshot's mark then swaps them in. The new files reuse the old names, so from then on the
+ * old store must not access any file by name, and readers wait for the new store.
  */
 
 import type { Disk } from "../../common/disk.js";
@@ -61,28 +62,41 @@ import { NO_BYTES, Reclaimer } from "./retention/reclaimer.js";
 import type { ScanPlan, Summed } from "./series/scan.js";
 
 export interface SegmentStoreOptions {
-  /** The store keeps to `messages/` in it, and to `messages.incoming/` while a snapshot is taken over. */
+  /**
+   * The parent directory. The store uses `messages/` in it, and `messages.incoming/` while a snapshot is
+   * being installed.
+   */
   readonly dir: string;
   readonly segmentBytes?: number;
   readonly recentBytesMax?: number;
-  /** See `MemoryBounds.readCacheBytes`. */
+  /**
+   * The memory limit from which the caches of indexes and decompressed messages are sized. See
+   * `MemoryBounds.readCacheBytes`.
+   */
   readonly cacheBytesMax?: number;
   readonly packSizes?: PackSizes;
   readonly disk?: Disk;
   readonly scheduler?: Scheduler;
-  /** In line by default. */
+  /** The runner for maintenance tasks. By default they run in the calling thread. */
   readonly chores?: Chores;
 }
 
-/** Offsets in a segment are 32 bits on disk. */
+/** The upper bound on a segment's size, because its byte offsets are stored in 32 bits. */
 const SEGMENT_BYTES_MAX = 2 ** 31;
-/** The memory for reading packed segments in the order of positions. */
+/**
+ * The size of the cache for reading compressed segments in position order, as a number of full-size groups.
+ */
 const GROUPS_IN_CACHE = 4;
 
-/** Indexing, checking or unpacking less takes no longer than starting a thread. */
+/**
+ * The minimum size of data that is indexed, verified or decompressed in the maintenance thread. Smaller tasks
+ * take no longer than starting the thread.
+ */
 const CHORE_BYTES_MIN = 1024 * 1024;
 
-/** A series scans in the chores' thread from the bytes of so many pieces on. */
+/**
+ * The minimum size of a time series scan that runs in the maintenance thread, as a multiple of `pieceBytes`.
+ */
 const SCAN_PIECES_MIN = 16;
 
 interface Opened {
@@ -101,16 +115,16 @@ export class SegmentStore implements MessageStore {
   readonly #options: Required<SegmentStoreOptions>;
   readonly #directory: string;
   #opened: Opened | null = null;
-  /** Resolves when the store was opened, or could not be. */
+  /** Resolves when the latest call of `open` has succeeded or failed. */
   #opening: Promise<unknown> = Promise.resolve();
   #holds = 0;
-  /** Files that go once no snapshot needs them. */
+  /** The paths of the files to delete once no snapshot needs them. */
   #removals: string[] = [];
   #removing: Promise<void> = Promise.resolve();
-  /** The end of the round of retention that is under way. */
+  /** Resolves when the current retention round ends. It is `null` while none is running. */
   #retaining: Promise<void> | null = null;
   #rewriting: Promise<unknown> = Promise.resolve();
-  /** The end of the step of a repair that is under way. */
+  /** Resolves when the current repair step ends. It is `null` while none is running. */
   #repairing: Promise<void> | null = null;
   #listener: DamageListener | null = null;
   #deleted: DeletedNames = new Map();
@@ -162,7 +176,8 @@ export class SegmentStore implements MessageStore {
       await disk.makeDirectory(this.#directory);
       // Makes the directory's name, and the removal of replaced directories, durable.
       await disk.syncDirectory(dir);
-      // Names that a crash left in the cache must be durable before recovery removes the files that they supersede.
+      // After a process crash, directory entries may exist only in the OS cache. Sync them before recovery
+      // deletes the files that they supersede.
       await disk.syncDirectory(this.#directory);
       const recovery = new Recovery(catalog, mark);
       const kept = await recovery.segments();
@@ -214,7 +229,8 @@ export class SegmentStore implements MessageStore {
   /** Stops all file operations of the store that is open. */
   async #closeOpened(): Promise<void> {
     await this.#opened?.writer.close();
-    // Cleared before waiting, or the end of a snapshot's hold could remove new files under these names.
+    // Clear the pending deletions before waiting. Otherwise a snapshot that releases its hold could delete
+    // new files with the same names.
     this.#removals = [];
     await this.#removing;
     await this.#opened?.catalog.close();
@@ -241,7 +257,10 @@ export class SegmentStore implements MessageStore {
     return this.#state.recent.lastPosition;
   }
 
-  /** Bytes appended and not written yet, in memory on top of the recent messages' ceiling when the disk is slow. */
+  /**
+   * The bytes appended but not yet written. If the disk is slow, they stay in memory even beyond the limit on
+   * recent messages.
+   */
   get unwrittenBytes(): number {
     return this.#state.writer.unwrittenBytes;
   }
@@ -274,7 +293,7 @@ export class SegmentStore implements MessageStore {
       const found = await nextBlocks(catalog, range, bytesMin);
       return found === null ? [] : await chores("scan", { ...range, ...found, plan });
     } catch {
-      // A read tells a file that was replaced from a damaged one.
+      // Let the caller fall back to `read`, which can distinguish a replaced file from a damaged one.
       return [];
     }
   }
@@ -305,7 +324,7 @@ export class SegmentStore implements MessageStore {
         return this.#reading(work, false);
       }
       if (this.#opened === null || this.#opened === opened) throw error;
-      // A snapshot replaced the store during the read.
+      // Retry, because a snapshot replaced the store during the read.
       return this.#reading(work);
     }
   }
@@ -326,7 +345,8 @@ export class SegmentStore implements MessageStore {
     if (state === undefined) return 0;
     const above = Math.max(after, state.firstPosition - 1);
     if (state.qos0Above <= above) return Number.POSITIVE_INFINITY;
-    // The runs still count the messages that a rewrite has removed.
+    // Count only above the last gap, because the tracked QoS 0 runs still include messages that a rewrite has
+    // removed.
     return table.qos0.countAbove(state, Math.max(above, this.trimmedThrough({ ids: [topicId] }, above)));
   }
 
@@ -345,7 +365,7 @@ export class SegmentStore implements MessageStore {
   }
 
   retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
-    // These rounds are the store's only sense of time.
+    // Expire unused cache entries here, because the store has no timer and retention runs periodically.
     this.#opened?.catalog.sweep();
     this.#opened?.scan.cache.sweep();
     this.#opened?.recent.sweep(this.#opened.writer.writtenThrough);
@@ -356,7 +376,7 @@ export class SegmentStore implements MessageStore {
     return this.#round((reclaimer) => reclaimer.survey(limits, holds));
   }
 
-  /** Rounds come one after the other. */
+  /** Runs a retention round or dry run after any running round or repair step has ended. */
   async #round<T>(run: (reclaimer: Reclaimer) => Promise<T>): Promise<T> {
     const { reclaimer } = this.#state;
     while ((this.#retaining ?? this.#repairing) !== null) await (this.#retaining ?? this.#repairing);
@@ -376,7 +396,7 @@ export class SegmentStore implements MessageStore {
 
   async erase(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep> {
     const step = await this.#rewriteRound((reclaimer) => reclaimer.erase(erasure, policy));
-    // The copies in memory still have the payloads that the files have lost.
+    // Evict the in-memory messages, which still have the payloads that were erased from the files.
     if (erasure.deleted.size > 0)
       this.#opened?.recent.evict(Math.min(step.erasedThrough, this.#opened.writer.writtenThrough), 0);
     return step;
@@ -391,7 +411,10 @@ export class SegmentStore implements MessageStore {
     return outcome;
   }
 
-  /** Runs `work` after the rounds that are under way, and before any other. */
+  /**
+   * Runs a repair step after the current retention and rewrite rounds, and blocks new rounds until it is
+   * done.
+   */
   #alone<T>(work: () => Promise<T>): Promise<T> {
     assertInvariant(this.#repairing === null, "one step of a repair at a time");
     const result = Promise.all([this.#retaining, this.#rewriting]).then(work);
@@ -448,7 +471,8 @@ export class SegmentStore implements MessageStore {
     const parsed = parseStoreFileName(file.name);
     const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
     try {
-      // What stands in for a lost file has sound checksums, and would replace a peer's messages.
+      // Reject the placeholder of a lost file. Its checksums are valid, so a snapshot would replace a peer's
+      // messages with it.
       this.#opened?.catalog.suspects.assertWhole(number);
       const { disk, chores } = this.#options;
       await (file.bytes - file.from < CHORE_BYTES_MIN
@@ -461,7 +485,8 @@ export class SegmentStore implements MessageStore {
   }
 
   hold(): () => void {
-    // A rewrite that failed between its renames leaves files that differ from the catalog.
+    // Refuse snapshots after a write failure: a rewrite that failed between its renames leaves files that
+    // differ from the catalog.
     const failure = this.#opened?.writer.failure;
     if (failure) throw failure;
     this.#holds += 1;
@@ -503,7 +528,7 @@ export class SegmentStore implements MessageStore {
     return this.#opened;
   }
 
-  /** The state with every appended message counted. */
+  /** Counts all appended messages into the topic table, and returns the open store's components. */
   #counted(): Opened {
     const opened = this.#state;
     opened.table.countThrough(opened.recent, opened.recent.lastPosition);

@@ -1,6 +1,7 @@
 /**
- * Each topic's counts, range of positions and floor. Messages at or below the floor are trimmed: they are no longer read, and a
- * reader that starts below it is told of a gap.
+ * Tracks each topic's message counts, position range and floor. The floor is the position up to which the
+ * topic is trimmed. Messages at or below it are no longer read, and a reader that starts below it is notified
+ * of a gap.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { TopicRef } from "../../state-machine/effects.js";
@@ -12,26 +13,35 @@ import type { RecentMessages } from "./recent-messages.js";
 
 export interface TopicState extends TopicQos {
   ref: TopicRef;
-  /** Above the floor. */
+  /** The number of the topic's untrimmed messages. `bytes` is the size of their payloads. */
   messages: number;
   bytes: number;
-  /** Of the oldest message above the floor; 0 when there is none. */
+  /** The position of the oldest untrimmed message, or 0 if there is none. */
   firstPosition: number;
-  /** Newest timestamp of the block that holds the oldest message: until that is too old there is nothing to trim by age. */
+  /**
+   * The newest timestamp in the block that contains the topic's oldest message. Nothing can be trimmed by age
+   * until this timestamp is too old.
+   */
   firstTimestampMs: number;
-  /** Of the newest message, whether trimmed or not; 0 when there was none. */
+  /** The position of the topic's newest message, even if it is trimmed, or 0 if it never had one. */
   lastPosition: number;
   floor: number;
-  /** The floor as persistent sessions see it. It stays behind while they lose only QoS 0 messages. */
+  /**
+   * The position up to which persistent sessions see the topic as trimmed. It does not advance with `floor`
+   * while they lose only QoS 0 messages.
+   */
   backlogFloor: number;
-  /** As of the last round of retention. */
+  /** The retention account that the topic's bytes count against, as of the last retention round. */
   account: Account;
 }
 
-/** What a message adds to a size beside its payload, so that empty messages count too. */
+/** The bytes that `sizeOf` adds per message, so that messages with empty payloads count too. */
 const MESSAGE_SIZE = 32;
 
-/** The uncompressed size of some messages, by which eviction compares topics. `bytes` are of payloads. */
+/**
+ * Returns the uncompressed size of a set of messages, by which eviction compares topics. `bytes` is the size
+ * of their payloads.
+ */
 export function sizeOf({ messages, bytes }: Pick<TopicState, "messages" | "bytes">): number {
   return bytes + MESSAGE_SIZE * messages;
 }
@@ -43,19 +53,28 @@ export class TopicTable {
   #floorMax = 0;
   #version = 0;
   #byFloor: TopicState[] | null = null;
-  /** Floors of topics created after the mark, which the log's replay will create again. */
+  /**
+   * The stored trim positions of topics that were created after the checkpoint, by topic id. Each is applied
+   * when log replay creates the topic again.
+   */
   readonly #floorsAhead = new Map<number, number>();
 
   #countedThrough: number;
 
-  /** Recovery counts the messages up to `countedThrough`; `countThrough` counts later ones. */
+  /**
+   * Creates an empty table. Recovery adds the messages up to the position `countedThrough`, and
+   * `countThrough` adds later ones.
+   */
   constructor(resolve: (topicId: number) => TopicRef | undefined, countedThrough: number) {
     this.#resolve = resolve;
     this.qos0 = new Qos0Runs(countedThrough);
     this.#countedThrough = countedThrough;
   }
 
-  /** Restores stored floors (ids and floors alternate). An unknown topic's floor is kept only if it is above `position`. */
+  /**
+   * Restores the stored trim positions (floors) from an array of alternating topic ids and floors. The floor
+   * of an unknown topic is kept only if it is above the checkpoint's `position`.
+   */
   restoreFloors(floors: Float64Array, position: number): void {
     for (let i = 0; i < floors.length; i += 2) {
       const topicId = floors[i] ?? 0;
@@ -66,7 +85,10 @@ export class TopicTable {
     }
   }
 
-  /** The floors to store, with `moved` applied; ids and floors alternate. */
+  /**
+   * Returns the non-zero trim positions (floors) to persist, with the changes in `moved` applied, as
+   * alternating topic ids and floors.
+   */
   floors(moved: ReadonlyMap<number, { readonly floor: number }>): Float64Array {
     const floors = new Float64Array((this.#states.size + this.#floorsAhead.size) * 2);
     let at = 0;
@@ -81,7 +103,10 @@ export class TopicTable {
     return floors.subarray(0, at);
   }
 
-  /** Of all topics that exist, also those with a floor of 0; ids and floors alternate. */
+  /**
+   * Returns the trim position (floor) of every existing topic, even if it is 0, as alternating topic ids and
+   * floors.
+   */
   allFloors(): Float64Array {
     const floors = new Float64Array(2 * this.#states.size);
     let at = 0;
@@ -92,7 +117,7 @@ export class TopicTable {
     return floors;
   }
 
-  /** Grows whenever a floor moves or a topic goes. */
+  /** A counter that increases whenever a topic is trimmed, deleted or recounted. */
   get version(): number {
     return this.#version;
   }
@@ -109,7 +134,7 @@ export class TopicTable {
     return this.#states.size;
   }
 
-  /** The distinct topics among `ids` with messages above `after`. */
+  /** Returns the distinct topics among `ids` that have messages above `after`. */
   above(ids: readonly number[], after: number): TopicState[] {
     const found = new Set<TopicState>();
     for (const id of ids) {
@@ -119,7 +144,10 @@ export class TopicTable {
     return [...found];
   }
 
-  /** The accepted topics with messages above `after`, found over several turns. Stops once there are `foundMax`. */
+  /**
+   * Returns up to `foundMax` topics that satisfy `accepts` and have messages above `after`. Yields to the
+   * event loop while it searches.
+   */
   async accepted(
     scheduler: Scheduler,
     accepts: (topicId: number) => boolean,
@@ -134,7 +162,10 @@ export class TopicTable {
     return found;
   }
 
-  /** The state of a topic that was found on disk; `undefined` when it was deleted. */
+  /**
+   * Returns the state of a topic whose id was found on disk, creating it if necessary. Returns `undefined` if
+   * the topic was deleted.
+   */
   found(topicId: number): TopicState | undefined {
     const known = this.#states.get(topicId);
     if (known !== undefined) return known;
@@ -157,7 +188,7 @@ export class TopicTable {
     this.#countedThrough = Math.max(this.#countedThrough, position);
   }
 
-  /** Counts messages that were found on disk, all of them above the floor. */
+  /** Adds messages found on disk to a topic's counts. None of them may be trimmed. */
   countBlock(
     state: TopicState,
     block: { readonly messages: number; readonly bytes: number; readonly firstPosition: number },
@@ -171,14 +202,20 @@ export class TopicTable {
     state.bytes += block.bytes;
   }
 
-  /** A table with these floors and no messages, in which those up to `position` are to be counted from the disk. */
+  /**
+   * Returns a new table with the same trim positions and no messages, in which to recount the messages on
+   * disk up to `position`.
+   */
   uncounted(position: number): TopicTable {
     const table = new TopicTable(this.#resolve, position);
     table.restoreFloors(this.floors(new Map()), position);
     return table;
   }
 
-  /** Replaces the counts with those of a table from `uncounted`, and adds the later messages. */
+  /**
+   * Replaces the message counts with those recounted in a table from `uncounted`, and adds the messages
+   * appended since.
+   */
   takeCounts(counted: TopicTable, recent: RecentMessages): void {
     this.countThrough(recent, recent.lastPosition);
     for (const topicId of counted.#states.keys()) this.found(topicId);
@@ -198,7 +235,10 @@ export class TopicTable {
     this.#version += 1;
   }
 
-  /** `sparesBacklogs` says that no persistent session waits for any of the trimmed messages. */
+  /**
+   * Raises the position up to which a topic is trimmed. Set `sparesBacklogs` if no persistent session needs
+   * any of the trimmed messages, so that those sessions see no gap.
+   */
   setFloor(state: TopicState, floor: number, sparesBacklogs = false): void {
     if (floor <= state.floor) return;
     state.floor = floor;
@@ -209,13 +249,13 @@ export class TopicTable {
     this.#version += 1;
   }
 
-  /** A rewrite has removed payload bytes or whole messages above the topic's floor. */
+  /** Subtracts from a topic's counts the payload bytes and untrimmed messages that a rewrite has removed. */
   shrink(topicId: number, bytes: number, messages = 0): void {
     const state = this.#states.get(topicId);
     if (state === undefined) return;
     state.bytes -= bytes;
     state.messages -= messages;
-    // Otherwise the first position may now be too low, until the next round of retention looks it up.
+    // If messages remain, `firstPosition` may now be too low. The next retention round looks it up again.
     if (state.messages === 0) state.firstPosition = 0;
   }
 
@@ -226,7 +266,10 @@ export class TopicTable {
     this.#version += 1;
   }
 
-  /** The highest floor (or backlog floor) of the selected topics that is above `after`; 0 when none is. */
+  /**
+   * Returns the highest position above `after` up to which any selected topic is trimmed, or 0 if there is
+   * none. With `isBacklog`, uses the topics' `backlogFloor`.
+   */
   trimmedThrough(topics: TopicSelection, after: number, isBacklog = false): number {
     if (this.#floorMax <= after) return 0;
     const kind = isBacklog ? "backlogFloor" : "floor";

@@ -1,10 +1,17 @@
 /**
- * The trims file: the floors of topics and the dropped segments, replaced as a whole. It is durable before anything is hidden or
- * removed, so a restart neither shows a trimmed message again nor reports a dropped segment as missing.
+ * The format of the trims file, which records the position up to which each topic is trimmed (its floor) and
+ * the dropped segments.
  *
- *     magic u32 | version u32 | crc u32 of the rest | topics u32 | dropped u32 | holes u32 | dropped through f64
- *     topic id f64, floor f64 ...   version 1: dropped segment number f64 ...   version 2: first f64, last f64 ...
- *     version 3: as version 2, and then the holes that were given up: topic id f64, after f64, through f64, messages f64 ...
+ * The file is replaced as a whole, and is durable before anything is hidden or removed. A restart therefore
+ * neither shows a trimmed message again nor reports a dropped segment as missing.
+ *
+ *     header   magic u32 | version u32 | crc u32 of the rest | topics u32 | dropped u32 | holes u32 |
+ *              dropped through f64
+ *     topics   topic id f64, floor f64 ...
+ *     dropped  version 1: segment number f64 ...   versions 2 and 3: first f64, last f64 ...
+ *     holes    version 3: topic id f64, after f64, through f64, messages f64 ...
+ *
+ * The holes are the ranges of messages that are permanently missing.
  */
 
 import { crc32 } from "node:zlib";
@@ -15,7 +22,10 @@ import { corrupt } from "./segment-format.js";
 const HEADER_BYTES = 32;
 const HOLE_BYTES = 32;
 const MAGIC = 0x5254_474a; // "JGTR"
-/** Version 1 lists up to this many numbers. One old segment that stays would make that list grow with all later traffic. */
+/**
+ * The number of dropped segments above which they are stored as ranges (version 2) instead of one by one. A
+ * single old segment that is kept would otherwise make the list grow with all later traffic.
+ */
 const LISTED_MAX = 1_024;
 
 type Range = readonly [first: number, last: number];
@@ -23,15 +33,21 @@ type Range = readonly [first: number, last: number];
 export interface Drops {
   /** All segments up to this number were dropped. */
   readonly droppedThrough: number;
-  /** Dropped segments above it, out of the middle, in rising order. */
+  /** The ranges of dropped segment numbers above `droppedThrough`, in ascending order. */
   readonly dropped: readonly Range[];
 }
 
 export interface Trims extends Drops {
   readonly version: 1 | 2 | 3;
-  /** Damaged messages that were given up, ordered by `after`. Only in version 3. */
+  /**
+   * The ranges of messages that were lost to damage or removed as unneeded QoS 0, sorted by `after`. Only
+   * format version 3 has them.
+   */
   readonly lost?: readonly Hole[];
-  /** Topic ids and their floors (above 0), in turn: there may be as many as there are topics. */
+  /**
+   * Alternating topic ids and the non-zero positions up to which those topics are trimmed. It is a flat array
+   * because every topic may have an entry.
+   */
   readonly floors: Float64Array;
 }
 
@@ -47,7 +63,10 @@ export function isDropped({ droppedThrough, dropped }: Drops, segment: number): 
   return segment <= droppedThrough || (range !== undefined && range[0] <= segment);
 }
 
-/** `drops` with more dropped segments, the unbroken run from the start folded into `droppedThrough`. */
+/**
+ * Returns `drops` with more segments added. Dropped segments that are contiguous from the start are merged
+ * into `droppedThrough`.
+ */
 export function withDropped(drops: Drops, segments: Iterable<number>): Drops {
   const ranges = [...drops.dropped, ...[...segments].map((number): Range => [number, number])];
   const start: [number, number] = [0, drops.droppedThrough];
@@ -60,7 +79,7 @@ export function withDropped(drops: Drops, segments: Iterable<number>): Drops {
   return { dropped, droppedThrough: start[1] };
 }
 
-/** `drops` without the segments above a number; `null` when it has none. */
+/** Returns `drops` without the segment numbers above `segment`, or `null` if it contains no such number. */
 export function withoutAbove({ droppedThrough, dropped }: Drops, segment: number): Drops | null {
   if ((dropped.at(-1)?.[1] ?? droppedThrough) <= segment) return null;
   return {
@@ -71,7 +90,10 @@ export function withoutAbove({ droppedThrough, dropped }: Drops, segment: number
   };
 }
 
-/** Whether version 1 would need a long list. */
+/**
+ * Returns whether so many segments are dropped that they should be stored as ranges, instead of one by one as
+ * in format version 1.
+ */
 export function wantsRanges({ dropped }: Drops): boolean {
   return dropped.reduce((count, [first, last]) => count + last - first + 1, 0) > LISTED_MAX;
 }
@@ -95,7 +117,7 @@ export function encodeTrims({ version, floors, dropped, droppedThrough, lost = [
   return bytes;
 }
 
-/** Throws `FatalError` `store_corrupt` when the bytes do not check. */
+/** Decodes a trims file. Throws `FatalError` `store_corrupt` if it is invalid. */
 export function decodeTrims(bytes: Buffer, path: string): Trims {
   const version = bytes.length >= HEADER_BYTES && bytes.readUInt32LE(0) === MAGIC ? bytes.readUInt32LE(4) : 0;
   if (

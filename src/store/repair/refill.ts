@@ -1,6 +1,7 @@
 /**
- * Gathers the messages of a damaged extent from its sound blocks, from memory and from other members. Members divide the stream
- * into files and blocks differently, so a copy is put together message by message, and is complete when the count is right.
+ * Reconstructs a damaged part of a segment from its intact blocks, from memory and from other members.
+ * Members split the stream into files and blocks differently, so the copy is assembled message by message,
+ * and is complete when the message count matches.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
@@ -22,18 +23,24 @@ import type { Extent } from "../messages/salvage.js";
 import type { TopicTable } from "../messages/topic-table.js";
 import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "../repairs.js";
 
-/** Messages that are objects at one time. A packed group may have thirty times as many. */
+/**
+ * The approximate limit on the messages that a repair decodes into objects at once. A compressed group may
+ * contain thirty times as many.
+ */
 const MESSAGES_AT_ONCE = 8_192;
-/** The reason that least allows giving up comes first. */
+/**
+ * The reasons why messages could not be recovered, by precedence. The reason that least justifies discarding
+ * them comes first.
+ */
 const SHORTFALLS: readonly Shortfall[] = ["unanswered", "damaged", "removed"];
 
-/** A group for the repaired segment. */
+/** A reconstructed group of blocks for the repaired segment, and the messages that it still lacks. */
 export interface Refilled {
   readonly after: number;
   readonly through: number;
   readonly blocks: readonly Buffer[];
   readonly holes: readonly Hole[];
-  /** The reason for the holes, if there are any. */
+  /** The reason why the messages in `holes` could not be recovered. Meaningless if `holes` is empty. */
   readonly shortfall: Shortfall;
 }
 
@@ -41,13 +48,18 @@ export function holeOf({ topicId, firstPosition, lastPosition, messages }: Block
   return { topicId, after: firstPosition - 1, through: lastPosition, messages };
 }
 
-/** Serves one attempt at one file. */
+/**
+ * Recovers the missing messages of a damaged segment. Each instance serves one repair attempt on one file.
+ */
 export class Refill {
   readonly #scheduler: Scheduler;
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
   readonly #sources: readonly BlockSource[];
-  /** Not asked again, because each question would wait for its deadline. */
+  /**
+   * The peers whose request has failed. They are not asked again, because each request would wait for its
+   * timeout.
+   */
   readonly #silent = new Set<BlockSource>();
 
   constructor(
@@ -78,12 +90,16 @@ export class Refill {
       for (const { bytes } of extent.blocks) await found.addBlocks(bytes, this.#scheduler);
       yield await this.#complete(found);
       after = found.through;
-      // A rewritten file may have billions of positions without a message.
+      // Double the range while it is sparse, because a rewritten file may have billions of positions without
+      // a message.
       width = 2 * found.size < MESSAGES_AT_ONCE ? 2 * width : MESSAGES_AT_ONCE;
     }
   }
 
-  /** The sound pieces stay as they are, and the missing blocks are fetched a few topics at a time. */
+  /**
+   * Reconstructs a compressed group. Its intact pieces are kept unchanged, and the missing blocks are fetched
+   * a few topics at a time.
+   */
   async #packedGroup({ after, through, blocks }: Extent, holes: readonly Hole[]): Promise<Refilled> {
     const parts: Refilled[] = [];
     let first = 0;
@@ -118,7 +134,10 @@ export class Refill {
     return { after: found.after, through: found.through, blocks: found.blocks(), holes, shortfall };
   }
 
-  /** A floor may lie within a block, and then a peer lacks the block's first messages for the same reason. */
+  /**
+   * Returns whether a range of missing messages still has to be recovered. A topic may be trimmed up to the
+   * middle of a block, and a peer then lacks that block's first messages because it has trimmed them too.
+   */
   #isNeeded(hole: Hole): boolean {
     return isLive(this.#table, hole) && hole.through >= (this.#table.get(hole.topicId)?.firstPosition ?? 0);
   }
@@ -134,7 +153,8 @@ export class Refill {
           await found.addBlocks(page.bytes, this.#scheduler);
           isDamaged ||= page.isDamaged;
           after = page.next;
-          // Without an index the extent may be a whole file, so each page becomes a group.
+          // End the group after one page if the topics are unknown. Without an index, the damaged range may
+          // be a whole file.
           if (found.topicIds === null) found.through = Math.min(found.through, after);
         }
       } catch {
@@ -146,11 +166,14 @@ export class Refill {
   }
 }
 
-/** The messages of a range that have been found so far. */
+/** Collects the messages of a damaged range that have been recovered so far. */
 class Found {
   readonly after: number;
   through: number;
-  /** The topics that lack messages; `null` if they are unknown, and every position needs a message. */
+  /**
+   * The ids of the topics with missing messages. It is `null` if they are unknown, and then every position
+   * needs a message.
+   */
   readonly topicIds: readonly number[] | null;
   readonly #topics: ReadonlySet<number> | null;
   readonly #wanted: readonly Hole[];
@@ -165,7 +188,10 @@ class Found {
     this.#wanted = wanted;
   }
 
-  /** Throws for a block that does not check. */
+  /**
+   * Decodes a sequence of blocks, and adds their messages that lie in the range. Throws if a block is
+   * corrupt.
+   */
   async addBlocks({ buffer, byteOffset, length }: Uint8Array, scheduler: Scheduler): Promise<void> {
     const from = scratch(Buffer.from(buffer, byteOffset, length));
     for (let at = 0; at < length; ) {
@@ -223,7 +249,10 @@ class Found {
     });
   }
 
-  /** A block has contiguous offsets, so a topic with a hole gets several. */
+  /**
+   * Encodes the recovered messages as blocks. A block needs contiguous offsets, so a topic with missing
+   * messages gets several.
+   */
   blocks(): Buffer[] {
     const blocks: Buffer[] = [];
     for (const messages of this.#byTopic().values()) {

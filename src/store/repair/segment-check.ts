@@ -1,4 +1,7 @@
-/** Looks for damage in one segment. Its files are opened by their names, because an open descriptor would hide that one is missing. */
+/**
+ * Checks one segment for damage. Its files are opened again by name, because an existing descriptor would
+ * hide that a file is missing.
+ */
 
 import type { Pace } from "../../../common/disk.js";
 import { unlessDamaged } from "../../../common/errors.js";
@@ -11,7 +14,7 @@ import type { SealedFacts } from "../messages/sidecar.js";
 
 export interface SegmentFiles extends SealedFacts {
   readonly directory: string;
-  /** Of the active segment, whose index is in no file yet. */
+  /** The in-memory index. Set only for the active segment, which has no index file yet. */
   readonly index?: SegmentIndex;
 }
 

@@ -43,7 +43,10 @@ import type { Reclaimer } from "../retention/reclaimer.js";
 import { holeOf, Refill } from "./refill.js";
 import { isSoundSegment, type SegmentFiles, salvaging } from "./segment-check.js";
 
-/** A page of blocks covers about this much of a segment. */
+/**
+ * The approximate number of segment bytes covered by one response to a peer that requests blocks for a
+ * repair.
+ */
 const PAGE_BYTES = 256 * 1024;
 
 export interface RepairParts {
@@ -53,19 +56,22 @@ export interface RepairParts {
   readonly writer: SegmentWriter;
   readonly reclaimer: Reclaimer;
   readonly packSizes: PackSizes;
-  /** `isSoundSegment` as a chore, which gets no index that is only in memory. */
+  /**
+   * Runs `isSoundSegment` as a maintenance task. It works only for sealed segments, because a task cannot
+   * access an in-memory index.
+   */
   readonly scrubSealed: (files: SegmentFiles, pace: Pace) => Promise<boolean>;
   readonly isHeld: () => boolean;
-  /** Runs `work` while no round of retention or rewriting does. */
+  /** Runs `work` while no retention or rewrite round is running. */
   readonly alone: <T>(work: () => Promise<T>) => Promise<T>;
 }
 
 interface Damage extends DamagedFile {
-  /** By offset, the damaged extents and how many messages each lacks. */
+  /** The damaged parts of the segment by file offset, each with its number of missing messages. */
   readonly extents: ReadonlyMap<number, Place & { readonly messages: number }>;
 }
 
-/** Ends a copy that cannot be completed. */
+/** Thrown to abort the repaired copy of a segment when it cannot be completed. */
 class Incomplete extends Error {
   readonly kind: Shortfall | "busy";
 
@@ -77,7 +83,7 @@ class Incomplete extends Error {
 
 export class SegmentRepairs implements Repairs {
   readonly #parts: RepairParts;
-  /** By segment number, or `TRIMS`. */
+  /** The confirmed damage by segment number. The key `TRIMS` stands for the trims file. */
   readonly #damage = new Map<number, Damage>();
 
   constructor(parts: RepairParts) {
@@ -101,7 +107,7 @@ export class SegmentRepairs implements Repairs {
   async scrub(pace: Pace): Promise<void> {
     const { catalog, writer, reclaimer, scrubSealed } = this.#parts;
     for (const { number } of this.#segments()) {
-      // Looked up again, because a pass takes long and rewrites go on.
+      // Look the segment up again, because a scrub takes long and a rewrite may have replaced it.
       const segment = this.#segment(number);
       if (segment === undefined || this.#damage.has(number)) continue;
       const files = this.#filesOf(segment);
@@ -120,7 +126,7 @@ export class SegmentRepairs implements Repairs {
     const { numbers } = catalog.suspects;
     await alone(async () => {
       for (const number of this.#damage.keys()) {
-        // Retention has dropped it.
+        // Forget the damage of a segment that retention has dropped.
         if (number !== TRIMS && this.#segment(number) === undefined) this.#damage.delete(number);
       }
       for (const number of [...numbers]) {
@@ -150,7 +156,8 @@ export class SegmentRepairs implements Repairs {
     return alone(async () => {
       if (this.#segment(number) !== segment || isHeld()) return { kind: "busy" };
       const lost = new HoleList();
-      // A file that is lost with its index may have been packed. Unpacked, it would push the member's other messages out of their budget.
+      // A file that was lost together with its index may have been compressed, so compress the copy.
+      // Uncompressed, it could exceed the disk budget and evict the member's other messages.
       const isUnknown = damage.holes.some(({ topicId }) => topicId === UNKNOWN_TOPIC);
       const isPacked = segment.isPacked || (isUnknown && policy.mayPack === true);
       try {
@@ -246,7 +253,8 @@ export class SegmentRepairs implements Repairs {
     }
     const suspect = this.#segment(number);
     const damage = suspect === undefined ? null : await this.#damageOf(suspect);
-    // Only a sealed file can be replaced. Sealing also saves the index, which says what is missing.
+    // Seal a damaged active segment, because only a sealed file can be replaced. Sealing also saves the
+    // index, which records what is missing.
     if (damage !== null) await this.#leave(number);
     const segment = this.#segment(number);
     if (writer.isClosed) throw storeClosed();
@@ -256,7 +264,7 @@ export class SegmentRepairs implements Repairs {
     catalog.reopen(number);
   }
 
-  /** Makes the writer go on in a later segment. */
+  /** Makes the writer start a new segment, unless it is already writing to a later one than `number`. */
   #leave(number: number): Promise<void> {
     const { catalog, writer } = this.#parts;
     return writer.exclusive(async () => {
@@ -281,7 +289,8 @@ export class SegmentRepairs implements Repairs {
       });
       if (extents.size > 0) return damage("seg");
       if (segment.kind === "sealed") {
-        // A crash between the renames of a repair leaves an index that checks, but is that of the damaged file.
+        // Compare the stored index with a rebuilt one. A crash between the renames of a repair leaves an
+        // index that has valid checksums but describes the old, damaged file.
         const stored = await unlessDamaged(readWhole(catalog.disk, catalog.path(number, "idx")));
         if (!stored?.equals(await encodeSidecar(index, segment, this.#parts.catalog.scheduler)))
           return damage("idx");
@@ -291,7 +300,10 @@ export class SegmentRepairs implements Repairs {
     });
   }
 
-  /** Asks for the missing messages before anything is written, so that a repair that has to wait copies no file at each attempt. */
+  /**
+   * Checks that the missing messages can be recovered or discarded, and returns the reason if not. This runs
+   * before anything is written, so that a repair that has to wait does not copy the file on every attempt.
+   */
   #shortfall(
     segment: Segment,
     { extents }: Damage,
@@ -337,7 +349,8 @@ export class SegmentRepairs implements Repairs {
     }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isPacked: boolean },
   ): Promise<void> {
     const { writer, catalog, packSizes } = this.#parts;
-    // Dead messages stay: while a segment is damaged, the table may not know all of its topics.
+    // Copy trimmed and deleted messages too: while a segment is damaged, the topic table may not know all of
+    // its topics.
     const packer = isPacked ? new Packer(copy, packSizes, catalog.scheduler, () => 0) : null;
     const add = (after: number, bodies: readonly Buffer[], isWhole = false): Promise<void> => {
       if (writer.isClosed) throw storeClosed();
@@ -353,7 +366,8 @@ export class SegmentRepairs implements Repairs {
         await add(extent.after, bodies, true);
         continue;
       }
-      // An operator gives up what was listed, and nothing that has been damaged since.
+      // An operator agrees to discard only the messages that were listed as damaged, so check that no more
+      // have been damaged since.
       const isListed = messagesIn(extent.missing) <= (damage.extents.get(extent.offset)?.messages ?? 0);
       for await (const group of refill.groups(extent)) {
         if (group.holes.length > 0 && !policy.givesUp.includes(group.shortfall))
@@ -366,7 +380,11 @@ export class SegmentRepairs implements Repairs {
     await packer?.finish();
   }
 
-  /** `copy` is `null` if no message is left. The checkpoint makes the deletions durable that the copy relies on. */
+  /**
+   * Replaces a damaged segment with its repaired copy, or drops it if `copy` is `null` because no message is
+   * left. A checkpoint first persists the topic deletions that the copy relies on. Returns false if the
+   * segment cannot be replaced now.
+   */
   #swap(
     segment: SealedSegment,
     copy: SealedSegment | null,
@@ -378,7 +396,8 @@ export class SegmentRepairs implements Repairs {
     return policy.atCheckpoint(async (mark) => {
       if (isHeld() || mark.segment <= number) return false;
       await writer.exclusive(async () => {
-        // The holes are durable first: after a crash, no message may be missing without a gap.
+        // Persist the lost ranges before replacing the file, so that after a crash every missing message is
+        // still reported as a gap.
         if (copy === null || lost.length > 0) await reclaimer.record(lost, copy === null ? [number] : []);
         if (lost.length > 0) catalog.suspects.miscounted.add(number);
         if (copy !== null) await catalog.replace([segment], copy);
@@ -387,7 +406,7 @@ export class SegmentRepairs implements Repairs {
     });
   }
 
-  /** Corrects the table for the segments that are repaired, and lets readers pass them. */
+  /** Recounts the topic table after segments were repaired, and allows reads of their positions again. */
   async #recount(): Promise<void> {
     const { catalog, table, recent, writer, reclaimer } = this.#parts;
     const { suspects } = catalog;
@@ -398,7 +417,7 @@ export class SegmentRepairs implements Repairs {
       try {
         await countMessages(catalog, counted);
       } catch (error) {
-        // Another segment has to be repaired first.
+        // Try again later: another damaged segment has to be repaired first.
         if (isDamage(error)) return;
         throw error;
       }

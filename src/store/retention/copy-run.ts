@@ -1,4 +1,7 @@
-/** Copies the live messages of neighbouring segments into one temporary segment: block by block as they are, or packed. */
+/**
+ * Copies the live messages of adjacent segments into one temporary segment, either block by block or with
+ * compression.
+ */
 
 import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
@@ -33,18 +36,27 @@ export interface CopyJob extends SegmentHeader {
   readonly directory: string;
   readonly lastPosition: number;
   readonly segments: readonly Source[];
-  /** Ids and floors alternate. The messages of any other topic are dead. */
+  /**
+   * Alternating topic ids and the positions up to which those topics are trimmed. Messages of topics that are
+   * not listed are not copied.
+   */
   readonly floors: Float64Array;
   readonly packSizes: PackSizes;
-  /** The topics of dead letters by their ids, and whose letters are erased. Only a packed copy can do that. */
+  /**
+   * The dead letters to erase. `topics` has the names of the dead-letter topics by id, and `deleted` the
+   * source topics whose letters lose their content. Requires a compressed copy.
+   */
   readonly letters?:
     | { readonly topics: ReadonlyMap<number, string>; readonly deleted: DeletedNames }
     | undefined;
-  /** In place of `letters`: by topic id, the position up to which a packed copy leaves out QoS 0 messages. */
+  /**
+   * The position up to which a compressed copy omits QoS 0 messages, by topic id. Ignored if `letters` is
+   * set.
+   */
   readonly qos0Through?: ReadonlyMap<number, number> | undefined;
 }
 
-/** The messages and payload bytes that a copy has left out above a topic's floor. */
+/** The untrimmed messages and payload bytes of one topic that a copy has omitted. */
 interface Removed {
   readonly messages: number;
   readonly bytes: number;
@@ -52,14 +64,17 @@ interface Removed {
 }
 
 export interface Copied {
-  /** `null` when nothing is left of the run. */
+  /** The new segment, or `null` if no message was left to copy. */
   readonly segment: Omit<SealedSegment, "marks"> | null;
   readonly topicIds: Uint32Array;
-  /** By topic id. */
+  /** The untrimmed messages and payload bytes that the copy omitted, by topic id. */
   readonly removed: ReadonlyMap<number, Removed>;
 }
 
-/** An error has the number of the `segment` that was being copied, if any. */
+/**
+ * Copies the live messages of the job's segments into one temporary segment. If copying a source segment
+ * fails, the error's `segment` property has its number.
+ */
 export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pace: Pace): Promise<Copied> {
   const catalog = new SegmentCatalog(job.directory, disk, new Suspects(null), scheduler, 0);
   const floors = new Map<number, number>();
@@ -70,7 +85,8 @@ export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pac
   const edit = editOf(job, removed);
   const copied = await writeCopy(catalog, job, async (copy) => {
     const packer = job.isPacked ? new Packer(copy, job.packSizes, scheduler, floorOf, edit) : null;
-    // A packer keeps no bytes that it is given, so one buffer serves all steps.
+    // When compressing, reuse one buffer for all reads, because the compressor keeps no reference to its
+    // input.
     const room = packer === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);
     for (const segment of job.segments) {
       await catalog
@@ -90,7 +106,10 @@ export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pac
   return { segment: copied, topicIds, removed };
 }
 
-/** The job's change to single messages, which adds what it removes to `removed`. */
+/**
+ * Returns the job's per-message transformation, if any: erasing dead letters or dropping QoS 0 messages. The
+ * transformation records what it removes in `removed`.
+ */
 function editOf({ letters, qos0Through }: CopyJob, removed: Map<number, Removed>): Edit | undefined {
   const note = ({ topic, payload, position }: StoredMessage, count: 0 | 1): void => {
     const { messages = 0, bytes = 0 } = removed.get(topic.id) ?? {};
@@ -133,7 +152,10 @@ function copyLiveBlocks(
   return copy.addGroup(firstPosition, live);
 }
 
-/** Reads only the groups in which the index shows a live message. With `room`, the next group may overwrite the last. */
+/**
+ * Yields the groups of a segment that contain a live message according to the index. If the buffer `room` is
+ * given, reading the next group may overwrite the previous group.
+ */
 export async function* liveGroups(
   scheduler: Scheduler,
   handle: SegmentHandle,
@@ -161,7 +183,10 @@ export async function* liveGroups(
   }
 }
 
-/** For each group, whether it has live and dead messages. A segment without dead ones needs no look at its rows. */
+/**
+ * Returns the `HAS_LIVE` and `HAS_DEAD` flags of each group. The index rows are read only if the segment has
+ * trimmed or deleted messages.
+ */
 async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: FloorOf): Promise<Uint8Array> {
   const kinds = new Uint8Array(index.groupCount);
   let hasDead = false;
@@ -174,7 +199,8 @@ async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: Fl
   await visitTopics(
     scheduler,
     index,
-    // Only a packed group is ever copied whole, so dead blocks of others need not be found.
+    // In an uncompressed segment, skip topics without live messages. `HAS_DEAD` matters only for compressed
+    // groups, which may be copied whole.
     (id) => index.isPacked || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),
     (id, blocks) => {
       const floor = floorOf(id);

@@ -1,4 +1,4 @@
-/** The temporary files that a rewrite or a repair puts in place of a segment. */
+/** Writes the temporary files with which a rewrite or a repair replaces a segment. */
 import { type DiskFile, SYNC_STEP_BYTES, unlessMissing, writeFully } from "../../../common/disk.js";
 import { encodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../messages/block.js";
 import { writeIndex } from "../messages/index-file.js";
@@ -8,10 +8,10 @@ import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from ".
 import { GrowingIndex } from "../messages/segment-index.js";
 import { indexBlock } from "../messages/segment-walk.js";
 
-/** Bytes gathered for one write. */
+/** The number of bytes that are buffered before each write. */
 const WRITE_BYTES = 1024 * 1024;
 
-/** Writes the temporary files of a segment durably. `null` when `fill` gives it no block. */
+/** Durably writes a segment and its index under temporary names. Returns `null` if `fill` adds no block. */
 export async function writeCopy(
   catalog: SegmentCatalog,
   header: SegmentHeader & { readonly lastPosition: number },
@@ -41,13 +41,14 @@ export async function removeCopy(catalog: SegmentCatalog, number: number): Promi
 }
 
 /**
- * The new segment. Each group is stretched over the dead positions after it, so that the groups follow each other without a hole. A
- * group's end is therefore known only when the next one begins.
+ * Writes a new segment file, group by group. Each group is extended over the positions of the removed
+ * messages after it, so that the groups stay contiguous. A group's end is therefore known only when the next
+ * group begins.
  */
 export class Copy {
   readonly index = new GrowingIndex();
   readonly basePosition: number;
-  /** Up to the open group. */
+  /** The size of the segment so far, excluding the group that is still being built. */
   bytes = SEGMENT_HEADER_BYTES;
   readonly #file: DiskFile;
   readonly #unwritten: Buffer[];
@@ -64,7 +65,10 @@ export class Copy {
     this.#unwritten = [encodeSegmentHeader(header)];
   }
 
-  /** Adds a block or a piece to the open group. With `opened`, a piece is not inflated for the index. */
+  /**
+   * Adds a block or a compressed piece to the current group. Passing the piece's content as `opened` avoids
+   * decompressing it for the index.
+   */
   add(block: Buffer, opened?: OpenPiece): void {
     indexBlock(scratch(block), 0, this.bytes + this.#groupBytes, this.index, opened);
     this.#blocks.push(block);
@@ -92,7 +96,7 @@ export class Copy {
     this.#groupBytes = GROUP_HEADER_BYTES;
   }
 
-  /** Writes the ended groups if they have more than `bytesMin`. */
+  /** Writes the completed groups to the file if more than `bytesMin` are buffered. */
   async flush(bytesMin = WRITE_BYTES): Promise<void> {
     if (this.bytes - this.#writtenBytes <= bytesMin) return;
     await writeFully(this.#file, [Buffer.concat(this.#unwritten.splice(0))], this.#writtenBytes);

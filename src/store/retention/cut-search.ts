@@ -1,9 +1,9 @@
 /**
- * Finds the position within a segment at which an eviction leaves its pool just full. A budget may be far
- * smaller than a segment.
+ * Finds the position within a segment up to which a pool of topics has to be evicted to reach its capacity.
+ * Evicting whole segments is too coarse, because a disk budget may be far smaller than a segment.
  *
- * The index does not say where in a block its messages lie, so the blocks are read. A search begins with the
- * oldest positions and goes only as far as it must, because a full pool is cut a little in every round.
+ * The index does not record the positions within a block, so the blocks are read. The search starts at the
+ * oldest position and reads only as far as necessary, because a full pool is trimmed a little in every round.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -14,22 +14,31 @@ import { sizeOf, type TopicState } from "../messages/topic-table.js";
 import { diskBytesOfPart, visitTopics } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
-/** A search first looks a little further than it would have to under even traffic. */
+/**
+ * The safety margin of the first search pass, as a multiple of the range that would suffice if traffic were
+ * even.
+ */
 const SPARE_FACTOR = 1.25;
 const SHARE_MIN = 1 / 1024;
 const WIDEN_FACTOR = 4;
 
 interface CutQuery {
   readonly segment: Segment;
-  /** These topics lose messages while their size is above the threshold. They have none in older segments. */
+  /**
+   * The topics to evict from, each while its size is above `threshold`. They have no messages in older
+   * segments.
+   */
   readonly topics: readonly TopicState[];
   readonly threshold: number;
   readonly excessBytes: number;
-  /** The bytes that the whole pool has in the segment. */
+  /** The disk usage in this segment of all topics that share the byte limit. */
   readonly bytes: number;
 }
 
-/** Completes the searches. Those in the same segment share their passes over its index. */
+/**
+ * Runs the searches for eviction positions to completion. Searches in the same segment share their passes
+ * over its index.
+ */
 export async function findCuts(catalog: SegmentCatalog, searches: readonly CutSearch[]): Promise<void> {
   for (const segment of new Set(searches.map(({ query }) => query.segment))) {
     const open = new Set(searches.filter(({ query }) => query.segment === segment));
@@ -66,11 +75,17 @@ async function collect(
 
 export class CutSearch {
   readonly query: CutQuery;
-  /** The highest position that frees no more than the excess. It frees nothing if the index is damaged. */
+  /**
+   * The result of the search: the highest position up to which eviction frees no more than the excess bytes.
+   * It stays at the start of the segment if the index is damaged.
+   */
   cut: number;
   readonly #scheduler: Scheduler;
   readonly #plan: TrimPlan;
-  /** A pass covers this share of the positions from the oldest message on, and ends at `#through`. */
+  /**
+   * The fraction of the segment's positions, from the oldest message on, that the current search pass covers.
+   * The pass ends at `#through`.
+   */
   #share: number;
   #through = 0;
   #positions: number[] = [];
@@ -84,7 +99,7 @@ export class CutSearch {
     this.#share = Math.max(SHARE_MIN, (SPARE_FACTOR * query.excessBytes) / query.bytes);
   }
 
-  /** Begins a pass, and calls `want` with each topic that has to be added. */
+  /** Starts a search pass, and calls `want` for each topic whose blocks must be passed to `add`. */
   async begin(want: (state: TopicState) => void): Promise<void> {
     const { segment, topics } = this.query;
     let first = segment.lastPosition;
@@ -99,7 +114,10 @@ export class CutSearch {
     });
   }
 
-  /** Notes the messages that a topic may lose. A block that cannot be read counts as one message. */
+  /**
+   * Records the position and disk usage of each message that may be evicted from a topic. An unreadable block
+   * counts as one message.
+   */
   async add(
     state: TopicState,
     blocks: readonly BlockEntry[],
@@ -126,7 +144,10 @@ export class CutSearch {
     }
   }
 
-  /** Sets `cut` and returns true, unless the cut lies further on and needs another pass. */
+  /**
+   * Ends a search pass. Sets `cut` and returns true if the pass reached the eviction position. Otherwise
+   * widens the range for another pass and returns false.
+   */
   async finishOrWiden(): Promise<boolean> {
     const { excessBytes } = this.query;
     let high = this.#through;

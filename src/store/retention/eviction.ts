@@ -1,8 +1,9 @@
 /**
- * Plans the eviction from pools of topics that exceed their capacity. docs/retention.md states the rule.
+ * Plans eviction from pools of topics that exceed their capacity. docs/retention.md states the rule.
  *
- * Bytes on disk decide how much is evicted. The topics' uncompressed sizes decide from whom, because those
- * are in memory. Sizes within a factor of two count as equal, so a uniform fleet loses whole segments.
+ * Disk usage determines how much is evicted. The topics' uncompressed sizes determine which topics lose
+ * messages, because those sizes are available in memory. Sizes within a factor of two count as equal, so a
+ * fleet of similar devices loses whole segments.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
@@ -11,22 +12,31 @@ import { CutSearch, findCuts } from "./cut-search.js";
 import type { Usage } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
-/** The newest segments are exempt up to this part of a pool, so that slow subscribers can catch up. */
+/**
+ * The newest segments are exempt from eviction up to this fraction of the capacity, so that slow subscribers
+ * can catch up.
+ */
 const EXEMPT_SHARE = 1 / 8;
 
 /** Topics that compete for the same bytes on disk. */
 export interface Pool {
   readonly capacity: number;
-  /** The bytes of a segment that count against the capacity. */
+  /** Returns the bytes of a segment that count against the pool's capacity. */
   readonly bytesIn: (usage: Usage) => number;
-  /** Eviction either stops as soon as the pool is just full, or continues to the end of a segment. */
+  /**
+   * The granularity of eviction: it stops at the message at which the pool reaches its capacity, or continues
+   * to the end of the segment.
+   */
   readonly stopsAt: "message" | "segment";
 }
 
-/** Oldest first. */
+/** The disk usage of each segment, oldest segment first. */
 type Usages = ReadonlyMap<Segment, Usage>;
 
-/** Extends the plan until each pool fits. The pools advance together, to share the reads of indexes. */
+/**
+ * Adds evictions to the trim plan until each pool of topics fits its capacity. The pools are processed
+ * together, so that they share index reads.
+ */
 export async function evict(
   catalog: SegmentCatalog,
   plan: TrimPlan,
@@ -44,17 +54,23 @@ export async function evict(
     const searches = [...steps.values()].flatMap(({ search }) => search ?? []);
     await findCuts(catalog, searches);
     await takeSteps(scheduler, plan, steps.values());
-    // A cut within a segment has left its pool just full.
+    // Continue only with the pools that were evicted to the end of a segment. A pool that stopped within a
+    // segment has reached its capacity.
     evictions = [...steps].filter(([, step]) => cutOf(step) === step.end).map(([eviction]) => eviction);
     if (evictions.length > 0) usages = await plan.usages();
   }
 }
 
-/** Trims topics up to a position, each for as long as its size is above the threshold. */
+/**
+ * One eviction step, which trims topics up to a position, each for as long as its size is above `threshold`.
+ */
 interface Step {
   readonly topics: readonly TopicState[];
   readonly threshold: number;
-  /** The last position of a segment. A search may choose a lower one. */
+  /**
+   * The position up to which the step trims, which is the end of a segment. `search` may choose a lower
+   * position.
+   */
   readonly end: number;
   readonly search?: CutSearch;
 }
@@ -78,7 +94,7 @@ async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<S
   });
 }
 
-/** The progress of one pool in one round. */
+/** Tracks the eviction from one pool of topics during one retention round. */
 class Eviction {
   readonly #scheduler: Scheduler;
   readonly #plan: TrimPlan;
@@ -88,7 +104,10 @@ class Eviction {
   /** The topics that cannot be trimmed further until a file is repaired. */
   readonly #blocked = new Set<TopicState>();
   #threshold = 0;
-  /** The topics above the threshold, and the position through which the previous step trimmed them. */
+  /**
+   * The topics whose size is above the eviction threshold. `#trimmedThrough` is the position up to which the
+   * previous step trimmed them.
+   */
   #largest: readonly TopicState[] = [];
   #trimmedThrough = 0;
 
@@ -106,7 +125,10 @@ class Eviction {
     this.#exemptAbove = exemptAbove(pool, usages);
   }
 
-  /** Returns `null` when the pool fits, or has nothing more to evict. */
+  /**
+   * Plans the next eviction step. Returns `null` if the pool fits its capacity or nothing more can be
+   * evicted.
+   */
   async nextStep(usages: Usages): Promise<Step | null> {
     const { capacity, bytesIn, stopsAt } = this.#pool;
     let usedBytes = 0;
@@ -137,7 +159,10 @@ class Eviction {
     return step;
   }
 
-  /** Keeps those of the topics that have more to lose, and returns the position of their oldest message. */
+  /**
+   * Stores in `#largest` the topics that are above the size threshold and can still be trimmed. Returns the
+   * position of their oldest message.
+   */
   async #selectLargest(topics: readonly TopicState[]): Promise<number> {
     const largest: TopicState[] = [];
     let oldest = Number.POSITIVE_INFINITY;
@@ -168,7 +193,10 @@ class Eviction {
     return first > 0 && first <= this.#exemptAbove && !this.#blocked.has(state);
   }
 
-  /** The part of the pool that only damage keeps. It counts as freed, so that no other topic pays for it. */
+  /**
+   * Returns the fraction of the pool that would be evicted if no file were damaged. It counts as freed, so
+   * that other topics are not evicted in its place.
+   */
   async #blockedShare(): Promise<number> {
     if (this.#blocked.size === 0) return 0;
     let total = 0;
@@ -182,7 +210,7 @@ class Eviction {
   }
 }
 
-/** The position above which the pool's messages are exempt. */
+/** Returns the position above which the pool's messages are exempt from eviction. */
 function exemptAbove({ capacity, bytesIn }: Pool, usages: Usages): number {
   let bytes = 0;
   for (const [segment, usage] of [...usages].reverse()) {

@@ -1,4 +1,7 @@
-/** Chooses the held messages that go when sessions, shares and consumers together hold too much. */
+/**
+ * Chooses which held messages to drop when they exceed their byte limit. A message is held if it is beyond
+ * retention but a session, shared subscription or consumer still needs it.
+ */
 import type { HeldTable, RetentionPolicy } from "../message-store.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
@@ -6,11 +9,14 @@ import type { TopicState, TopicTable } from "../messages/topic-table.js";
 import type { Qos0Scans, ScanRange } from "./qos0-scan.js";
 import { visitTopics } from "./segment-usage.js";
 
-/** A span is one segment, or several where the table would else be too large. */
+/**
+ * Limits on the size of a `HeldTable`. Each of its columns (spans) covers one segment, or several if the
+ * table would otherwise be too large.
+ */
 const CELLS_MAX = 1_000_000;
 const SPANS_MIN = 8;
 const SPANS_MAX = 128;
-/** Keeps a rank and its span together within a safe integer. */
+/** The highest rank, chosen so that a sort key made of a rank and a span index is a safe integer. */
 const RANK_MAX = 2 ** 44;
 
 interface HeldParts {
@@ -19,35 +25,49 @@ interface HeldParts {
   readonly qos0Scans: Qos0Scans;
 }
 
-/** The positions of a topic that only a hold keeps. */
+/**
+ * A range of a topic's positions that is beyond retention, and is kept only because a session or consumer
+ * needs it.
+ */
 export interface HeldRange {
   readonly state: TopicState;
   readonly above: number;
   readonly through: number;
   /** A rewrite may remove the QoS 0 messages up to this position. */
   readonly qos0Through: number;
-  /** All its messages are known to have QoS 0. */
+  /** Whether all messages in the range are known to have QoS 0. */
   readonly isQos0: boolean;
 }
 
 export interface HeldExcess {
   readonly ranges: readonly HeldRange[];
-  /** Oldest first, each with the bytes that it would free without holds. */
+  /**
+   * The segments with messages kept for sessions or consumers, oldest first, each with the bytes that
+   * dropping those messages would free.
+   */
   readonly segments: readonly { readonly segment: Segment; readonly bytes: number }[];
   readonly excessBytes: number;
 }
 
 interface Measured {
   readonly table: HeldTable;
-  /** For each span, the bytes of disk that one byte of the table frees, with headers and dead bytes. */
+  /**
+   * For each span of the table, the disk bytes freed per byte in the table. The factor accounts for headers
+   * and already removed messages.
+   */
   readonly worths: readonly number[];
-  /** By segment number, the bytes of QoS 0 messages that no reader needs. The table leaves them out. */
+  /**
+   * The bytes of QoS 0 messages that no reader needs, by segment number. They are not included in `table`.
+   */
   readonly qos0Bytes: ReadonlyMap<number, number>;
-  /** The excess without those messages. */
+  /** The bytes that are still over the limit once the unneeded QoS 0 messages are removed. */
   readonly excessBytes: number;
 }
 
-/** `cuts` has by topic id the position up to which held messages go. Unneeded QoS 0 messages go first. */
+/**
+ * Decides which messages kept for sessions and consumers to drop, removing unneeded QoS 0 messages first. The
+ * result's `cuts` maps a topic id to the position up to which its messages are dropped.
+ */
 export async function cutsOfHeld(
   parts: HeldParts,
   excess: HeldExcess,
@@ -77,7 +97,7 @@ async function cutsByRank(
         freed += (bytes[cell] ?? 0) * (worths[cell % spans] ?? 0);
     return Math.round(freed);
   };
-  // Bisection finds the last cell that has to go, and unlike a sort it can pause.
+  // Find the last table cell to drop by binary search, which unlike a sort can yield to the event loop.
   let low = 0;
   let high = (RANK_MAX + 1) * spans;
   while (low < high) {
@@ -133,7 +153,10 @@ async function measure(parts: HeldParts, { ranges, segments, excessBytes }: Held
   return { table, worths, qos0Bytes, excessBytes: excessBytes - Math.ceil(freedBytes) };
 }
 
-/** Passes the held bytes that readers need to `addNeeded`, and returns the sum of the other held bytes. */
+/**
+ * Measures a segment's messages that are kept beyond retention. Passes the bytes that readers need to
+ * `addNeeded`, and returns the bytes of the QoS 0 messages that no reader needs.
+ */
 async function measureSegment(
   { catalog, table, qos0Scans }: HeldParts,
   segment: Segment,

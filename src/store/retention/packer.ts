@@ -1,4 +1,6 @@
-/** Gathers the messages of many groups, and writes them to a copy as one packed group (piece.ts). */
+/**
+ * Collects the messages of many groups, and writes them to a new segment as one compressed group (piece.ts).
+ */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import {
@@ -32,43 +34,71 @@ const KIB = 1024;
 
 export interface PackSizes {
   /**
-   * The memory of a group's messages. A reader of one topic inflates a piece in each group, and so wants few groups. A reader of all
-   * topics inflates a whole group at once, and so wants small ones.
+   * The limit on the decompressed size of a group. It is a trade-off: a reader of one topic decompresses a
+   * piece per group and benefits from few groups, while a reader of all topics decompresses a whole group at
+   * once and benefits from small groups.
    */
   readonly groupBytesMax: number;
-  /** A piece ends with the first topic that ends beyond this. Smaller pieces compress less well. */
+  /**
+   * The target size of a piece, the unit of compression. A piece ends at the first topic boundary after this
+   * many uncompressed bytes. Smaller pieces compress less well.
+   */
   readonly pieceBytes: number;
 }
 
 export const PACK_SIZES: PackSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
-/** From this part of its limit on, a group ends once its topics have a third of a piece each. */
+/**
+ * The minimum size of a compressed group, as a fraction of `groupBytesMax`. Above it, the group ends once its
+ * topics average a third of a piece each.
+ */
 const GROUP_SHARE_MIN = 1 / 16;
 const TOPICS_PER_PIECE = 3;
-/** A piece ends within a topic before it is this many times its usual size. */
+/**
+ * The maximum size of a piece, as a multiple of `pieceBytes`. At this size, a piece ends even in the middle
+ * of a topic.
+ */
 const PIECE_GROWTH_MAX = 2;
-/** A reader steps over the messages that come before its own in a piece. */
+/**
+ * The maximum number of messages in a compressed piece. It bounds how many a reader has to skip to reach its
+ * topic.
+ */
 const PIECE_MESSAGES_MAX = 512;
-/** The least that a message adds to the heads of its piece. */
+/**
+ * The minimum metadata per message in a piece: one byte each for the position, the time and the record
+ * length.
+ */
 const HEAD_BYTES_MIN = 3;
 const SAMPLES = 8;
 
-/** The sound blocks or pieces of one group, by where each begins in `from`. */
+/**
+ * A group of messages to copy. `blocks` has the offsets in `from` of its verified blocks or compressed
+ * pieces.
+ */
 export interface SourceGroup {
   readonly firstPosition: number;
   readonly from: Scratch;
   readonly blocks: readonly number[];
-  /** It is as it was written, and none of its messages is dead. */
+  /**
+   * Whether the group can be copied unchanged: it is as it was written, and none of its messages is trimmed
+   * or deleted.
+   */
   readonly isWhole: boolean;
 }
 
-/** Changes the messages of these topics, whose names it has by their ids. */
+/**
+ * A transformation of messages while they are copied. `topics` maps the ids of the affected topics to their
+ * names.
+ */
 export interface Edit {
   readonly topics: ReadonlyMap<number, string>;
-  /** Returns `null` to leave the message out. */
+  /** Returns the message to write in place of `message`, or `null` to omit it. */
   of(message: StoredMessage): StoredMessage | null;
 }
 
-/** False for large payloads that do not compress, such as pictures: packing would write them once more and gain nothing. */
+/**
+ * Estimates from samples whether compressing a segment saves space. Returns false for large incompressible
+ * payloads such as images, which would be rewritten for no gain.
+ */
 export async function isWorthPacking(segment: SealedSegment, handle: SegmentHandle): Promise<boolean> {
   const bodyBytes = diskBytes(segment) - handle.index.blockCount * (BLOCK_HEADER_BYTES + ROW_BYTES);
   if (bodyBytes < diskBytes(segment) * DEFLATED_SHARE_MAX) return true;
@@ -93,7 +123,10 @@ export class Packer {
   #topicIds = new Set<number>();
   #content = Buffer.alloc(0);
 
-  /** Messages up to their topic's floor are left out. */
+  /**
+   * Creates a compressor that writes to `copy`. It omits each topic's messages up to the position that
+   * `floorOf` returns.
+   */
   constructor(
     copy: Copy,
     sizes: PackSizes,
@@ -109,7 +142,10 @@ export class Packer {
     this.#records = new RecordTable(copy.basePosition, 0, 0);
   }
 
-  /** Takes the groups in the order of their positions, and copies what it keeps of them. */
+  /**
+   * Adds a source group. Groups must be added in position order. The data is copied, so the caller may reuse
+   * its buffer.
+   */
   async add(group: SourceGroup): Promise<void> {
     const { from, blocks } = group;
     const { groupBytesMax, pieceBytes } = this.#sizes;
@@ -125,7 +161,7 @@ export class Packer {
     if (isDense && this.#gatheredBytes >= bytesMin) await this.finish();
   }
 
-  /** Writes the gathered messages as a group. */
+  /** Compresses the collected messages and writes them as one group. */
   async finish(): Promise<void> {
     const records = this.#records;
     const scheduler = this.#scheduler;
@@ -151,7 +187,7 @@ export class Packer {
     return this.#records.recordBytes + this.#records.count * TABLE_ROW_BYTES;
   }
 
-  /** Copies a packed group as it is, so that merging files compresses nothing again. */
+  /** Copies an already compressed group unchanged, so that merging files does not recompress it. */
   async #keep({ firstPosition, from, blocks }: SourceGroup): Promise<void> {
     await this.finish();
     this.#copy.endGroup(firstPosition - 1);
@@ -185,7 +221,10 @@ export class Packer {
     this.#topicIds.add(message.topic.id);
   };
 
-  /** Adds one piece of times, and gives the place in `rows` at which the next begins. */
+  /**
+   * Writes one `TIME_PIECE` for the rows from index `start` on, and returns the index at which the next piece
+   * starts.
+   */
   #addTimes(rows: Uint32Array, start: number): number {
     const records = this.#records;
     const { pieceBytes } = this.#sizes;
@@ -217,7 +256,7 @@ export class Packer {
     return next;
   }
 
-  /** How many of these rows go into the next piece. */
+  /** Returns how many of the leading rows fit into the next compressed piece. */
   #rowsOfPiece(rows: Uint32Array): number {
     const records = this.#records;
     const { pieceBytes } = this.#sizes;
@@ -280,7 +319,10 @@ export class Packer {
     this.#copy.add(piece, { position: firstPosition, timestampMs: firstTimestampMs, content });
   }
 
-  /** A block has one topic, contiguous offsets and no step back in time. */
+  /**
+   * Returns the index in `rows` at which the block that begins at `start` ends. A block has one topic,
+   * contiguous offsets and non-decreasing timestamps.
+   */
   #endOfBlock(rows: Uint32Array, start: number): number {
     const records = this.#records;
     for (let end = start + 1; end < rows.length; end += 1) {
@@ -301,7 +343,10 @@ export class Packer {
   }
 }
 
-/** The memory that the messages of a piece take in a table; 0 for times and for a block that is not packed. */
+/**
+ * Returns the memory that a compressed piece's messages need in a `RecordTable`, or 0 for a `TIME_PIECE` or
+ * an uncompressed block.
+ */
 function packedBytesOf(from: Scratch, at: number): number {
   if (from.view.getUint32(at + 8, true) !== MESSAGE_PIECE) return 0;
   return contentBytesOf(from, at) + from.view.getUint32(at + 12, true) * TABLE_ROW_BYTES;

@@ -1,4 +1,7 @@
-/** Surveys a few topics as if the store had no others, at a cost that depends only on those topics. */
+/**
+ * Does a retention dry run for a few topics as if the store had no others, so that the cost depends only on
+ * those topics.
+ */
 import type { RetentionLimits, Survey } from "../message-store.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import type { Segment } from "../messages/segment-catalog.js";
@@ -12,13 +15,17 @@ class PartialUsage extends SegmentUsage {
   }
 }
 
-/** No message may be written meanwhile. */
+/**
+ * Does a retention dry run on the given topics for each set of limits. No message may be written to disk
+ * while it runs.
+ */
 export async function surveyTopics(
   { catalog, table: whole, recent, qos0Scans }: Segments & { readonly recent: RecentMessages },
   topicIds: readonly number[],
   all: readonly RetentionLimits[],
 ): Promise<Survey[]> {
-  // A round assigns accounts to its topics. It gets copies, so that the store's measurements stay valid.
+  // Work on copies of the topic states. A round changes their `account`, which would invalidate the store's
+  // cached disk usage.
   const table = new TopicTable((id) => whole.get(id)?.ref, 0);
   await catalog.scheduler.each(topicIds, (id) => {
     const copy = table.found(id);

@@ -1,6 +1,7 @@
 /**
- * Measures the QoS 0 messages among held ones by reading their segments. A topic's floor cannot remove those
- * that follow a held message, so they take a rewrite. This runs only when the backlogs exceed their limit.
+ * Reads segments to measure the QoS 0 messages among those kept for sessions. Trimming cannot remove a QoS 0
+ * message that follows a needed message, so that requires a rewrite. The scan runs only when the sessions'
+ * backlogs exceed their limit.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
@@ -10,11 +11,20 @@ import type { Segment, SegmentHandle } from "../messages/segment-catalog.js";
 import { sizeOf } from "../messages/topic-table.js";
 import { liveGroups } from "./copy-run.js";
 
-/** No message is written during a scan, so a round reads about this much and leaves the rest to the next. */
+/**
+ * The approximate number of bytes scanned per retention round. Writes are paused during a scan, so the rest
+ * is left to the next round.
+ */
 const ROUND_BYTES = 128 * 1024 * 1024;
-/** A segment is scanned again when the bytes in question have changed by this part. */
+/**
+ * A cached scan result is reused until the bytes to measure in the segment have changed by more than this
+ * fraction.
+ */
 const CHANGE_MAX = 1 / 8;
-/** Topics with a smaller part of a scan get their common average, which bounds the memory of a result. */
+/**
+ * The fraction of the scanned bytes that a topic needs to get its own QoS 0 ratio. Smaller topics share one
+ * average, which bounds the memory of a result.
+ */
 const OWN_RESULT_MIN = 1 / 1024;
 
 /** The messages of one topic in a segment that no reader needs if they have QoS 0. */
@@ -24,7 +34,7 @@ export interface ScanRange {
   readonly diskBytes: number;
 }
 
-/** Gives the part of a topic's range that has QoS 0, from 0 to 1. */
+/** Returns the fraction of a topic's scanned bytes that belongs to QoS 0 messages, from 0 to 1. */
 type Qos0Ratio = (topicId: number) => number;
 
 interface Sizes {
@@ -33,7 +43,7 @@ interface Sizes {
 }
 
 export class Qos0Scans {
-  /** Whether this round has left a segment to the next. */
+  /** Whether this round reached its scan limit and left a segment to the next round. */
   isUnfinished = false;
   readonly #scheduler: Scheduler;
   readonly #results = new WeakMap<Segment, { readonly diskBytes: number; readonly ratioOf: Qos0Ratio }>();
@@ -44,14 +54,20 @@ export class Qos0Scans {
     this.#scheduler = scheduler;
   }
 
-  /** Doubles the allowance after an unfinished round, so that the scans catch up with any traffic. */
+  /**
+   * Resets the scan limit for a new round. The limit doubles after an unfinished round, so that the scans
+   * catch up with any rate of traffic.
+   */
   beginRound(): void {
     this.#roundBytes = this.isUnfinished ? 2 * this.#roundBytes : ROUND_BYTES;
     this.#readBytes = 0;
     this.isUnfinished = false;
   }
 
-  /** `ranges` are by topic id. Returns `null` if there are none, or if the segment has to wait. */
+  /**
+   * Measures the QoS 0 ratio of each topic's range in a segment. `ranges` is keyed by topic id. Returns
+   * `null` if it is empty, or if this round's scan limit has been reached.
+   */
   async measure(
     segment: Segment,
     handle: SegmentHandle,
@@ -62,7 +78,8 @@ export class Qos0Scans {
     for (const range of ranges.values()) diskBytes += range.diskBytes;
     const known = this.#results.get(segment);
     if (known !== undefined && Math.abs(diskBytes - known.diskBytes) <= known.diskBytes * CHANGE_MAX) {
-      // Bytes that were added since the scan count as QoS 0, so that they evict nothing before they are read.
+      // Count the bytes added since the scan as QoS 0, so that they cause no eviction before they have been
+      // scanned.
       const scanned = Math.min(1, known.diskBytes / diskBytes);
       return (topicId) => 1 - scanned * (1 - known.ratioOf(topicId));
     }

@@ -36,12 +36,12 @@ export interface ReclaimerParts
 export class Reclaimer {
   kept: KeptTrims;
   held = NO_BYTES;
-  /** Whether a round should come before its time. */
+  /** Whether there is disk space to reclaim, so that the next retention round should run early. */
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
   #isSparseKnown = false;
   #lastRewrite: RewriteRound | null = null;
-  /** Passed from a round of retention to the rewrite that follows it. */
+  /** The removable QoS 0 messages that the last retention round found, for the rewrite that follows it. */
   #unneededQos0: UnneededQos0 | null = null;
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
@@ -61,7 +61,8 @@ export class Reclaimer {
   }
 
   forget(topicId: number): void {
-    // Counting first: a message that is counted later would bring the topic back.
+    // Count the pending messages first, because counting one later would create the deleted topic's state
+    // again.
     const { table, usage } = this.#counted();
     const state = table.get(topicId);
     if (state === undefined) return;
@@ -70,12 +71,15 @@ export class Reclaimer {
     table.forget(topicId);
   }
 
-  /** Asks for the holds between two turns of the writer, so that messages are written while the answer is pending. */
+  /**
+   * Runs one retention round. The writer is paused while the round is planned and applied, but keeps writing
+   * in between while `policy.holds` is pending.
+   */
   async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const { writer } = this.#parts;
     this.#isSparseKnown = policy.isSparseKnown === true;
     const round = new RetentionRound(this.#parts, policy);
-    // A snapshot may reopen the store at any wait.
+    // Check `isClosed` after every await, because installing a snapshot may reopen the store at any time.
     if (writer.isClosed) return NOTHING_LOST;
     const wouldGo = await this.#unlessDamaged(null, async () => {
       if (writer.isClosed) return null;
@@ -152,7 +156,7 @@ export class Reclaimer {
     const round = new RewriteRound(this.#parts, policy, null);
     try {
       await writer.exclusive(async () => undefined);
-      // Memory would give the letters as they were.
+      // Evict the in-memory messages, whose dead letters still have the payloads that are being erased.
       if (erasure.deleted.size > 0) recent.evict(Math.min(erasure.through, writer.writtenThrough), 0);
       return await round.erase(erasure);
     } catch (error) {
@@ -162,25 +166,31 @@ export class Reclaimer {
     }
   }
 
-  /** Writes a new trims file, with these holes and without these segments. To be called within `SegmentWriter.exclusive`. */
+  /**
+   * Writes a new trims file that also records these lost ranges and dropped segments. Must be called within
+   * `SegmentWriter.exclusive`.
+   */
   async record(lost: readonly Hole[], dropped: readonly number[]): Promise<void> {
     const needless = await this.#persist(new Map(), new Set(dropped), lost);
     if (dropped.length > 0) this.#parts.catalog.drop(new Set(dropped));
     this.#parts.remove(needless);
   }
 
-  /** A repair has changed which messages the table knows of. */
+  /** Invalidates the cached disk usage after a repair has changed the topics' message counts. */
   recounted(): void {
     this.#parts.usage.outdateAll();
   }
 
-  /** Takes a turn of the writer. A round passes over damaged files. If one fails it all the same, it has changed nothing yet. */
+  /**
+   * Runs `work` with the writer paused, and returns `otherwise` if it fails on a damaged file. Retention
+   * normally skips damaged files, and a round that fails on one has changed nothing yet.
+   */
   #unlessDamaged<T>(otherwise: T, work: () => Promise<T>): Promise<T> {
     const { writer, catalog } = this.#parts;
     return writer.exclusive(async () => (await catalog.suspects.unlessDamaged(work())) ?? otherwise);
   }
 
-  /** The parts with every appended message counted. */
+  /** Counts all appended messages into the topic table, and returns the store's components. */
   #counted(): ReclaimerParts & RewriteParts {
     const { table, recent } = this.#parts;
     table.countThrough(recent, recent.lastPosition);
@@ -195,7 +205,8 @@ export class Reclaimer {
     const { plan } = round;
     await round.leaveOutChanged();
     const drops = await round.drops();
-    // The table does not know whether their messages are still needed.
+    // Keep the damaged segments that were miscounted, because the topic table cannot tell whether their
+    // messages are still needed.
     for (const number of catalog.suspects.miscounted) drops.delete(number);
     if (catalog.active !== null && drops.has(catalog.active.number)) await writer.seal();
     const needless = drops.size + plan.moved().size > 0 ? await this.#persist(plan.trims, drops) : [];
@@ -209,7 +220,10 @@ export class Reclaimer {
     if (!isByTopicOnly) onMeasured?.(round.rules);
   }
 
-  /** Makes the trims durable before any message is hidden or removed. Returns the files that become needless. */
+  /**
+   * Durably writes a new trims file, which must happen before any message is hidden or removed. Returns the
+   * paths of the files that can now be deleted.
+   */
   async #persist(
     moved: ReadonlyMap<number, TopicTrim>,
     dropped: ReadonlySet<number>,
@@ -248,7 +262,8 @@ export class Reclaimer {
       table.setFloor(state, trim.floor, qos0Trimmed.has(topicId));
       if (state.messages > 0 && trim.firstPosition === 0) unwritten.add(topicId);
     }
-    // Some topics keep only messages appended since the round began, which are not written yet.
+    // Look in memory for the oldest message of the topics whose remaining messages were all appended during
+    // the round and are not written yet.
     for (let at = writer.writtenThrough + 1; at <= recent.lastPosition && unwritten.size > 0; at += 1) {
       const { topic, position, timestampMs } = recent.peek(at);
       const state = unwritten.delete(topic.id) ? table.get(topic.id) : undefined;

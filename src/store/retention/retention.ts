@@ -1,6 +1,7 @@
 /**
- * Decides one round of retention. `propose` applies each topic's limits, the budgets of rules and the node's limit on bytes; `spare`
- * takes back the part that sessions and shares need. No message may be written while either runs.
+ * Plans one round of retention. `propose` applies each topic's limits, the rules' disk budgets and the node's
+ * byte limit. `spare` then exempts the messages that sessions and shared subscriptions still need. No message
+ * may be written while either runs.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
@@ -39,9 +40,9 @@ export interface Segments {
 
 /** The QoS 0 messages that are past their retention, and that only a rewrite can remove. */
 export interface UnneededQos0 {
-  /** By topic id, their highest position. */
+  /** The position up to which QoS 0 messages may be removed, by topic id. */
   readonly through: ReadonlyMap<number, number>;
-  /** By segment number, an estimate of their bytes on disk. */
+  /** The estimated disk usage of the removable QoS 0 messages, by segment number. */
   readonly bytes: ReadonlyMap<number, number>;
 }
 
@@ -49,19 +50,28 @@ export class RetentionRound implements RetentionOutcome {
   plan: TrimPlan;
   readonly lost = new Map<number, number>();
   lostMessages = 0;
-  /** The topics that are trimmed past a session's cursor, but only by QoS 0 messages. */
+  /**
+   * The ids of the topics that are trimmed beyond a session's cursor, but where the session loses only QoS 0
+   * messages.
+   */
   readonly qos0Trimmed = new Set<number>();
-  /** Set when the backlogs exceed their limit. */
+  /**
+   * The QoS 0 messages for the next rewrite to remove. Set only when the sessions' backlogs exceed their byte
+   * limit.
+   */
   unneededQos0: UnneededQos0 | null = null;
   readonly #qos0Through = new Map<number, number>();
-  /** Bytes on disk that stay only for sessions and shares. */
+  /** The disk bytes kept only for sessions and shared subscriptions, by retention tier. */
   readonly held = { ordinary: 0, protected: 0, budgeted: 0 };
-  /** See `Survey.rules`. */
+  /** The statistics of each retention rule, by topic filter. See `Survey.rules`. */
   readonly rules = new Map<string, RuleFigures>();
   readonly #segments: Segments;
   readonly #policy: RetentionPolicy;
   readonly #scheduler: Scheduler;
-  /** By topic id, the part of the proposal that the topic's own limits remove. */
+  /**
+   * The messages and bytes that each topic's own limits remove, by topic id. Eviction for disk space is not
+   * included.
+   */
   #due: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }> = new Map();
 
   constructor(segments: Segments, policy: RetentionPolicy) {
@@ -71,7 +81,10 @@ export class RetentionRound implements RetentionOutcome {
     this.plan = new TrimPlan(segments.catalog, segments.usage);
   }
 
-  /** Plans as if nothing were held. `forget` is called for each deleted topic. */
+  /**
+   * Plans what retention would trim if no session or consumer needed any message. Calls `forget` for each
+   * deleted topic.
+   */
   async propose(forget: (topicId: number) => void): Promise<void> {
     const hasRules = await this.#applyTopicLimits(forget);
     if (this.#policy.isByTopicOnly) return;
@@ -80,7 +93,7 @@ export class RetentionRound implements RetentionOutcome {
     if (hasRules) await this.#measureRules();
   }
 
-  /** Takes the topics out of the plan whose rules have changed since it was made. */
+  /** Removes from the plan the topics whose retention rule has changed since the plan was made. */
   async leaveOutChanged(): Promise<void> {
     const { ruleNow } = this.#policy;
     if (ruleNow === undefined) return;
@@ -93,7 +106,10 @@ export class RetentionRound implements RetentionOutcome {
     }
   }
 
-  /** Replaces the proposal with a plan that never goes beyond it, and keeps held messages up to `heldBytesMax`. */
+  /**
+   * Revises the plan from `propose` to keep the messages that sessions and consumers still need, up to
+   * `heldBytesMax`. The new plan never trims more than the proposed plan.
+   */
   async spare(holdAbove: HoldAbove): Promise<void> {
     const { catalog, usage } = this.#segments;
     const proposal = this.plan;
@@ -136,15 +152,19 @@ export class RetentionRound implements RetentionOutcome {
     await this.#countHeld(proposal);
   }
 
-  /** The position up to which the topic's stored messages above `after` are known to have QoS 0. */
+  /** Returns the position up to which the topic's stored messages above `after` are known to have QoS 0. */
   #endOfQos0(state: TopicState, after: number): number {
     const { catalog, table } = this.#segments;
-    // A file that has lost its index may have older messages than the table knows.
+    // Do not trust `firstPosition` while a damaged file has no index, because that file may contain older
+    // messages of the topic.
     const emptyThrough = catalog.suspects.unlisted.length > 0 ? state.floor : state.firstPosition - 1;
     return table.qos0.endOfRun(state, Math.max(after, emptyThrough));
   }
 
-  /** The part of the plan that is within the topics' own limits. */
+  /**
+   * Returns the planned removals of messages that are still within their topics' own limits, and are evicted
+   * only for disk space.
+   */
   early(): EarlyRemoval[] {
     const removals: EarlyRemoval[] = [];
     for (const [id, { state, messages, bytes }] of this.plan.trims) {
@@ -160,7 +180,10 @@ export class RetentionRound implements RetentionOutcome {
     return removals;
   }
 
-  /** Numbers of the segments in which the plan leaves nothing. The active one may be among them. */
+  /**
+   * Returns the numbers of the segments in which the plan leaves no message. They may include the active
+   * segment.
+   */
   async drops(): Promise<Set<number>> {
     const drops = new Set<number>();
     const { catalog } = this.#segments;
@@ -172,8 +195,9 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * A portion goes when it is wholly too old, or when the topic still reaches its bytes or its count without it. Returns whether any
-   * topic has a rule.
+   * Plans the trims for each topic's own limits. A portion of messages is trimmed if all of it is too old, or
+   * if the topic still reaches its byte or message limit without it. Returns whether any topic has a
+   * retention rule.
    */
   async #applyTopicLimits(forget: (topicId: number) => void): Promise<boolean> {
     const { table, usage } = this.#segments;
@@ -198,7 +222,8 @@ export class RetentionRound implements RetentionOutcome {
     }
     usage.outdateFrom(changedFrom);
     const goes: Goes = (portion, { state, bytes, messages }) => {
-      // Asked again instead of kept: a round may cover every topic, and must fit into the heap.
+      // Look the limits up again instead of caching them: a round may cover every topic, and must fit into
+      // the heap.
       const limits = this.#policy.topic(state.ref.id);
       if (limits === null) return false;
       return (
@@ -207,14 +232,19 @@ export class RetentionRound implements RetentionOutcome {
         state.messages - messages - portion.messages >= (limits.last ?? Number.POSITIVE_INFINITY)
       );
     };
-    // Apart, because the large topics usually begin in the newest segments, and need no look at the many older ones.
+    // Process old and oversized topics separately. Oversized topics usually begin in the newest segments, and
+    // need not be looked up in the many older segments.
     for (const states of [old, large]) await this.plan.advance(states, goes);
-    // A later `advance` replaces a topic's trim, and leaves this one as it is.
+    // A shallow copy suffices, because a later `advance` replaces a topic's trim object instead of modifying
+    // it.
     this.#due = new Map(this.plan.trims);
     return hasRules;
   }
 
-  /** Within a budget, as within the node's limit, the topics with a retention of their own lose last. */
+  /**
+   * Plans eviction for the retention rules that exceed their disk budget. As under the node's limit, topics
+   * with their own retention settings are evicted last.
+   */
   async #applyBudgets(): Promise<void> {
     const used = bytesByAccount((await this.plan.usages()).values());
     const pools = new Map<Account, Pool>();
@@ -241,7 +271,10 @@ export class RetentionRound implements RetentionOutcome {
     await this.#applyToTier("ordinary", { capacity, bytesIn: ordinaryCost, stopsAt: "segment" });
   }
 
-  /** Evicts from a tier that exceeds its capacity, and returns the bytes that it had before. */
+  /**
+   * Plans eviction from a tier of topics if it exceeds its capacity. Returns the tier's disk usage before
+   * eviction.
+   */
   async #applyToTier(tier: Tier, pool: Pool): Promise<number> {
     const usedBytes = sum([...(await this.plan.usages()).values()].map(pool.bytesIn));
     if (usedBytes > pool.capacity)
@@ -287,7 +320,10 @@ export class RetentionRound implements RetentionOutcome {
     }
   }
 
-  /** Counts the bytes that the plan keeps beyond the proposal, and how many of them are too many. */
+  /**
+   * Measures the bytes that the plan keeps for sessions and consumers beyond `proposal`, and by how much they
+   * exceed their limit.
+   */
   async #countHeld(proposal: TrimPlan): Promise<Omit<HeldExcess, "ranges">> {
     const { bytesMax, heldBytesMax = 0 } = this.#policy;
     const proposed = await proposal.usages();
@@ -309,7 +345,7 @@ export class RetentionRound implements RetentionOutcome {
     return { segments, excessBytes: sum(parts.map(({ bytes }) => bytes)) - heldBytesMax - unusedBytes };
   }
 
-  /** Whether the segment has a message above its topic's floor. */
+  /** Returns whether the segment will still contain an untrimmed message after the plan is applied. */
   async #isNeeded(segment: Segment): Promise<boolean> {
     const { catalog, table } = this.#segments;
     const isVisible = (topicId: number, lastPosition: number): boolean => {
@@ -331,12 +367,18 @@ export class RetentionRound implements RetentionOutcome {
   }
 }
 
-/** Dead bytes that are too few for a rewrite stay on disk, so they count against the limit too. */
+/**
+ * Returns the bytes of a segment that will remain on disk. Removed messages that are too few to justify a
+ * rewrite remain, so they count against the limit too.
+ */
 function stayingBytes(usage: Usage): number {
   return isWasteful(usage, true) ? liveBytes(usage) : usage.total;
 }
 
-/** What counts against the node's limit. Budgeted topics answer for their share of the dead bytes. */
+/**
+ * Returns the bytes of a segment that count against the node's limit. This excludes topics with their own
+ * disk budget, and their proportion of the space not yet reclaimed.
+ */
 function nodeCost(usage: Usage): number {
   return stayingBytes(usage) * (1 - usage.budgeted / Math.max(1, liveBytes(usage)));
 }

@@ -2,14 +2,23 @@
 import type { SealedSegment } from "../messages/segment-catalog.js";
 import { liveBytes, type Usage } from "./segment-usage.js";
 
-/** The dead share from which a segment is rewritten: a freed byte costs one written byte at most, or seven under pressure. */
+/**
+ * The fraction of a segment that must be removed messages before it is rewritten, normally and under disk
+ * pressure. Freeing one byte then costs at most one written byte, or seven under pressure.
+ */
 const DEAD_SHARE = 1 / 2;
 const DEAD_SHARE_PRESSED = 1 / 8;
-/** An older run joins a newer one of at least half its size, so a byte is copied a logarithmic number of times. */
+/**
+ * An older run of segments is merged with a newer run only if it is at most this many times as large. Each
+ * byte is therefore copied a logarithmic number of times.
+ */
 const MERGE_RATIO = 2;
-/** Bounds the reading for one run. */
+/** The maximum number of segments merged into one file, which bounds how much one rewrite reads. */
 const RUN_SEGMENTS_MAX = 32;
-/** Packed segments can be tiny for what they have. These bound the memory and the time of a merge. */
+/**
+ * Limits on the blocks and decompressed bytes of one merge. They bound its memory and time, because a small
+ * compressed segment can contain a lot of data.
+ */
 const RUN_BLOCKS_MAX = 450_000;
 const RUN_UNPACKED_BYTES_MAX = 256 * 1024 * 1024;
 
@@ -19,21 +28,27 @@ export interface Run {
   readonly lastPosition: number;
   readonly totalBytes: number;
   readonly liveBytes: number;
-  /** Estimates for the live part. */
+  /**
+   * The estimated number of blocks, and in `unpackedBytes` the decompressed size, of the live messages in
+   * these segments.
+   */
   readonly blocks: number;
   readonly unpackedBytes: number;
   readonly isDue: boolean;
-  /** It is due because of its dead bytes. */
+  /** Whether the segments need a rewrite because removed messages take up too much of their space. */
   readonly isWasteful: boolean;
-  /** Its copy is packed. */
+  /** Whether the rewritten file will be compressed. */
   readonly isPacked: boolean;
 }
 
 export interface RunLimits {
-  /** Room is short, or the files exceed the node's limit. */
+  /** Whether there is disk pressure, because the files exceed the node's byte limit. */
   readonly isPressed: boolean;
   readonly mayPack: boolean;
-  /** The live bytes and the positions of a run of several segments. */
+  /**
+   * The maximum live bytes, and in `spanMax` the maximum span of positions, of the segments merged into one
+   * file.
+   */
   readonly bytesMax: number;
   readonly spanMax: number;
 }
@@ -57,7 +72,8 @@ export function runOf(
     totalBytes: usage.total,
     liveBytes: liveBytes(usage),
     blocks: segment.blocks * liveShare,
-    // The dead part of a packed segment may be what did not compress.
+    // Do not scale down the estimate for a compressed segment. Its removed messages may be the ones that did
+    // not compress, and so only a small part of the decompressed size.
     unpackedBytes: segment.unpackedBytes * (segment.isPacked ? 1 : liveShare),
     isDue: hasWaste || isToPack,
     isWasteful: hasWaste,
@@ -65,7 +81,10 @@ export function runOf(
   };
 }
 
-/** `usages` has all sealed segments, oldest first. The runs that free most for each written byte come first. */
+/**
+ * Returns the runs of adjacent segments to rewrite, starting with those that free the most space per byte
+ * written. `usages` must contain all sealed segments, oldest first.
+ */
 export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: RunLimits): Run[] {
   const runs: Run[] = [];
   for (const [segment, usage] of usages) {
@@ -91,7 +110,11 @@ export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: Ru
   return runs.filter((run) => run.isDue && isSound(run)).sort((a, b) => costOf(a) - costOf(b));
 }
 
-/** Dead bytes go first, since a disk may be waiting for their room. Packing comes next, and merging packed segments frees least. */
+/**
+ * Returns the sort key of a rewrite; the lowest runs first. Reclaiming removed messages comes first, because
+ * the disk may need the space. Compression comes next. Merging compressed segments frees the least, and comes
+ * last.
+ */
 function costOf(run: Run): number {
   const share = run.liveBytes / run.totalBytes;
   if (run.isWasteful) return share;

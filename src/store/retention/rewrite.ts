@@ -1,7 +1,9 @@
 /**
- * One round of packing segments and freeing their dead bytes. A run is copied beside the writer and the readers, and the copy is
- * renamed over the run's last segment. That rename decides: after a crash, recovery rebuilds an index that does not fit and
- * drops the segments that the copy covers.
+ * Runs one round of compressing segments and reclaiming the space of removed messages.
+ *
+ * A run of adjacent segments is copied while writes and reads continue, and the copy is renamed over the
+ * run's last segment. That rename is the commit point: after a crash, recovery rebuilds an index that does
+ * not match, and drops the segments that the copy covers.
  */
 
 import type { Pace } from "../../../common/disk.js";
@@ -26,18 +28,30 @@ import type { Segments, UnneededQos0 } from "./retention.js";
 import { chooseRuns, isSound, isWasteful, type Run, runOf } from "./rewrite-choice.js";
 import { liveBytes, type Usage } from "./segment-usage.js";
 
-/** The active segment is sealed early only to free at least this part of a full one. */
+/**
+ * The active segment is sealed early for a rewrite only if that frees at least this fraction of a full
+ * segment.
+ */
 const SEAL_SHARE_MIN = 1 / 16;
-/** A segment is rewritten for its unneeded QoS 0 messages once they take this part of it. */
+/** A segment is rewritten to remove unneeded QoS 0 messages once they make up this fraction of its size. */
 const QOS0_SHARE_MIN = 1 / 8;
-/** A round ends after this many runs, or when it has packed this much, so that retention gets its turn. */
+/**
+ * A round ends after `RUNS_MAX` rewrites or after compressing `PACKED_BYTES_MAX` bytes, so that retention can
+ * run again.
+ */
 const RUNS_MAX = 16;
 const PACKED_BYTES_MAX = 128 * 1024 * 1024;
-/** While so much arrives from one round to the next, packing could not keep up, and waits. */
+/**
+ * Compression is suspended while more than this many bytes are appended between rounds, because it could not
+ * keep up.
+ */
 const FLOOD_BYTES = 256 * 1024 * 1024;
-/** An index counts positions in 32 bits. */
+/** The maximum span of positions in a segment, because its index stores relative positions in 32 bits. */
 const SPAN_MAX = 2 ** 32 - 1;
-/** A release before behaviour 5 takes time for each position of a group, also for those without a message. */
+/**
+ * The maximum span of positions in a merged segment before cluster version 5. Older releases spend time on
+ * every position of a group, even those without a message.
+ */
 const OLD_SPAN_MAX = 2 ** 22;
 
 export interface RewriteParts extends Segments {
@@ -45,26 +59,34 @@ export interface RewriteParts extends Segments {
   readonly recent: RecentMessages;
   readonly segmentBytes: number;
   readonly packSizes: PackSizes;
-  /** `copyRun` as a chore. */
+  /** Runs `copyRun` as a maintenance task. */
   readonly copy: (job: CopyJob, pace: Pace) => Promise<Copied>;
   readonly isSparseKnown: () => boolean;
-  /** Whether a snapshot or a backup reads the files by their names. */
+  /**
+   * Returns whether a snapshot or backup is accessing the files by name, so that they must not be replaced.
+   */
   readonly isHeld: () => boolean;
   /** Records segments as dropped and removes their files. */
   readonly drop: (numbers: ReadonlySet<number>) => Promise<void>;
-  /** See `Reclaimer.record`. */
+  /**
+   * Durably records ranges of missing messages and dropped segments in the trims file. See
+   * `Reclaimer.record`.
+   */
   readonly record: (holes: readonly Hole[], dropped: readonly number[]) => Promise<void>;
 }
 
 type Edits = Pick<CopyJob, "letters" | "qos0Through">;
 
-/** Ends a copy that is not wanted any more. */
+/** Thrown to cancel a segment copy that is no longer wanted. */
 class GivenUp extends Error {}
 
 export class RewriteRound implements RewriteOutcome {
   freedBytes = 0;
   writtenBytes = 0;
-  /** A hold, damage or the bound on a round left work undone. */
+  /**
+   * Whether work is left for another round, because a snapshot was using the files, a file was damaged, or
+   * the round reached a limit.
+   */
   isUnfinished = false;
   readonly #parts: RewriteParts;
   readonly #policy: RewritePolicy;
@@ -80,13 +102,16 @@ export class RewriteRound implements RewriteOutcome {
     this.#version = parts.catalog.version;
   }
 
-  /** The chosen segments may be gone, because retention dropped some or a snapshot reopened the store. */
+  /**
+   * Whether the segments chosen for this round may no longer exist, because retention dropped some or a
+   * snapshot reopened the store.
+   */
   get isOvertaken(): boolean {
     const { catalog, writer } = this.#parts;
     return writer.isClosed || catalog.version !== this.#version;
   }
 
-  /** A flood has arrived since the round began. */
+  /** Whether more bytes have been appended since the round began than compression can keep up with. */
   get isOutrun(): boolean {
     return this.#parts.writer.appendedBytes - this.#appendedBytes > FLOOD_BYTES;
   }
@@ -94,7 +119,8 @@ export class RewriteRound implements RewriteOutcome {
   async run(unneededQos0: UnneededQos0 | null): Promise<void> {
     const { catalog, usage, segmentBytes, isHeld, isSparseKnown } = this.#parts;
     const { roomBytes, bytesMax } = this.#policy;
-    // Messages that the table does not know of would pass for dead ones.
+    // Exclude miscounted segments from rewrites, because messages that the topic table lacks would be
+    // discarded as deleted.
     for (const segment of catalog.sealed)
       segment.isDamaged ||= catalog.suspects.miscounted.has(segment.number);
     if (unneededQos0 !== null) await this.#removeQos0(unneededQos0);
@@ -115,9 +141,11 @@ export class RewriteRound implements RewriteOutcome {
     let packedBytes = 0;
     for (const run of runs) {
       if (this.#isFlooded && run.isPacked && !run.isWasteful) continue;
-      // The next round of retention drops a run that a deletion has just emptied.
+      // If a topic deletion has just emptied these segments, request another retention round, which drops
+      // them.
       this.isUnfinished ||= run.liveBytes === 0;
-      // The room that this round frees lets the next one go on.
+      // If the copy does not fit on disk, request another round, which can use the space that this round
+      // frees.
       this.isUnfinished ||= done > 0 && this.writtenBytes + run.liveBytes > roomBytes;
       if (run.liveBytes === 0 || this.writtenBytes + run.liveBytes > roomBytes) continue;
       const mustWait =
@@ -132,7 +160,10 @@ export class RewriteRound implements RewriteOutcome {
     }
   }
 
-  /** Also the end needs a moment without a hold: the snapshot or backup that has one links files that were dropped meanwhile. */
+  /**
+   * Rewrites the next segment that contains data to erase. Even the last step reports "busy" while a snapshot
+   * or backup is using the files, because it may link files that were dropped meanwhile.
+   */
   async erase({ after, through, deleted }: Erasure): Promise<ErasureStep> {
     const { catalog, usage, writer, isHeld } = this.#parts;
     for (const segment of catalog.between(after, through)) {
@@ -144,11 +175,11 @@ export class RewriteRound implements RewriteOutcome {
       if (segment.kind === "active") return { erasedThrough };
       if (segment.isDamaged || catalog.suspects.miscounted.has(segment.number))
         return { erasedThrough, obstacle: "damage" };
-      // Only the packer writes each message anew.
+      // Erasing dead letters requires a compressed copy, because only compression re-encodes each message.
       const run = runOf(segment, await usage.of(segment), { hasWaste: true, isToPack: hasLetters });
       if (run.liveBytes > this.#policy.roomBytes) return { erasedThrough, obstacle: "room" };
       const letters = hasLetters ? { topics: letterTopics, deleted } : undefined;
-      // The next round of retention drops a file without live messages.
+      // A file without live messages is not rewritten, because the next retention round drops it.
       if (run.liveBytes === 0 || isHeld() || !(await this.#rewrite(run, { letters })))
         return { erasedThrough, obstacle: "busy" };
       if (segment.lastPosition < through) return { erasedThrough: segment.lastPosition };
@@ -156,7 +187,9 @@ export class RewriteRound implements RewriteOutcome {
     return { erasedThrough: through, ...(isHeld() && { obstacle: "busy" }) };
   }
 
-  /** Rewrites the segments in which QoS 0 messages that no reader needs lie among held ones. */
+  /**
+   * Rewrites the segments in which unneeded QoS 0 messages are mixed with messages that sessions still need.
+   */
   async #removeQos0({ through, bytes }: UnneededQos0): Promise<void> {
     const { catalog, usage, writer, segmentBytes, isHeld } = this.#parts;
     const isDue = (segment: Segment): boolean =>
@@ -169,7 +202,7 @@ export class RewriteRound implements RewriteOutcome {
       const copyBytes = run.liveBytes - (bytes.get(segment.number) ?? 0);
       if (this.writtenBytes + copyBytes > this.#policy.roomBytes) continue;
       if (isHeld() || !(await this.#rewrite(run, { qos0Through: through }))) return;
-      // The next round of retention counts the held bytes again.
+      // Request another retention round, which measures the bytes kept for sessions again.
       this.isUnfinished = true;
       if (this.writtenBytes >= PACKED_BYTES_MAX) return;
     }
@@ -201,7 +234,8 @@ export class RewriteRound implements RewriteOutcome {
     const { basePosition, lastPosition, isPacked } = run;
     const segments = run.segments.map(({ kind, number, bytes }) => ({ kind, number, bytes }));
     const floors = table.allFloors();
-    // Retention waits for this round, so a run that only packs is given up when the publishers outrun it.
+    // Cancel a rewrite that only compresses or merges if publishers append too much meanwhile, because
+    // retention has to wait for this round.
     const outrunAt = run.isWasteful
       ? Number.POSITIVE_INFINITY
       : writer.appendedBytes + Math.max(FLOOD_BYTES, 2 * run.totalBytes);
@@ -232,7 +266,10 @@ export class RewriteRound implements RewriteOutcome {
     });
   }
 
-  /** False when the run stays as it is. */
+  /**
+   * Copies a run of segments and replaces them with the copy. Returns false if the segments were left
+   * unchanged.
+   */
   async #rewrite(run: Run, edits: Edits = {}): Promise<boolean> {
     const { catalog, table, writer } = this.#parts;
     const floors = new Map(Array.from(edits.qos0Through?.keys() ?? [], (id) => [id, table.get(id)?.floor]));
@@ -242,7 +279,8 @@ export class RewriteRound implements RewriteOutcome {
       .catch((error: unknown) => {
         if (error instanceof GivenUp || isDiskFull(error) || this.isOvertaken) return null;
         if (isSound(run)) throw error;
-        // A node that stopped here would stop again after each start.
+        // Report the damage instead of throwing. A node that stopped here would stop again after every
+        // restart.
         this.#policy.onDamaged?.(asError(error));
         this.isUnfinished = true;
         return null;
@@ -254,14 +292,16 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * The checkpoint makes the deletions durable that the copy relies on. The copy is given up if one of
-   * `floors` has moved, because the messages that it has left out would be subtracted twice.
+   * Replaces a run of segments with its copy, and returns whether it did. A checkpoint first persists the
+   * topic deletions that the copy relies on. The copy is discarded if a topic in `floors` was trimmed
+   * meanwhile, because the omitted messages would be subtracted twice.
    */
   #swap(run: Run, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;
     if (writer.isClosed) throw storeClosed();
     return this.#policy.atCheckpoint(async (mark) => {
-      // A start cuts the mark's segment to the mark's bytes, so that file must stay as it is.
+      // Never replace the segment that the checkpoint's mark points to, because startup truncates that file
+      // to the length in the mark.
       const mustWait = isHeld() || run.segments.some(({ number }) => mark.segment <= number);
       this.isUnfinished ||= mustWait;
       if (mustWait) return false;
@@ -280,7 +320,8 @@ export class RewriteRound implements RewriteOutcome {
     const numbers = run.segments.map(({ number }) => number);
     const holes = [...removed].flatMap(([id, it]) => (it.messages > 0 ? qos0Hole(id, it.lastPosition) : []));
     if (holes.length > 0) {
-      // The holes are durable first, so that no message is missing without a gap after a crash.
+      // Persist the removed ranges before replacing the file, so that after a crash every missing message is
+      // still reported as a gap.
       await record(holes, copy === null ? numbers : []);
       this.#version = catalog.version;
       recent.evict(run.lastPosition, 0);

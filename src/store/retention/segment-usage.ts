@@ -1,4 +1,7 @@
-/** Divides a segment's bytes into live and dead ones. A result is kept until a topic in the segment changes. */
+/**
+ * Measures how many of a segment's bytes are live and how many are dead (trimmed or deleted). A result is
+ * cached until a topic in the segment changes.
+ */
 
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { HeldBytes } from "../message-store.js";
@@ -18,17 +21,26 @@ import type { SegmentIndex } from "../messages/segment-index.js";
 import { GROUP_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/sidecar.js";
 import type { TopicState, TopicTable } from "../messages/topic-table.js";
 
-/** With this many topics to look into, a segment's rows are read at once instead of topic by topic. */
+/**
+ * The number of topics to visit from which all of a segment's index rows are loaded at once, instead of topic
+ * by topic.
+ */
 export const PRELOAD_TOPICS_MIN = 64;
-/** About what a message takes in a block beside its payload. */
+/** The approximate size of a message in a block, excluding its payload. */
 const RECORD_WEIGHT = 8;
 
-/** Bytes on disk, with the index. Live bytes include the headers that a copy needs at most. */
+/**
+ * The disk usage of a segment and its index, in bytes. The field of each tier has its live bytes, including
+ * an upper bound on the headers that a rewritten copy would need.
+ */
 export interface Usage extends Readonly<Record<Tier, number>> {
   readonly total: number;
-  /** The live messages with their rows. Only the tiers include the headers that all topics share. */
+  /**
+   * The bytes of live messages and their index rows, by retention account. Unlike the tier totals, they
+   * exclude the headers that all topics share.
+   */
   readonly accounts: ReadonlyMap<Account, number>;
-  /** The part of the dead bytes that belonged to deleted topics. */
+  /** The reclaimable bytes that belong to deleted topics. */
   readonly deleted: number;
 }
 
@@ -50,7 +62,7 @@ function addTo(sums: Map<Account, number>, account: Account, more: number): void
   if (more > 0) sums.set(account, (sums.get(account) ?? 0) + more);
 }
 
-/** The share of a block's bytes on disk that some of its messages take. */
+/** Estimates how many of a block's disk bytes belong to a subset of its messages. */
 export function diskBytesOfPart(block: BlockEntry, part: Part): number {
   const weightOf = ({ messages, bytes }: Part): number => bytes + RECORD_WEIGHT * messages;
   return (diskBytesOf(block) * weightOf(part)) / weightOf(block);
@@ -60,7 +72,10 @@ function totalOf(accounts: ReadonlyMap<Account, number>): number {
   return [...accounts.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
-/** Divides the live bytes among the tiers, in proportion to their accounts. */
+/**
+ * Divides a segment's `live` bytes among the retention tiers, in proportion to the bytes of each tier's
+ * accounts.
+ */
 function tiersOf(accounts: ReadonlyMap<Account, number>, live: number): Spared {
   const tiers = { ordinary: 0, protected: 0, budgeted: 0 };
   const total = totalOf(accounts);
@@ -95,7 +110,10 @@ export async function visitTopics(
   }
 }
 
-/** The bytes of a file whose index cannot be read count for no topic, so that no sound message goes in their place. */
+/**
+ * The usage of a segment whose index cannot be read. Its bytes count against no topic, so that intact
+ * messages are not evicted in their place.
+ */
 const UNREADABLE = {
   ordinary: 0,
   protected: 0,
@@ -109,7 +127,10 @@ export class SegmentUsage {
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
   #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<Usage> }>();
-  /** What is left of a topic's oldest block, if that is budgeted or damaged. */
+  /**
+   * Caches the untrimmed messages and bytes of each topic's oldest block, if the topic has a disk budget or
+   * the block is damaged.
+   */
   #parts = new WeakMap<TopicState, Part & { readonly floor: number; readonly lastPosition: number }>();
 
   constructor(catalog: SegmentCatalog, table: TopicTable, recent: RecentMessages) {
@@ -118,7 +139,7 @@ export class SegmentUsage {
     this.#table = table;
   }
 
-  /** With the floors in force. */
+  /** Returns a segment's disk usage at the topics' current trim positions. The result is cached. */
   of(segment: Segment): Promise<Usage> {
     const known = this.#known.get(segment);
     const total = diskBytes(segment);
@@ -130,7 +151,10 @@ export class SegmentUsage {
     return usage;
   }
 
-  /** The totals of all segments. `spared` is the live part that stays only for sessions and shares. */
+  /**
+   * Returns the disk usage of all segments, by the reason why the bytes are kept. `spared` has the live bytes
+   * kept only for sessions and shared subscriptions.
+   */
   async held(spared: Spared): Promise<HeldBytes> {
     const sessions = liveBytes(spared);
     let retention = -spared.ordinary;
@@ -153,7 +177,10 @@ export class SegmentUsage {
     };
   }
 
-  /** To be called before a topic's messages up to `through` die. */
+  /**
+   * Invalidates the cached usage of the segments with a topic's messages up to `through`. Call it before
+   * those messages are trimmed or deleted.
+   */
   outdate({ ref, messages, firstPosition }: TopicState, through: number): void {
     if (messages === 0) return;
     for (const segment of this.#catalog.between(firstPosition - 1, through)) {
@@ -161,7 +188,10 @@ export class SegmentUsage {
     }
   }
 
-  /** To be called after topics with messages from `firstPosition` on have changed their accounts. */
+  /**
+   * Invalidates the cached usage of the segments from `firstPosition` on. Call it after topics with messages
+   * there have moved to another retention account.
+   */
   outdateFrom(firstPosition: number): void {
     for (const segment of this.#catalog.between(firstPosition - 1, Number.POSITIVE_INFINITY))
       this.#known.delete(segment);
@@ -172,14 +202,20 @@ export class SegmentUsage {
     this.#parts = new WeakMap();
   }
 
-  /** What is left of the block in which a topic's floor lies, if it need not be read again. */
+  /**
+   * Returns the cached number of messages and bytes of a block above the trim position `floor`, or
+   * `undefined` if the block has to be read.
+   */
   knownPart(state: TopicState, block: BlockEntry, floor: number): Part | undefined {
     const part = this.#parts.get(state);
     if (part?.floor !== floor || part.lastPosition !== block.lastPosition) return undefined;
     return { messages: part.messages, bytes: part.bytes };
   }
 
-  /** The same for a block that cannot be read: the topic's counts, less all its later messages. No message may be written meanwhile. */
+  /**
+   * Computes the untrimmed messages and bytes of a topic's oldest block when it cannot be read, by
+   * subtracting all later messages from the topic's totals. No message may be written meanwhile.
+   */
   async inferPart(state: TopicState, { lastPosition }: BlockEntry): Promise<Part> {
     const { id } = state.ref;
     let messages = 0;
@@ -209,7 +245,10 @@ export class SegmentUsage {
     return usage ?? { ...UNREADABLE, total: diskBytes(segment) };
   }
 
-  /** Measures only the topics of the table, without listing those of the segment. It leaves out shared headers. */
+  /**
+   * Measures a segment's usage for the topics in the topic table only, without iterating over all topics of
+   * the segment. Shared headers are excluded.
+   */
   protected async measureByTopic(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
     const { scheduler, suspects } = this.#catalog;
     const accounts = new Map<Account, number>();
@@ -239,7 +278,10 @@ export class SegmentUsage {
     return { total: diskBytes(segment), ...tiersOf(accounts, totalOf(accounts)), accounts, deleted: 0 };
   }
 
-  /** Reads no rows of wholly live topics in the most common account: their bytes are the remainder. */
+  /**
+   * Measures a segment's disk usage. To save reads, it skips the index rows of untrimmed topics in the most
+   * common retention account, and computes their bytes as the remainder.
+   */
   #measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
     return this.#catalog.use(segment, async (handle) => {
       const { index } = handle;
@@ -268,7 +310,7 @@ export class SegmentUsage {
       await visitTopics(this.#catalog.scheduler, index, wants, async (id, all) => {
         const state = this.#table.get(id);
         const floor = state === undefined ? lastPosition : floorOf(state);
-        // The active segment may have grown meanwhile.
+        // Ignore the blocks that were added to the active segment during the measurement.
         const blocks = all.filter((block) => block.lastPosition <= lastPosition);
         for (const block of blocks) {
           remainder -= diskBytesOf(block);
@@ -288,7 +330,10 @@ export class SegmentUsage {
     });
   }
 
-  /** For a budget, the block with the floor in it is read, because an estimate that is too high would remove or refuse messages. */
+  /**
+   * Returns the disk usage of a topic's blocks above the trim position `floor`. For a topic with a disk
+   * budget, a partly trimmed block is read, because an overestimate would evict or reject messages.
+   */
   async #bytesAbove(
     { number }: Segment,
     handle: SegmentHandle,
@@ -321,7 +366,10 @@ export class SegmentUsage {
     return [...topics].reduce((most, next) => (next[1] > most[1] ? next : most), [ORDINARY, 0])[0];
   }
 
-  /** Reads only the rows of topics whose floors lie within the segment. */
+  /**
+   * Measures the disk usage of a compressed segment. Index rows are read only for the topics that are partly
+   * trimmed in it.
+   */
   async #measurePacked(
     segment: Segment,
     handle: SegmentHandle,
@@ -345,7 +393,7 @@ export class SegmentUsage {
       if (state !== undefined)
         add(state, await this.#bytesAbove(segment, handle, blocks, state, floorOf(state)));
     });
-    // Rounded up, because a segment without live bytes counts as empty.
+    // Round up, because a segment with zero live bytes is treated as empty.
     const live = Math.min(total, Math.ceil(totalOf(accounts)));
     return { total, ...tiersOf(accounts, live), accounts, deleted: Math.floor(deleted) };
   }

@@ -1,4 +1,7 @@
-/** New floors for topics. A plan changes nothing until the store applies it. */
+/**
+ * Plans the positions up to which topics will be trimmed (their floors). A plan changes nothing until the
+ * store applies it.
+ */
 
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { BlockEntry } from "../messages/block.js";
@@ -19,33 +22,48 @@ export interface TopicTrim {
   /** The messages and payload bytes to remove. */
   messages: number;
   bytes: number;
-  /** Of the oldest message that stays and is written; 0 when none was found. */
+  /** The position of the oldest written message that remains after the trim, or 0 if none was found. */
   firstPosition: number;
   firstTimestampMs: number;
 }
 
-/** One message, one block, or all of a topic's blocks in a segment. */
+/** A unit that may be trimmed: one message, one block, or all of a topic's blocks in a segment. */
 export interface Portion {
   readonly messages: number;
   readonly bytes: number;
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
-  /** The plan will not offer its parts, so it goes or stays as a whole. */
+  /**
+   * Whether these messages are trimmed or kept as a whole, because the plan will not try smaller parts of
+   * them.
+   */
   readonly isIndivisible?: boolean;
 }
 
-/** Decides on a topic's oldest portion. After a no for all blocks of a segment, it is asked block by block. */
+/**
+ * Returns whether to trim a topic's oldest portion of messages. If it returns false for all of a segment's
+ * blocks together, it is called again for each block.
+ */
 export type Goes = (portion: Portion, trim: TopicTrim) => boolean;
 
-/** Damaged blocks that one plan counts. Each takes a look at the index of every later file, while no message is written. */
+/**
+ * The maximum number of damaged blocks whose size one plan infers. Each requires an index lookup in every
+ * later segment while writes are paused.
+ */
 const INFERRED_MAX = 8;
 
 export class TrimPlan {
-  /** Also has topics that lose nothing, to refresh the position and time of their oldest block. */
+  /**
+   * The planned trims by topic id. Topics that lose nothing are included too, to refresh the position and
+   * time of their oldest block.
+   */
   readonly trims = new Map<number, TopicTrim>();
   readonly #catalog: SegmentCatalog;
   readonly #usage: SegmentUsage;
-  /** By number, the segments that lose messages, with their usage if it was measured since. */
+  /**
+   * The segments that the plan trims, by number. The value is the usage after the trim, or `null` if it has
+   * to be measured again.
+   */
   readonly #touched = new Map<number, Usage | null>();
   #inferred = 0;
 
@@ -58,30 +76,33 @@ export class TrimPlan {
     return this.trims.get(state.ref.id)?.floor ?? state.floor;
   }
 
-  /** See `TopicTrim.firstPosition`. */
+  /**
+   * Returns the position of the topic's oldest message that the plan keeps. See `TopicTrim.firstPosition`.
+   */
   firstOf(state: TopicState): number {
     return (this.trims.get(state.ref.id) ?? state).firstPosition;
   }
 
-  /** The size of the messages that the plan leaves in a topic. */
+  /** Returns the uncompressed size of the messages that the plan leaves in a topic. */
   sizeOf(state: TopicState): number {
     const trim = this.trims.get(state.ref.id);
     return sizeOf(state) - (trim === undefined ? 0 : sizeOf(trim));
   }
 
-  /** By topic id, the floors that rise. */
+  /** Returns the new trim position of each topic that the plan trims further, by topic id. */
   moved(): Map<number, number> {
     const moved = new Map<number, number>();
     for (const [id, { floor, state }] of this.trims) if (floor > state.floor) moved.set(id, floor);
     return moved;
   }
 
-  /** Each segment's usage once the plan is applied, oldest first. */
+  /** Returns the disk usage that each segment will have once the plan is applied, oldest first. */
   async usages(): Promise<Map<Segment, Usage>> {
     const usages = new Map<Segment, Usage>();
     for (const segment of this.#catalog.filled()) {
       const known = this.#touched.get(segment.number);
-      // The active segment grows while a round waits for the holds.
+      // Also measure again if the size has changed. The active segment grows while a round waits to learn
+      // what sessions still need.
       if (known !== undefined && known?.total !== diskBytes(segment))
         this.#touched.set(segment.number, await this.#usage.measure(segment, (state) => this.floorOf(state)));
       usages.set(segment, this.#touched.get(segment.number) ?? (await this.#usage.of(segment)));
@@ -90,8 +111,11 @@ export class TrimPlan {
   }
 
   /**
-   * Raises each topic's floor while `goes` says so. Opens only the segments with these topics' oldest messages. Under a rule with
-   * `last` or a budget, and in a packed segment, the block that stays is read, and `goes` is asked message by message.
+   * Plans to trim each topic's oldest messages for as long as `goes` returns true. Opens only the segments
+   * that contain those messages.
+   *
+   * Trimming normally stops at a block boundary. In a compressed segment, or under a rule with `last` or a
+   * disk budget, the first remaining block is read and `goes` is called for each message.
    */
   async advance(states: Iterable<TopicState>, goes: Goes): Promise<void> {
     const { scheduler } = this.#catalog;
@@ -137,14 +161,18 @@ export class TrimPlan {
     }
   }
 
-  /** Takes a topic's oldest blocks in a segment while `goes` says so. True when one stays, which is then noted as the oldest. */
+  /**
+   * Adds a topic's oldest blocks in a segment to `trim` while `goes` returns true. Returns true if a block
+   * remains, and records it as the topic's oldest.
+   */
   async #takeBlocks(segment: Segment, handle: SegmentHandle, trim: TopicTrim, goes: Goes): Promise<boolean> {
     const { id } = trim.state.ref;
     const { rule } = trim.state.account;
     const isExact = handle.index.isPacked || (rule?.last ?? rule?.bytes) !== undefined;
     const summary = handle.index.summary(id);
     if (summary === undefined || summary.lastPosition <= trim.floor) return false;
-    // The summary suffices when all of the topic's blocks here are untrimmed and all are to go.
+    // Skip reading the index rows if none of the topic's blocks in this segment is trimmed yet and all of
+    // them will be.
     if (summary.firstPosition > trim.floor && goes(summary, trim)) {
       take(trim, summary);
       return false;
@@ -175,7 +203,11 @@ export class TrimPlan {
     return false;
   }
 
-  /** Lets a damaged block go once all of it is due. Otherwise its topic would keep every later file until someone gives it up. */
+  /**
+   * Infers the untrimmed part of an unreadable block, or returns `null` if it cannot. This lets retention
+   * trim the block as a whole. Otherwise its topic would keep every later file until an operator discards the
+   * damaged messages.
+   */
   async #damagedPart(block: BlockEntry, { state, floor }: TopicTrim): Promise<BlockEntry | null> {
     let part = this.#usage.knownPart(state, block, floor) ?? null;
     if (part === null && floor === state.floor && this.#inferred < INFERRED_MAX) {
@@ -190,13 +222,19 @@ function mayHaveAbove(segment: Segment, { state, floor }: TopicTrim): boolean {
   return segment.lastPosition > floor && (segment.kind === "active" || segment.marks.mayHave(state.ref.id));
 }
 
-/** The topic goes no further in this round. Its oldest message is looked up again in the next. */
+/**
+ * Stops trimming a topic in this round because a file is damaged. The next round looks up its oldest message
+ * again.
+ */
 function waitForRepair(trim: TopicTrim): void {
   trim.firstPosition = Math.max(trim.state.firstPosition, trim.floor + 1);
   trim.firstTimestampMs = trim.state.firstTimestampMs;
 }
 
-/** Gives the first message of the block that stays. */
+/**
+ * Adds messages to `trim` while `goes` returns true. Returns the position and timestamp of the first message
+ * that remains, or `null` if none does.
+ */
 function takeMessages(
   messages: readonly StoredMessage[],
   trim: TopicTrim,

@@ -1,4 +1,4 @@
-/** A series as rows of text, for the route and for the command line. Pure. */
+/** Formats a time series as rows of text, for the HTTP route and the command line. The functions are pure. */
 import type { LocalTime } from "./local-time.js";
 import type { Kind, Point } from "./points.js";
 
@@ -13,7 +13,10 @@ export function cellsOf(point: Point, figures: readonly Figure[], local: LocalTi
   return [local.text(point.time), ...figures.map((figure) => String(point[figure]))];
 }
 
-/** A name as a cell (RFC 4180). A spreadsheet would run one that begins like a formula. */
+/**
+ * Escapes a name as a CSV cell (RFC 4180). A name that begins like a formula gets a leading apostrophe, so
+ * that spreadsheets do not evaluate it.
+ */
 export function csvText(name: string): string {
   const text = /^\s*[=+\-@]/.test(name) ? `'${name}` : name;
   return /[",;\r\n\t]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;

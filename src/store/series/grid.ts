@@ -1,20 +1,26 @@
-/** The steps of a series: counted from 1970 in UTC, or by the calendar of a zone. Pure. */
+/**
+ * Divides time into the steps (buckets) of a time series, aligned to the Unix epoch in UTC or to the calendar
+ * of a time zone. This module does no I/O.
+ */
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../base/errors.js";
 import { DAY_MS, formatDurationMs } from "../../config/units.js";
 import type { LocalTime } from "./local-time.js";
 
-/** A week by the minute fits. */
+/** The maximum number of points in a time series, which is enough for a week at one point per minute. */
 export const POINTS_MAX = 11_000;
-/** Without a given step, the values span at most so many steps. */
+/** The maximum number of steps that the values span when the step size is chosen automatically. */
 export const DEFAULT_STEPS_MAX = 500;
 
 const HOUR_MS = 3_600_000;
 const WEEK_MS = 7 * DAY_MS;
-/** 1970 began on a Thursday. */
+/** The Monday before the Unix epoch, which was a Thursday. Weekly steps are aligned to it. */
 const MONDAY_MS = -3 * DAY_MS;
 
-/** Each is a multiple of the one before, so sums can be merged into those of the next step without reading again. */
+/**
+ * The step sizes that may be chosen automatically. Each is a multiple of the previous size, so aggregates can
+ * be merged into larger steps without reading the messages again.
+ */
 const DEFAULT_STEPS_MS: readonly number[] = [
   ...[1, 10, 100, 1_000, 5_000, 10_000, 30_000],
   ...[1, 5, 10, 30, 60, 180, 360, 720].map((minutes) => minutes * 60_000),
@@ -23,7 +29,7 @@ const DEFAULT_STEPS_MS: readonly number[] = [
 const LONGEST_STEP_MS = 364 * DAY_MS;
 
 export interface Step {
-  /** For months, their usual length. */
+  /** The length of the step in milliseconds. For a step in months, it is a nominal length. */
   readonly ms: number;
   readonly months?: number;
 }
@@ -60,7 +66,7 @@ export class Grid {
     this.#local = local;
   }
 
-  /** The start of the step that has this time. */
+  /** Returns the start of the step that contains `timeMs`. */
   startOf(timeMs: number): number {
     const offset = this.#local.offsetAt(timeMs);
     const localStart = this.#floor(timeMs + offset);
@@ -71,13 +77,14 @@ export class Grid {
       start += this.#firstOf(timeMs - from, (ms) => this.#local.offsetAt(from + ms) === offset);
     }
     const earlier = this.#local.offsetAt(start - 1);
-    // An hour that the clocks repeat is a step of its own, but it is a part of its day.
+    // When the clocks go back, the repeated hour is a separate step if steps last an hour or less. A longer
+    // step, such as a day, includes it.
     const goesOn =
       earlier !== offset && this.step.ms > HOUR_MS && this.#floor(start - 1 + earlier) === localStart;
     return goesOn ? this.startOf(start - 1) : start;
   }
 
-  /** The start of the step after the one that begins at `start`. */
+  /** Returns the start of the step after the step that begins at `start`. */
   next(start: number): number {
     let next = start;
     for (let steps = 1; next === start; steps += 1) next = this.startOf(start + steps * this.step.ms);
@@ -85,7 +92,10 @@ export class Grid {
     return next;
   }
 
-  /** `lowerBound` counts in 32 bits, and offsets change at whole seconds. */
+  /**
+   * Finds the first time within `spanMs` for which `isPast` is true. It searches in seconds where possible,
+   * because `lowerBound` is limited to 32 bits and UTC offsets change only at whole seconds.
+   */
   #firstOf(spanMs: number, isPast: (ms: number) => boolean): number {
     const unit = this.step.ms % 1_000 === 0 ? 1_000 : 1;
     return unit * lowerBound(Math.min(2 ** 31 - 1, Math.floor(spanMs / unit)), (nth) => isPast(nth * unit));

@@ -1,6 +1,9 @@
 /**
- * Sums up one line of a series. Its messages come in the order of the stream, which is not that of their own times. So each page is summed
- * by itself, the sums are joined, and only the steps in which two pages overlap are read again, in the order of time.
+ * Aggregates one line of a time series, which is one field of one topic.
+ *
+ * Messages are read in stream order, which may differ from the order of the times that they carry. Each page
+ * is therefore aggregated separately, and the aggregates are merged. Only the steps in which two pages
+ * overlap are read again, in time order.
  */
 import { firstIndex } from "../../../common/search.js";
 import { JangadaError } from "../../base/errors.js";
@@ -20,14 +23,20 @@ import { PARTS_MAX, type Part, type Run, type RunCache } from "./run-cache.js";
 import { type Page, type ScanPlan, type Summed, sumUp } from "./scan.js";
 import { byTime, type Reading, Steps, type StepsOptions } from "./sums.js";
 
-/** The messages of one topic, the expired ones too. */
+/** Provides one topic's messages, including expired ones, to a time series query. */
 export interface LineSource {
   readonly topicId: number;
-  /** The page counts against the node's memory until `use` is done. */
+  /**
+   * Reads one page of messages and passes it to `use`. The page counts against the node's memory limit until
+   * `use` has finished.
+   */
   page<Result>(after: number, through: number, use: (page: Page) => Promise<Result>): Promise<Result>;
-  /** The sums of the next pages, if the store has a long run of them to scan in another thread; otherwise none. */
+  /**
+   * Returns the aggregates of the next pages if the store has enough data to scan in another thread, and
+   * otherwise an empty array.
+   */
   scan(after: number, through: number, plan: Omit<ScanPlan, "dates">): Promise<readonly Summed[]>;
-  /** The position after which the last `count` messages up to `through` follow. */
+  /** Returns the position just before the last `count` messages up to `through`. */
   startOfLast(count: number, through: number): Promise<number>;
   /** Whether a message above `after` and up to `through` has been removed. */
   hasLost(after: number, through: number): boolean;
@@ -35,11 +44,17 @@ export interface LineSource {
 
 export interface LinePlan extends Range, StepsOptions, Omit<Shape, "endMs"> {
   readonly selection: Selection;
-  /** The messages to read. With `looksBack`, also earlier ones for as long as they matter. */
+  /**
+   * The range of positions to read is above `after` and up to `through`. With `looksBack`, earlier messages
+   * are read too while they can affect the result.
+   */
   readonly after: number;
   readonly through: number;
   readonly looksBack: boolean;
-  /** A state is held until then, or until the last reading. */
+  /**
+   * The current time. A series of kind "state" extends until this time or until its last reading, whichever
+   * is later.
+   */
   readonly nowMs: number;
 }
 
@@ -49,7 +64,10 @@ export interface Line {
   readonly tally: Tally;
 }
 
-/** Pages that have readings of the range, and the span of those. */
+/**
+ * A range of positions that contains readings of the queried period, with the earliest and latest time of
+ * those readings.
+ */
 interface Stretch {
   readonly after: number;
   readonly through: number;
@@ -57,11 +75,17 @@ interface Stretch {
   readonly lastMs: number;
 }
 
-/** A shorter run at the end of a range is not kept: each refresh would add one. */
+/**
+ * The minimum number of messages for the last page of a range to be cached. Otherwise every refresh of a
+ * chart would add a tiny entry.
+ */
 const RUN_MESSAGES_MIN = 500;
 const LOOK_BACK_MIN = 1_000;
 const LOOK_BACK_MAX = 64_000;
-/** Readings that wait in memory for earlier ones. */
+/**
+ * The maximum number of out-of-order readings that are buffered in memory until earlier readings have been
+ * read.
+ */
 const WAITING_MAX = 100_000;
 
 export class LineReader {
@@ -74,7 +98,10 @@ export class LineReader {
   readonly #steps: Steps;
   readonly #tally: Tally = {};
   readonly #stretches: Stretch[] = [];
-  /** Kept sums of a longer step than the line has so far. It may still grow to theirs. */
+  /**
+   * Cached aggregates whose step is longer than the line's current step. They become usable if the line's
+   * step grows to theirs.
+   */
   readonly #coarse: { readonly run: Run; readonly part: Part }[] = [];
   #prior: Reading | null = null;
 
@@ -88,7 +115,7 @@ export class LineReader {
     this.#steps = new Steps(plan);
   }
 
-  /** Throws `invalid_request` for too many points. */
+  /** Reads and aggregates the line's messages. Throws `invalid_request` if the result has too many points. */
   async read(): Promise<Line> {
     const plan = this.#plan;
     const steps = this.#steps;
@@ -110,7 +137,10 @@ export class LineReader {
     return { stepMs: steps.grid.step.ms, points, tally: this.#tally };
   }
 
-  /** A state has points from the start of the range, and after its last reading. */
+  /**
+   * Extends the time span for a series of kind "state". Its values persist, so it can have points from the
+   * start of the range and after its last reading.
+   */
   #widenForState(endMs: number): void {
     const { sinceMs, holdMs } = this.#plan;
     const { firstMs, lastMs } = this.#steps;
@@ -119,7 +149,10 @@ export class LineReader {
     if (fromMs < endMs) this.#steps.widen(fromMs, Math.min(endMs, Math.max(priorMs, lastMs) + holdMs) - 1);
   }
 
-  /** Earlier messages have the reading before the range, and may have times that lie ahead of their storage. */
+  /**
+   * Reads messages stored before the queried range. They include the last reading before the range, and may
+   * carry their own times that fall within it.
+   */
   async #lookBack(): Promise<void> {
     const { kind, sinceMs, holdMs, selection } = this.#plan;
     for (let [through, count] = [this.#plan.after, 1]; through > 0; ) {
@@ -127,7 +160,8 @@ export class LineReader {
       const runs = await this.#cover(after, through);
       const storedMs = runs[0]?.times[0]?.[1];
       if (storedMs === undefined) return;
-      // One message without a time of its own is taken to show that the topic has none there.
+      // If the first message examined carries no time of its own, assume that the messages before it carry
+      // none either.
       const isPlain = !Array.isArray(selection.time) && runs[0]?.toMs === storedMs;
       const isPast = count === 1 ? isPlain : runs.every(({ toMs }) => toMs < sinceMs);
       const hasPrior =
@@ -140,7 +174,7 @@ export class LineReader {
     }
   }
 
-  /** Takes the messages of these positions, from the cache where it can. */
+  /** Aggregates the messages above `from` and up to `through`, using cached results where possible. */
   async #cover(from: number, through: number): Promise<Run[]> {
     const runs: Run[] = [];
     for (let after = from; after < through; await this.#pause()) {
@@ -157,7 +191,10 @@ export class LineReader {
     return runs;
   }
 
-  /** The first kept run above `after` that still is what the topic has. */
+  /**
+   * Returns the first cached run above `after` that is still valid. Evicts the runs whose messages have
+   * expired, been removed or changed their date.
+   */
   #kept(after: number): Run | undefined {
     const { dates, nowMs } = this.#around;
     for (;;) {
@@ -169,7 +206,7 @@ export class LineReader {
     }
   }
 
-  /** False if the run has to be read again. */
+  /** Adds the aggregates of a cached run to the line. Returns false if its messages have to be read again. */
   #takeKept(run: Run): boolean {
     const { sinceMs, beforeMs } = this.#plan;
     if (run.toMs < sinceMs) this.#prior = later(this.#prior, run.latest);
@@ -188,7 +225,10 @@ export class LineReader {
     return fromMs >= this.#plan.sinceMs && toMs < this.#plan.beforeMs;
   }
 
-  /** `keeps` says which of the runs go into the cache. */
+  /**
+   * Reads and aggregates a range of positions from the store. `keeps` selects the pages to cache; "long"
+   * excludes a short last page.
+   */
   async #readAll(from: number, through: number, keeps: "all" | "long" | "none"): Promise<Run[]> {
     const runs: Run[] = [];
     for (let after = from; after < through; ) {
@@ -219,7 +259,10 @@ export class LineReader {
     });
   }
 
-  /** Adds a page that follows `after`. */
+  /**
+   * Adds the aggregates of the page that follows the position `after` to the line, and returns them as a
+   * cache entry.
+   */
   #take({ sums, stepMs, tally, prior, logTimes, messages: _, ...facts }: Summed, after: number): Run {
     if (sums[0] !== undefined) this.#steps.widen(sums[0].first.timeMs, sums.at(-1)?.last.timeMs ?? 0);
     const part = { key: this.#partKey, stepMs, sums, tally };
@@ -249,7 +292,10 @@ export class LineReader {
       this.#stretches.push({ after: first - 1, through, firstMs, lastMs });
   }
 
-  /** Sums up again the steps whose readings came out of order. A reading waits until no unread page can have an earlier one. */
+  /**
+   * Recomputes the steps whose readings arrived out of order. A reading is buffered until no unread page can
+   * contain an earlier reading.
+   */
   async #unmix(): Promise<void> {
     const steps = this.#steps;
     const mixed = steps.inOrder().filter(({ isMixed }) => isMixed);

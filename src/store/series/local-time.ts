@@ -1,18 +1,29 @@
-/** Local times in one zone, and the times that devices write. Pure. */
+/**
+ * Converts times to and from one time zone, and parses the timestamps that devices send. This module does no
+ * I/O.
+ */
 import { DAY_MS } from "../../config/units.js";
 import { offsetMs, type Zone } from "../../config/zone.js";
 
 const DAYS_KEPT_MAX = 20_000;
-/** In 1973. An earlier time is a device's uptime, or comes from a clock that was never set. */
+/**
+ * The earliest accepted timestamp, in 1973. An earlier value is a device's uptime, or comes from a clock that
+ * was never set.
+ */
 const EARLIEST_MS = 1e11;
-/** Also without seconds, without a time of day, and with the offsets of ISO 8601 and strftime. */
+/**
+ * Matches a date and time as in RFC 3339. The seconds, the time of day and the offset are optional, and the
+ * offset formats of ISO 8601 and strftime are accepted too.
+ */
 const WRITTEN =
   /^(\d{4})-(\d\d)-(\d\d)(?:[T ](\d\d):(\d\d)(?::(\d\d)(?:[.,](\d+))?)? ?(?:(Z|UTC)|([+-])(\d\d)(?::?(\d\d))?)?)?$/i;
 
 export class LocalTime {
-  /** `null` counts as UTC. */
+  /** The time zone, or `null` for UTC. */
   readonly zone: Zone | null;
-  /** The offset at each midnight of UTC, because the system takes microseconds to tell one. */
+  /**
+   * Caches the zone's UTC offset at each UTC midnight, by day number, because each lookup takes microseconds.
+   */
   readonly #offsets = new Map<number, number>();
 
   constructor(zone: Zone | null) {
@@ -26,7 +37,7 @@ export class LocalTime {
     return offset === this.#offsetOn(this.zone, day + 1) ? offset : offsetMs(this.zone, timeMs);
   }
 
-  /** RFC 3339, with the zone's offset. */
+  /** Formats a time as RFC 3339, with the zone's UTC offset. */
   text(timeMs: number): string {
     const offset = this.offsetAt(timeMs);
     const local = new Date(timeMs + offset).toISOString();
@@ -37,7 +48,10 @@ export class LocalTime {
     );
   }
 
-  /** `null` for an unreadable time. Of a local time that comes twice, the one that is nearer to `storedMs` counts. */
+  /**
+   * Parses a timestamp, or returns `null` if it is invalid. If a local time occurs twice because the clocks
+   * go back, the occurrence nearer to `storedMs` is used.
+   */
   read(text: string, storedMs: number): number | null {
     const timeMs = /^\d+(?:\.\d+)?(?:e\+?\d+)?$/i.test(text)
       ? msOf(Number(text))
@@ -87,7 +101,10 @@ export class LocalTime {
   }
 }
 
-/** From 1973 until the year 5000, the size of a number tells seconds, milliseconds, microseconds and nanoseconds apart. */
+/**
+ * Converts a Unix time in seconds, milliseconds, microseconds or nanoseconds to milliseconds. The magnitude
+ * identifies the unit for dates from 1973 to the year 5000.
+ */
 function msOf(number: number): number | null {
   if (number < EARLIEST_MS) return Math.round(1_000 * number);
   const perMs = [1, 1e3, 1e6].find((unit) => number < 1_000 * EARLIEST_MS * unit);

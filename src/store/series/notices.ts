@@ -1,4 +1,6 @@
-/** Tells the reader of a series why messages gave no reading. Pure. */
+/**
+ * Builds the hints that explain why messages contributed no value to a time series. The functions are pure.
+ */
 import { ANALYSED_CHARACTERS_MAX, JSON_TOKEN, numericFieldsOf, WHOLE } from "../../../common/fields.js";
 import { textAt } from "../../base/fields/scanner.js";
 import { type FieldPath, PATH_LENGTH_MAX } from "../../base/fields/syntax.js";
@@ -11,13 +13,19 @@ export function shown(text: string): string {
   return JSON.stringify(text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}...` : text);
 }
 
-/** What a skipped payload has in the field, if that may be meant as a number. */
+/**
+ * Returns the quoted text of a field that could not be parsed as a number. Returns `null` if the field is
+ * absent or has a placeholder such as "NaN" or "unknown".
+ */
 export function unreadText(payload: Uint8Array, path: FieldPath): string | null {
   const text = textAt(payload, path);
   return text === null || /^(?:|null|none|-?nan|unknown|unavailable)$/i.test(text) ? null : shown(text);
 }
 
-/** What to ask for instead, judged by the newest payload of a range in which every message was skipped. */
+/**
+ * Suggests how to fix a time series query that skipped every message, based on the newest payload in its
+ * range.
+ */
 export function hintOf(payload: Uint8Array, path: FieldPath): string {
   if (payload.length > ANALYSED_CHARACTERS_MAX)
     return `the newest payload is larger than the ${formatBytes(ANALYSED_CHARACTERS_MAX)} that a series reads`;
@@ -31,7 +39,10 @@ export function hintOf(payload: Uint8Array, path: FieldPath): string {
   return `the newest payload has numbers in the fields ${paths.slice(0, HINTED_FIELDS_MAX).join(", ")}${more}${found && `${found} in this one`}`;
 }
 
-/** Devices in C often send the NUL that ends a string. Python and many firmwares write a failed reading as NaN, which is no JSON. */
+/**
+ * Returns a payload as JSON text, correcting two common faults. Devices programmed in C often send a trailing
+ * NUL. Python and many firmwares write a failed reading as NaN, which is not valid JSON.
+ */
 function jsonOf(payload: Uint8Array): string {
   const text = new TextDecoder().decode(payload).replace(/\0$/, "").trim();
   if (!/nan|inf/i.test(text)) return text;

@@ -1,4 +1,4 @@
-/** The points of a series, from the sums of its steps. Pure. */
+/** Computes the points of a time series from the aggregates of its steps. The functions are pure. */
 import type { Grid } from "./grid.js";
 import { type Reading, riseOf, SCALE, type Sums } from "./sums.js";
 
@@ -12,16 +12,22 @@ export interface Shape {
   readonly kind: Kind;
   readonly hasSum: boolean;
   readonly holdMs: number;
-  /** A state counts from and until these times. */
+  /** The start of the period that a series of kind "state" covers. `endMs` is its end. */
   readonly sinceMs: number;
   readonly endMs: number;
 }
 
 const HOUR_MS = 3_600_000;
-/** A difference of two readings has about so many of their digits right. */
+/**
+ * The approximate number of significant digits of two readings that remain accurate in their floating-point
+ * difference.
+ */
 const DIGITS = 14;
 
-/** `prior` is the last reading before the range. */
+/**
+ * Yields the points of a time series from the aggregates of its steps. `prior` is the last reading before the
+ * queried range.
+ */
 export function* pointsOf(
   all: readonly Sums[],
   prior: Reading | null,
@@ -70,20 +76,28 @@ function* statePoints(
   }
 }
 
-/** What the counter has gained since the last step counts to this one, so that nothing lies between two. */
+/**
+ * Returns a counter's increase in one step. It includes the rise since the previous step's last reading, so
+ * that nothing is lost between steps.
+ */
 function increaseOf({ increase, first, min, max }: Sums, before: Reading | null): number {
   const gained = unscaled(increase + (before === null ? 0 : riseOf(before, first)));
   const size = Math.max(Math.abs(min), Math.abs(max), Math.abs(before?.value ?? 0));
-  // 103.1 less 103 is not 0.09999999999999432.
+  // Round off floating-point noise, so that 103.1 - 103 gives 0.1 and not 0.09999999999999432.
   return Number(gained.toFixed(Math.min(100, Math.max(0, DIGITS - Math.ceil(Math.log10(size))))));
 }
 
-/** Rounding must not put the mean of equal values beside them. */
+/**
+ * Divides a scaled mean by `SCALE` and clamps it, so that rounding errors cannot put it outside `min` and
+ * `max`.
+ */
 function meanOf(scaled: number, min: number, max: number): number {
   return Math.min(max, Math.max(min, scaled / SCALE));
 }
 
-/** JSON has no infinity. */
+/**
+ * Divides a scaled value by `SCALE` and clamps it to a finite number, because JSON cannot represent infinity.
+ */
 function unscaled(scaled: number): number {
   return meanOf(scaled, -Number.MAX_VALUE, Number.MAX_VALUE);
 }

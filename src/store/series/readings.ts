@@ -1,4 +1,4 @@
-/** Turns a page of a topic's messages into readings. */
+/** Extracts readings (timestamped numbers) from a page of a topic's messages. */
 import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
 import { meets } from "../../base/fields/field-value.js";
 import { FieldScanner, type Fields, textAt } from "../../base/fields/scanner.js";
@@ -9,11 +9,14 @@ import type { Dates } from "../../state-machine/stream/calendar.js";
 import type { LocalTime } from "./local-time.js";
 import { byTime, type Reading } from "./sums.js";
 
-/** All that decides which reading a message gives. */
+/** The query options that determine which value and time are extracted from a message. */
 export interface Selection {
   readonly path: FieldPath;
   readonly conditions: readonly Condition[];
-  /** With `null` the property counts where a message has it. */
+  /**
+   * The source of a reading's time: a payload field, or the time of storage. With `null`, the `jangada-time`
+   * user property is used if the message has it.
+   */
   readonly time: FieldPath | "stored" | null;
   readonly hasExpired: boolean;
 }
@@ -21,7 +24,10 @@ export interface Selection {
 export const CAUSES = ["expired", "unselected", "badTimes", "skipped"] as const;
 type Cause = (typeof CAUSES)[number];
 
-/** The messages that gave no reading: how many for each cause, and the position of the newest. */
+/**
+ * Counts the messages that produced no reading by cause, with the position of the newest message for each
+ * cause.
+ */
 export type Tally = Partial<Record<Cause, { readonly count: number; readonly position: number }>>;
 
 export function addTo(tally: Tally, cause: Cause, count: number, position: number): void {
@@ -37,34 +43,43 @@ export interface Range {
 export interface Surroundings {
   readonly local: LocalTime;
   readonly dates: Dates;
-  /** The log's time. */
+  /** The current log time, against which message expiry is checked. */
   readonly nowMs: number;
   readonly scheduler: Scheduler;
   readonly owner?: WorkOwner;
 }
 
 export interface Found {
-  /** Those of the range, in the order of `byTime`. */
+  /** The readings within the queried time range, sorted with `byTime`. */
   readonly readings: readonly Reading[];
   readonly tally: Tally;
   /** The last reading before the range. */
   readonly prior: Reading | null;
-  /** The last reading, and the span of all times, also outside the range. */
+  /**
+   * The page's latest reading, even if it is outside the queried range. `fromMs` and `toMs` likewise span the
+   * times of all of the page's messages.
+   */
   readonly latest: Reading | null;
   readonly fromMs: number;
   readonly toMs: number;
-  /** The log's time at which the next of the messages expires. */
+  /** The log time at which the next of the page's messages expires, or Infinity if none will. */
   readonly expiresAtMs: number;
 }
 
-/** The scheduler's clock takes as long as a small message. */
+/**
+ * The number of bytes processed between checks of whether to yield. Reading the scheduler's clock takes as
+ * long as processing a small message.
+ */
 const BYTES_PER_STEP = 2_048;
 
 export function later(one: Reading | null, other: Reading | null): Reading | null {
   return one === null || (other !== null && byTime(other, one) > 0) ? other : one;
 }
 
-/** The text that a message gives as its own time; `null` for none. */
+/**
+ * Returns the timestamp text that a message carries in a payload field or in its `jangada-time` property, or
+ * `null` if there is none.
+ */
 export function ownTimeOf(
   { payload, properties }: StoredMessage,
   time: Selection["time"],

@@ -1,31 +1,42 @@
-/** Keeps the sums of pages that a series has read, so that a chart which refreshes reads only the ends of its range. */
+/**
+ * Caches the aggregates of the pages that time series queries have read, so that a chart that refreshes reads
+ * only the ends of its range.
+ */
 import { firstIndex } from "../../../common/search.js";
 import type { Found, Tally } from "./readings.js";
 import type { Sums } from "./sums.js";
 
-/** The sums of a whole run, at one step. */
+/** The aggregates of a cached range of messages, for one step size. */
 export interface Part {
-  /** The step as it was asked for, and the hold. */
+  /** The cache key, made of the requested step and `holdMs`. */
   readonly key: string;
   readonly stepMs: number;
   readonly sums: readonly Sums[];
   readonly tally: Tally;
 }
 
-/** All messages of a topic above `after` and up to `through`. */
+/** A cache entry that summarises all messages of a topic above `after` and up to `through`. */
 export interface Run extends Pick<Found, "latest" | "fromMs" | "toMs" | "expiresAtMs"> {
   readonly after: number;
   readonly first: number;
   readonly through: number;
-  /** The log's time of the first and of the last message, each with the date that it had then. */
+  /**
+   * The log times of the first and last message, each with the date that it mapped to when cached. The entry
+   * is stale if that mapping changes.
+   */
   readonly times: readonly (readonly [logMs: number, dateMs: number])[];
-  /** The newest first. */
+  /** The cached aggregates for different step sizes, most recently computed first. */
   readonly parts: readonly Part[];
 }
 
-/** An overview and two zooms. */
+/**
+ * The maximum number of step sizes cached per range of messages, which is enough for an overview and two zoom
+ * levels.
+ */
 export const PARTS_MAX = 3;
-/** The heap of each, with what it holds. */
+/**
+ * The estimated heap sizes of a cached line, a `Run` and a `Sums`, including the objects that each refers to.
+ */
 const LINE_BYTES = 300;
 const RUN_BYTES = 700;
 const SUMS_BYTES = 450;
@@ -37,14 +48,17 @@ const bytesOfLine = (key: string): number => LINE_BYTES + 2 * key.length;
 export class RunCache {
   bytes = 0;
   readonly #bytesMax: number;
-  /** By topic and selection, the last used at the end. A line's runs are in order, and do not overlap. */
+  /**
+   * The cached runs by topic and selection, least recently used first. The runs under one key are in position
+   * order and do not overlap.
+   */
   readonly #lines = new Map<string, Run[]>();
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
-  /** The first run with a position above `after`. */
+  /** Returns the first cached run under `key` that ends above the position `after`. */
   above(key: string, after: number): Run | undefined {
     const runs = this.#lines.get(key) ?? [];
     return runs[firstIndex(runs, ({ through }) => through > after)];
@@ -64,7 +78,10 @@ export class RunCache {
     if (runs.length === 0 && this.#lines.delete(key)) this.bytes -= bytesOfLine(key);
   }
 
-  /** Replaces the runs that it overlaps. A line that fills the cache by itself keeps its earlier runs. */
+  /**
+   * Caches a run, replacing the runs that it overlaps. Only other keys are evicted for it: if this key alone
+   * fills the cache, the new run is not stored.
+   */
   keep(key: string, run: Run): void {
     this.forget(key, run.first - 1, run.through);
     const bytes = bytesOf(run) + (this.#lines.has(key) ? 0 : bytesOfLine(key));

@@ -1,4 +1,7 @@
-/** Sums up pages of a topic's messages. For a long run of stored ones that is a chore, which gets plain values and gives small sums. */
+/**
+ * Aggregates pages of a topic's messages for a time series. For a long range this runs as a maintenance task,
+ * which takes plain values and returns small aggregates.
+ */
 import type { Scheduler } from "../../../common/scheduler.js";
 import { zoneNamed } from "../../config/zone.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -9,16 +12,16 @@ import { Steps, type StepsOptions, type Sums } from "./sums.js";
 
 export interface Page {
   readonly messages: readonly StoredMessage[];
-  /** The position up to which it has every message. */
+  /** The position up to which the page contains every message of the topic. */
   readonly next: number;
 }
 
-/** A page that has messages. */
+/** The aggregates of one non-empty page of messages. */
 export interface Summed extends Omit<Found, "readings"> {
   readonly messages: number;
   readonly first: number;
   readonly through: number;
-  /** The log's time of the first and of the last message. */
+  /** The log times of the page's first and last message. */
   readonly logTimes: readonly number[];
   readonly stepMs: number;
   readonly sums: readonly Sums[];
@@ -29,14 +32,20 @@ type Question = Range & { readonly selection: Selection };
 export interface ScanPlan extends Question, Omit<StepsOptions, "local"> {
   readonly zone: string | undefined;
   readonly dates: CalendarView["placed"];
-  /** The log's time. */
+  /** The current log time, against which message expiry is checked. */
   readonly nowMs: number;
 }
 
-/** An answer crosses to the serving thread in one piece, so it ends after so many sums. */
+/**
+ * The number of aggregates after which a scan stops, because its whole result is copied to the main thread at
+ * once.
+ */
 const SUMS_MAX = 1_000;
 
-/** Widens `steps` to the page's readings, and adds nothing to them. */
+/**
+ * Aggregates one page, or returns `null` if it is empty. Extends the time span of `steps` to cover the page's
+ * readings, but does not add them to `steps`.
+ */
 export async function sumUp(
   { messages, next }: Page,
   question: Question,
@@ -56,7 +65,7 @@ export async function sumUp(
   };
 }
 
-/** Sums up the first of these pages, and perhaps all. */
+/** Aggregates the pages in order, and stops early once there are `SUMS_MAX` aggregates. */
 export async function sumUpPages(
   pages: AsyncIterable<readonly StoredMessage[]>,
   plan: ScanPlan,

@@ -1,4 +1,7 @@
-/** What a series knows of the readings in one step. The sums of two runs of readings can be joined, so those of the past can be kept. Pure. */
+/**
+ * The aggregates of the readings in each step of a time series. The aggregates of two ranges of readings can
+ * be merged, so those of older messages can be cached. This module does no I/O.
+ */
 import { assertFewSteps, finestStepMs, Grid, POINTS_MAX, type Step } from "./grid.js";
 import type { LocalTime } from "./local-time.js";
 
@@ -8,9 +11,15 @@ export interface Reading {
   readonly value: number;
 }
 
-/** Keeps a sum of the largest numbers finite. A power of two changes no digit. */
+/**
+ * The factor by which values are scaled before they are summed, so that sums of the largest numbers stay
+ * finite. A power of two loses no precision.
+ */
 export const SCALE = 2 ** -48;
-/** A meter that falls by less has been corrected, or jitters. To count it from zero would add its whole reading. */
+/**
+ * The fraction by which a counter must fall to count as reset. A smaller drop is a correction or jitter, and
+ * treating it as a reset would add the meter's whole reading.
+ */
 const RESET_SHARE = 0.1;
 
 export interface Sums {
@@ -20,21 +29,29 @@ export interface Sums {
   max: number;
   first: Reading;
   last: Reading;
-  /** These three are multiplied by `SCALE`. The last two, and `heldMs`, run from the first reading to the last. */
+  /**
+   * `sum`, `increase` and `area` are multiplied by `SCALE`. `increase`, `area` and `heldMs` cover the time
+   * from the step's first reading to its last.
+   */
   sum: number;
   increase: number;
   area: number;
   heldMs: number;
-  /** Runs that overlap in time were joined, so `increase`, `area` and `heldMs` are wrong. */
+  /**
+   * Whether aggregates that overlap in time were merged, which makes `increase`, `area` and `heldMs` invalid.
+   */
   isMixed: boolean;
 }
 
-/** By time, and at one time in the order of the stream. */
+/** Compares readings by time, and by stream position if their times are equal. */
 export function byTime(one: Reading, other: Reading): number {
   return one.timeMs - other.timeMs || one.position - other.position;
 }
 
-/** How far a counter has gone, multiplied by `SCALE`. */
+/**
+ * Returns a counter's increase between two readings, multiplied by `SCALE`. After a reset, it counts from
+ * zero.
+ */
 export function riseOf({ value: before }: Reading, { value }: Reading): number {
   const isReset = value < before - RESET_SHARE * Math.abs(before);
   return value * SCALE - (isReset ? 0 : before * SCALE);
@@ -48,7 +65,7 @@ function sumsOf(start: number, reading: Reading): Sums {
   };
 }
 
-/** Adds the time between two neighbours. */
+/** Adds the interval between two consecutive readings to `increase`, `area` and `heldMs`. */
 function bridge(sums: Sums, before: Reading, after: Reading, holdMs: number): void {
   const heldMs = Math.min(holdMs, after.timeMs - before.timeMs);
   sums.increase += riseOf(before, after);
@@ -73,12 +90,15 @@ function join(sums: Sums, other: Sums, holdMs: number): void {
 }
 
 export interface StepsOptions {
-  /** Without it the step grows with the time that the values span, from `leastStepMs` on. */
+  /**
+   * The requested step size. If it is `null`, the step starts at `leastStepMs` and grows with the time span
+   * of the values.
+   */
   readonly step: Step | null;
   readonly leastStepMs: number;
   readonly local: LocalTime;
   readonly holdMs: number;
-  /** The end of the range, by which a refusal names a step that would do. */
+  /** The end of the queried range. The "too many points" error uses it to suggest a large enough step. */
   readonly lastMs: number;
 }
 
@@ -94,7 +114,10 @@ export class Steps {
     this.grid = new Grid(options.step ?? { ms: options.leastStepMs }, options.local);
   }
 
-  /** To be called before readings of this time are folded or added. */
+  /**
+   * Extends the covered time span, and enlarges an automatic step size if necessary. Call it before `fold` or
+   * `add` gets readings from that span.
+   */
   widen(firstMs: number, lastMs: number): void {
     this.firstMs = Math.min(this.firstMs, firstMs);
     this.lastMs = Math.max(this.lastMs, lastMs);
@@ -107,7 +130,7 @@ export class Steps {
     this.add(finer);
   }
 
-  /** Takes readings in the order of `byTime`. */
+  /** Aggregates readings into one `Sums` per step. The readings must be sorted with `byTime`. */
   fold(readings: readonly Reading[]): Sums[] {
     const all: Sums[] = [];
     let sums: Sums | undefined;
@@ -130,7 +153,10 @@ export class Steps {
     return all;
   }
 
-  /** Takes sums of this step or of a finer one, and leaves them as they are. Throws `invalid_request` at the first point too many. */
+  /**
+   * Merges in aggregates of the same or a smaller step size, without modifying them. Throws `invalid_request`
+   * as soon as there are too many points.
+   */
   add(all: readonly Sums[]): void {
     for (const sums of all) {
       const start = this.grid.startOf(sums.start);

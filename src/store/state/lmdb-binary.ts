@@ -1,23 +1,27 @@
-/** Loads the state store's prebuilt binary ahead of its users, so that a failure comes with its cause and its remedy. */
+/**
+ * Loads LMDB's prebuilt binary before the state store needs it, so that a failure is reported with its cause
+ * and a remedy.
+ */
 import Module from "node:module";
 import { asError } from "../../../common/errors.js";
 import { FatalError } from "../../base/errors.js";
 
-/** The newest version that the binaries for Linux ask for; a test compares. */
+/** The glibc version that LMDB's Linux binaries require. A test checks it against the binaries. */
 export const GLIBC_MIN = "2.34";
 
 const CONTAINER = "run Jangada in its container image (docs/install.md)";
 
-/** Throws `FatalError` `lmdb_unavailable`. */
+/** Loads LMDB's native module. Throws `FatalError` `lmdb_unavailable` if that fails. */
 export function loadLmdb(): void {
-  // The loader does not find the bundle's copy of lmdb, and replaces Node's file handles by ones that cannot sync. A broker's thread has none.
+  // Yarn's Plug'n'Play loader cannot find the bundled lmdb, and replaces Node's file handles with ones that
+  // cannot sync. The thread of an embedded broker runs without that loader.
   if (process.versions["pnp"] !== undefined)
     throw new FatalError(
       "lmdb_unavailable",
       "under Yarn's Plug'n'Play a node runs only in a program, with startBroker: for this command, set nodeLinker: node-modules in .yarnrc.yml",
     );
   try {
-    // Not `import()`: Node 20 reports its failure a second time, as an unhandled rejection.
+    // Use `require`, because Node 20 reports a failed `import()` a second time as an unhandled rejection.
     Module.createRequire(import.meta.url)("lmdb");
   } catch (error) {
     const [said = ""] = asError(error).message.split("\n");

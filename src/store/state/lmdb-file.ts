@@ -24,12 +24,18 @@ const FORMAT = 2;
 const MAGIC_AT = HEADER_BYTES;
 const FORMAT_AT = MAGIC_AT + 4;
 const META_PAGE = 8;
-/** A tree's record: the page size u32, flags u16, depth u16, four counts and the root. */
+/**
+ * The size of a tree's record in a meta page: the page size u32, flags u16, depth u16, four counts and the
+ * root page.
+ */
 const TREE_BYTES = 8 + 5 * WORD_BYTES;
 const FREE_TREE_AT = FORMAT_AT + 4 + 2 * WORD_BYTES;
 const ENTRIES_TREE_AT = FREE_TREE_AT + TREE_BYTES;
 const PAGE_BYTES_AT = FREE_TREE_AT;
-/** The tree of free pages has integer keys. */
+/**
+ * The expected flags of the two trees in a meta page. The tree of free pages has integer keys (8), and the
+ * tree of entries has no flags.
+ */
 const FLAGS = [
   { at: FREE_TREE_AT + 4, flags: 8 },
   { at: ENTRIES_TREE_AT + 4, flags: 0 },
@@ -40,14 +46,21 @@ const LAST_PAGE_AT = ENTRIES_TREE_AT + TREE_BYTES;
 const TRANSACTION_AT = LAST_PAGE_AT + WORD_BYTES;
 const META_BYTES = TRANSACTION_AT + WORD_BYTES;
 const PAGE_BYTES_MAX = 65_536;
-/** More than one transaction can take and free again. A damaged count of pages must not decide how much memory the check takes. */
+/**
+ * The maximum number of committed pages that may lie beyond the end of the file. It is more than one
+ * transaction can allocate and free again, and stops a corrupt page count from determining how much memory
+ * the check uses.
+ */
 const UNWRITTEN_PAGES_MAX = 2 ** 24;
 
 function wordAt(bytes: Buffer, at: number): bigint {
   return WORD_BYTES === 8 ? bytes.readBigUInt64LE(at) : BigInt(bytes.readUInt32LE(at));
 }
 
-/** A Raspberry Pi's data may move to a system of 64 bits. That is no damage, and its owner must not be told to give it up. */
+/**
+ * Throws `store_version` if the file was written on a system with another word size, such as a 32-bit
+ * Raspberry Pi. Such a file is not damaged, so the operator must not be told to discard it.
+ */
 function refuseOtherSystem(path: string, meta: Buffer): void {
   const otherBytes = WORD_BYTES === 8 ? 4 : 8;
   const at = headerBytes(otherBytes);
@@ -58,7 +71,10 @@ function refuseOtherSystem(path: string, meta: Buffer): void {
   );
 }
 
-/** Throws `FatalError` `store_corrupt` for a damaged file; a missing file is fine. System errors pass unchanged. */
+/**
+ * Validates an LMDB data file, if it exists. Throws `FatalError` `store_corrupt` if it is damaged. System
+ * errors are passed on unchanged.
+ */
 export async function checkLmdbFile(path: string): Promise<void> {
   const isThere = await access(path).then(
     () => true,
@@ -95,7 +111,10 @@ export async function checkLmdbFile(path: string): Promise<void> {
   }
 }
 
-/** Checks both trees, then that no free list (the values of the second tree) names a page in use. */
+/**
+ * Validates the tree of entries and the tree of free lists, and checks that no free list contains a page in
+ * use. Returns a description of the damage, or `null`.
+ */
 function damageOfTrees(file: number, meta: Buffer, pageBytes: number, pages: LmdbPages): string | null {
   const whole = { file, pageBytes, pages, transaction: wordAt(meta, TRANSACTION_AT) };
   const entries = {
@@ -117,7 +136,10 @@ function damageOfTrees(file: number, meta: Buffer, pageBytes: number, pages: Lmd
   return lists.every((list) => pages.takeFree(list)) ? null : "a page that is in use counts as free";
 }
 
-/** Transactions alternate between the two meta pages. Before the first commit both have transaction 0. */
+/**
+ * Returns whether a transaction id is valid for meta page `number`. Transactions alternate between the two
+ * meta pages, and both have id 0 before the first commit.
+ */
 function belongsOnPage(transaction: bigint, number: number): boolean {
   return transaction === 0n || Number(transaction % 2n) === number;
 }
@@ -134,7 +156,7 @@ function isMeta(page: Buffer, number: number): boolean {
 }
 
 const PAGE_TRANSACTION_AT = WORD_BYTES;
-/** Offset of the kind in a page header. */
+/** The offset of the page type (branch, leaf, overflow or meta) in a page header. */
 const KIND_AT = HEADER_BYTES - 6;
 const LOWER_AT = HEADER_BYTES - 4;
 const UPPER_AT = HEADER_BYTES - 2;
@@ -142,7 +164,7 @@ const BRANCH = 1;
 const LEAF = 2;
 const OVERFLOW = 4;
 const NODE_BYTES = 8;
-/** A reference to an overflow value: first page, transaction, number of pages. */
+/** The size of a reference to an overflow value: its first page, transaction and number of pages. */
 const REFERENCE_BYTES = 3 * WORD_BYTES;
 const REFERENCE_PAGES_AT = 2 * WORD_BYTES;
 const BIG_VALUE = 1;
@@ -150,31 +172,40 @@ const NO_PAGE = BigInt.asUintN(8 * WORD_BYTES, -1n);
 const DEPTH_MAX = 32;
 
 interface LmdbTree {
-  /** A descriptor for blocking reads. They save a turn of the event loop for each page, and the node does not serve yet. */
+  /**
+   * The file descriptor, used for synchronous reads. They save a turn of the event loop per page, and the
+   * node is not serving clients yet.
+   */
   readonly file: number;
   readonly pageBytes: number;
   readonly root: bigint;
-  /** The last committed transaction. LMDB would modify a page of a later one in place. */
+  /**
+   * The id of the last committed transaction. A page with a higher id is invalid, because LMDB would modify
+   * it in place.
+   */
   readonly transaction: bigint;
   readonly pages: LmdbPages;
-  /** LMDB asserts at least two children for a branch in the tree of entries. */
+  /** The minimum number of children of a branch page. LMDB asserts at least two in the tree of entries. */
   readonly childrenMin: number;
   /** Whether a key length is valid: free lists are keyed by transaction number, and entries have no empty key. */
   readonly isKeyBytes: (bytes: number) => boolean;
-  /** Called only with keys of a valid length. */
+  /** Compares two keys in the tree's sort order. Called only with keys of a valid length. */
   readonly compareKeys: (a: Buffer, b: Buffer) => number;
   /** Receives each value; the buffer is valid only during the call. */
   readonly onValue: ((value: Buffer) => void) | null;
 }
 
-/** Describes the first damage found; `null` for a sound tree. */
+/** Validates a tree. Returns a description of the first damage found, or `null` if the tree is intact. */
 function damageOf(tree: LmdbTree): string | null {
   return tree.root === NO_PAGE
     ? null
     : damageAt(tree, Number(tree.root), { depth: 1, low: null, high: null });
 }
 
-/** Where a page stands: all its keys are `low` or above, and below `high`; `null` for no bound. */
+/**
+ * The depth of a page in its tree, and the bounds on its keys: at least `low` and below `high`. `null` means
+ * unbounded.
+ */
 interface Place {
   readonly depth: number;
   readonly low: Buffer | null;
@@ -187,7 +218,8 @@ function damageAt(tree: LmdbTree, number: number, place: Place): string | null {
     return `there is no page ${number}, or it is used twice`;
   const page = Buffer.allocUnsafe(pageBytes);
   readSync(file, page, 0, pageBytes, number * pageBytes);
-  // Any further flag would make LMDB assume another page layout.
+  // Require exactly `BRANCH` or `LEAF`, because any additional flag would make LMDB assume another page
+  // layout.
   const kind = page.readUInt16LE(KIND_AT);
   if (!isPage(tree, page, number) || (kind !== BRANCH && kind !== LEAF)) {
     return `page ${number} is not what it was`;
@@ -210,7 +242,10 @@ function damageAt(tree: LmdbTree, number: number, place: Place): string | null {
   return null;
 }
 
-/** Where the nodes begin, in the order of their keys; `null` where they do not fill the used room, one behind the other. */
+/**
+ * Returns the offsets of a page's nodes in key order, or `null` if the nodes do not fill the page's used
+ * space exactly.
+ */
 function nodesOf(page: Buffer, lower: number, upper: number, kind: number): readonly number[] | null {
   const nodes: number[] = [];
   for (let at = HEADER_BYTES; at < HEADER_BYTES + lower; at += 2)
@@ -224,12 +259,18 @@ function nodesOf(page: Buffer, lower: number, upper: number, kind: number): read
   return end === page.length ? nodes : null;
 }
 
-/** The bytes that a node's value takes within the page. */
+/**
+ * Returns the bytes that a node's value occupies in its page. For an overflow value, that is only the
+ * reference.
+ */
 function heldBytes(page: Buffer, node: number): number {
   return page.readUInt16LE(node + 4) === BIG_VALUE ? REFERENCE_BYTES : sizeOf(page, node);
 }
 
-/** The page's keys, or `null` if one has an invalid length. A branch's first key is `null`, since LMDB ignores it. */
+/**
+ * Returns the page's keys, or `null` if one has an invalid length. A branch's first key is `null`, since LMDB
+ * ignores it.
+ */
 function keysOf(
   tree: LmdbTree,
   page: Buffer,
@@ -264,7 +305,7 @@ function isPage({ transaction }: LmdbTree, head: Buffer, number: number): boolea
   return Number(wordAt(head, 0)) === number && wordAt(head, PAGE_TRANSACTION_AT) <= transaction;
 }
 
-/** The caller has verified the page's number. */
+/** Returns the error text for a damaged page. The caller must have verified the page number in its header. */
 function damaged(page: Buffer): string {
   return `page ${wordAt(page, 0)} is damaged`;
 }
@@ -289,7 +330,10 @@ function sizeOf(page: Buffer, node: number): number {
   return page.readUInt16LE(node) + page.readUInt16LE(node + 2) * 0x1_0000;
 }
 
-/** An overflow value: its first page and its reference must agree on the number of pages. */
+/**
+ * Validates an overflow value, whose first page and reference must agree on the number of pages. Returns a
+ * description of the damage, or `null`.
+ */
 function damageOfBig(tree: LmdbTree, reference: Buffer, size: number): string | null {
   const { file, pageBytes, pages, onValue } = tree;
   const number = Number(wordAt(reference, 0));
@@ -312,31 +356,35 @@ function damageOfBig(tree: LmdbTree, reference: Buffer, size: number): string | 
 const PAGES_FIRST = 2;
 
 /**
- * Validates the trees of an LMDB file. Each page must carry its own number, a valid kind and a
- * committed transaction, be used once, and have nodes that exactly fill its used space. Keys must be sorted and within the bounds of
- * the parent branch.
+ * Tracks the use of an LMDB file's pages while its trees are validated, to check that no page is used twice.
+ * LMDB trusts its free lists, and would overwrite a live page that they contain.
  *
- *     page   number word | transaction word | padding u16 | kind u16 | start and end of free space, u16 each | node offsets, u16 each
+ * A valid page also has its own number, a valid kind, a committed transaction, and nodes that exactly fill
+ * its used space. Its keys are sorted and within the bounds of the parent branch.
+ *
+ *     page   number word | transaction word | padding u16 | kind u16 |
+ *            start and end of free space, u16 each | node offsets, u16 each
  *     node   value size u32 | flags u16 | key size u16 | key | value
  *
- * Offsets count from the end of the page header. In a branch, a node's value size holds the child's page number, and
- * with words of 64 bits its flags hold the upper part.
- *
- * Checks that each page has at most one use. LMDB trusts its free lists and would overwrite a live page that they name.
+ * Offsets count from the end of the page header. In a branch, a node's value size holds the child's page
+ * number. With 64-bit words, its flags hold the upper part of that number.
  */
 export class LmdbPages {
   readonly #isTaken: Uint8Array;
   readonly #present: number;
 
-  /** Of `count` pages, the file has the first `present`. */
+  /**
+   * `count` is the number of committed pages, and `present` is the number of pages that the file contains.
+   */
   constructor(count: number, present: number) {
     this.#isTaken = new Uint8Array(count).fill(1, 0, PAGES_FIRST);
     this.#present = Math.min(count, present);
   }
 
   /**
-   * To be asked after the free lists were taken. LMDB does not write a page that one transaction has both taken and freed, so a sound
-   * file may end before its last page.
+   * Whether all pages beyond the end of the file are free. Read it after `takeFree` has marked the free
+   * lists. LMDB does not write a page that one transaction both allocated and freed, so an intact file may
+   * end before its last page.
    */
   get lacksOnlyFree(): boolean {
     return !this.#isTaken.includes(0, this.#present);

@@ -1,28 +1,32 @@
 /**
- * The small state in LMDB: one environment in `state/`, binary keys and values.
+ * Stores the state machine's records in LMDB: one environment in `state/`, with binary keys and values.
  *
  * The store relies on these properties of lmdb-js 3.5:
- * - `overlappingSync: false`. Then a commit is LMDB's own: the data pages are written and fdatasynced, then the meta page is written
- *   synchronously, all on a thread of the pool; the promise of the batch resolves after that, so a resolved commit is on disk. Two
- *   meta pages take turns, so a power loss at any point leaves the state of this commit or of the one before. (The default, overlapping
- *   sync, resolves a commit before it is flushed and defers reuse of pages instead; nothing here would gain from it, as there
- *   is one commit at a time.)
- * - `batch` gathers its puts and removes in memory and hands them to the write thread as one transaction, all or nothing. It must
- *   not throw halfway (the changes gathered so far would be written), so keys are checked before. The write thread reads values
- *   until the commit ends, so it gets copies. That thread's transaction cannot stay open over turns of the event loop:
- *   `process.exit` would wait for it for ever.
- * - `transactionSync` stays open on the main thread while its callback's promise is pending, and keeps no change in the heap. Until it
- *   ends every read goes through it, even one that names a read transaction, so views wait. Its commit blocks the event loop.
- * - The map starts small and LMDB grows it and the file by itself, also under read transactions that are held.
- * - `keyEncoding: "binary"`: keys are our UTF-8 bytes, ordered by byte, NUL and all (the default encoding is another order). With
- *   `encoding: "binary"` a value that is read is a copy outside the map.
- * - `eventTurnBatching: false`: there is nothing to gather but a batch, and with it a failed commit would also reject a promise that
- *   has no handler.
- * - A failed commit rejects with an error whose `commitError` is a second promise that rejects too.
+ * - With `overlappingSync: false`, a commit is LMDB's native commit. A pool thread writes and fdatasyncs the
+ *   data pages, then writes the meta page synchronously. The batch's promise resolves after that, so a
+ *   resolved commit is durable. The two meta pages alternate, so a power loss leaves either this commit or
+ *   the previous one. (The default resolves a commit before it is flushed, and defers the reuse of pages.
+ *   That gains nothing here, because there is one commit at a time.)
+ * - `batch` collects its puts and removes in memory, and passes them to the write thread as one atomic
+ *   transaction. Its callback must not throw, or the changes collected so far would be written, so keys are
+ *   validated first. The write thread reads the values until the commit ends, so it gets copies. Its
+ *   transaction cannot stay open across turns of the event loop, because `process.exit` would wait for it
+ *   forever.
+ * - `transactionSync` stays open on the main thread while its callback's promise is pending, and buffers no
+ *   change in the heap. Until it ends, every read uses it, even a read that specifies its own transaction, so
+ *   views have to wait. Its commit blocks the event loop.
+ * - The memory map starts small. LMDB grows the map and the file automatically, even while read transactions
+ *   are open.
+ * - With `keyEncoding: "binary"`, keys are UTF-8 bytes in byte order, including NUL. The default encoding
+ *   sorts differently. With `encoding: "binary"`, a read returns a copy outside the memory map.
+ * - `eventTurnBatching` is off. All writes are batched already, and with that option a failed commit would
+ *   also reject a promise that has no handler.
+ * - A failed commit rejects with an error whose `commitError` is a second promise, which also rejects.
  *
- * LMDB has no checksums. Every value has one behind it, and all entries have a sum (state-sum.ts) in the same transaction.
+ * LMDB has no checksums. The store appends one to every value, and writes a digest of all entries
+ * (state-sum.ts) in the same transaction.
  *
- * Two processes must not share the directory; the node's data directory is locked before this is opened.
+ * Two processes must not share the directory. The node locks its data directory before it opens the store.
  */
 
 import { access, mkdir, open as openFile, rename, rm } from "node:fs/promises";
@@ -50,14 +54,20 @@ interface Checked extends Entry {
 
 type Environment = RootDatabase<Uint8Array, Uint8Array>;
 
-/** The lowest key: lmdb-js would otherwise leave out keys that begin with control characters. */
+/**
+ * The lowest possible key, from which full scans start. Without it, lmdb-js would skip keys that begin with
+ * control characters.
+ */
 const FIRST_KEY = Buffer.from([0]);
-/** A marker file: the store must have a sum. Stores of earlier releases have neither. */
+/**
+ * The name of a marker file which records that the store must contain a digest of its entries. Stores of
+ * earlier releases have neither the marker nor the digest.
+ */
 const SUMMED = "summed";
-/** The directory of the copy while the file is renewed. */
+/** The name of the directory in which `renew` builds the new data file. */
 const RENEWED = "renewed";
 
-/** A read transaction with several users; ends with the last. */
+/** A reference-counted read transaction, which ends when its last user releases it. */
 class SharedView {
   readonly transaction: Transaction;
   #users = 1;
@@ -80,17 +90,23 @@ class SharedView {
 export class LmdbStateStore implements StateStore {
   readonly #path: string;
   #environment: Environment | null = null;
-  /** While a commit is under way: the state before it, as LMDB shows the new one a little before the promise says so. */
+  /**
+   * A view of the state before the commit in progress. Readers use it because LMDB exposes the new state
+   * shortly before the commit's promise resolves.
+   */
   #settled: SharedView | null = null;
   /** The commit that is under way. */
   #running: Promise<void> | null = null;
   #replacing: Promise<void> | null = null;
-  /** The sum as of the last commit; `null` in a store of an earlier release. */
+  /**
+   * The digest of all entries as of the last commit, or `null` if the store was written by an earlier release
+   * without digests.
+   */
   #sum: StateSum | null = null;
   #isMarked = false;
   #views = 0;
 
-  /** `dir` must exist; the store keeps to `state/` in it. */
+  /** Creates a store in the subdirectory `state/` of `dir`, which must exist. */
   constructor(options: { readonly dir: string }) {
     this.#path = `${options.dir}/state`;
   }
@@ -142,7 +158,10 @@ export class LmdbStateStore implements StateStore {
     };
   }
 
-  /** Both files have the same entries, so a crash may leave either. */
+  /**
+   * Copies the entries to a new data file and renames it over the old file. Both have the same entries, so a
+   * crash may safely leave either.
+   */
   async renew(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
     const dir = `${this.#path}/${RENEWED}`;
     const removeCopy = (): Promise<void> =>
@@ -169,7 +188,10 @@ export class LmdbStateStore implements StateStore {
     }
   }
 
-  /** A commit for each chunk, because the single one of `replace` would block the event loop. */
+  /**
+   * Copies all entries to another store, and returns false if cancelled. Each chunk is committed separately,
+   * because the single commit of `replace` would block the event loop.
+   */
   async #copyTo(copy: LmdbStateStore, isWanted: () => boolean): Promise<boolean> {
     const view = this.view();
     try {
@@ -185,7 +207,10 @@ export class LmdbStateStore implements StateStore {
     }
   }
 
-  /** Writes each chunk as it comes: a batch of all entries would take more heap than the state itself. */
+  /**
+   * Replaces all entries in one transaction. Each chunk is written as it arrives, because a batch of all
+   * entries would use more heap than the state itself.
+   */
   async replace(chunks: AsyncIterable<readonly Entry[]>): Promise<void> {
     const environment = this.#env;
     const sum = new StateSum();
@@ -212,7 +237,8 @@ export class LmdbStateStore implements StateStore {
     try {
       await this.#replacing;
     } catch (error) {
-      // A fault of the source is no fault of this disk.
+      // If reading `chunks` failed, throw that error, so that it is not reported as a failure of the local
+      // disk.
       throw unread[0] ?? error;
     } finally {
       this.#replacing = null;
@@ -226,7 +252,10 @@ export class LmdbStateStore implements StateStore {
     await environment?.close();
   }
 
-  /** Every chunk is a range of its own: no cursor is left open when the reader stops, or the store is closed, in between. */
+  /**
+   * Yields all entries in chunks. Each chunk is a separate range query, so that no cursor stays open if the
+   * reader stops or the store is closed between chunks.
+   */
   async *#chunks(environment: Environment, transaction: Transaction): AsyncIterable<readonly Entry[]> {
     const sum = new StateSum();
     let range: RangeOptions | null = { start: FIRST_KEY, transaction };
@@ -247,7 +276,7 @@ export class LmdbStateStore implements StateStore {
     let last: Uint8Array = new Uint8Array(0);
     try {
       for (const { key, value } of environment.getRange({ ...range, end: SUM_KEY })) {
-        // Swapped pages leave the sum intact but break lookups by key.
+        // Check the key order, because swapped pages leave the digest unchanged but break lookups by key.
         if (Buffer.compare(key, last) <= 0) throw corrupt(this.#path, "entries are out of order");
         last = key;
         const content = value.subarray(0, Math.max(0, value.length - CRC_BYTES));
@@ -264,7 +293,7 @@ export class LmdbStateStore implements StateStore {
     }
   }
 
-  /** Yields all entries, then compares their sum to detect missing or stale ones. */
+  /** Yields all entries, then compares their digest with `expected` to detect missing or stale entries. */
   *#summed(environment: Environment, expected: StateSum | null): Iterable<Entry> {
     const sum = new StateSum();
     for (const entry of this.#entries(environment, { start: FIRST_KEY })) {
@@ -274,7 +303,7 @@ export class LmdbStateStore implements StateStore {
     this.#compare(sum, expected);
   }
 
-  /** For the first commit on a store that has no sum. */
+  /** Computes the digest of all entries, for the first commit to a store that has no digest yet. */
   #counted(environment: Environment, transaction: Transaction): StateSum {
     const sum = new StateSum();
     for (const { crc } of this.#entries(environment, { start: FIRST_KEY, transaction })) sum.add(crc);
@@ -293,7 +322,7 @@ export class LmdbStateStore implements StateStore {
     }
   }
 
-  /** From now on a store without its sum is a damaged one. */
+  /** Creates the `SUMMED` marker file, after which a missing digest is treated as corruption. */
   async #mark(): Promise<void> {
     const file = await openFile(`${this.#path}/${SUMMED}`, "w", 0o600);
     await file.close();
@@ -306,7 +335,10 @@ export class LmdbStateStore implements StateStore {
     return this.#environment;
   }
 
-  /** `write` gives the sum after its batch. */
+  /**
+   * Runs `write` as the only write transaction, and waits until it is durable. `write` returns the digest of
+   * all entries after its changes.
+   */
   async #transaction(write: (settled: Transaction) => Promise<StateSum>): Promise<void> {
     assertInvariant(this.#running === null, "one transaction of the state store at a time");
     const settled = latest(this.#env);
@@ -331,7 +363,7 @@ export class LmdbStateStore implements StateStore {
   }
 }
 
-/** Permissions of the data file; lmdb-js knows the option, its types do not. */
+/** The permissions of the data file. lmdb-js supports this option, but its type declarations lack it. */
 const FILE_MODE: { readonly permissionsMode: number } = { permissionsMode: 0o600 };
 
 function openEnvironment(path: string): Environment {
@@ -359,7 +391,10 @@ async function isThere(path: string): Promise<boolean> {
   );
 }
 
-/** LMDB writes its meta page with O_DSYNC, which on macOS ends in the drive's cache; its `sync` (not in the types) is F_FULLFSYNC there. */
+/**
+ * Flushes the drive's cache on macOS, where LMDB's O_DSYNC write of the meta page reaches only that cache.
+ * The `sync` method, which the type declarations lack, uses F_FULLFSYNC there.
+ */
 function flush(environment: Environment): Promise<void> {
   const syncing = environment as Environment & { sync(done: (error?: Error) => void): void };
   return new Promise((resolve, reject) => syncing.sync((error) => (error ? reject(error) : resolve())));
@@ -370,7 +405,7 @@ function latest(environment: Environment): SharedView {
   return new SharedView(environment.useReadTransaction());
 }
 
-/** The cause of a failed commit: lmdb-js hides it in a promise of its own. */
+/** Returns the cause of a failed commit, which lmdb-js reports through the separate `commitError` promise. */
 async function reasonOf(error: unknown): Promise<unknown> {
   if (!(error instanceof Error) || !("commitError" in error)) return error;
   try {
@@ -381,7 +416,10 @@ async function reasonOf(error: unknown): Promise<unknown> {
   }
 }
 
-/** LMDB gives EIO when a write comes out short, which it does on a full disk: the free space tells which it was. */
+/**
+ * Converts an LMDB error into a `FatalError`. LMDB reports a short write on a full disk as EIO, so the free
+ * space is checked to distinguish `disk_full` from `disk_failed`.
+ */
 async function failure(error: unknown, what: string, path: string): Promise<FatalError> {
   if (error instanceof FatalError) return error;
   const cause = asError(error);
@@ -398,14 +436,23 @@ async function failure(error: unknown, what: string, path: string): Promise<Fata
 const SUM_KEY = Buffer.from([0xff, 0xff]);
 const CRC_BYTES = 4;
 
-/** Many values share a buffer, because lmdb-js looks up the address of each buffer that it meets. */
+/**
+ * The size of the buffers into which values are copied. Many values share one, because lmdb-js looks up the
+ * address of each distinct buffer.
+ */
 const BUFFER_BYTES = 64 * 1024;
 
 const KEY_BUFFER = Buffer.alloc(512);
-/** By length. A view for each record would take as much heap as the rest of its change. */
+/**
+ * Preallocated views of `KEY_BUFFER`, indexed by length. A new view for each key would use as much heap as
+ * the rest of its change.
+ */
 const KEY_VIEWS = Array.from({ length: KEY_BUFFER.length }, (_, length) => KEY_BUFFER.subarray(0, length));
 
-/** The bytes of a checked key, valid until the next call; lmdb-js copies a key at once. */
+/**
+ * Encodes a validated key into a shared buffer. The result is valid until the next call, which suffices
+ * because lmdb-js copies keys immediately.
+ */
 function bytesOf(key: string): Uint8Array {
   return KEY_VIEWS[KEY_BUFFER.write(key)] ?? KEY_BUFFER;
 }
@@ -416,8 +463,9 @@ interface Writable {
 }
 
 /**
- * The changes of one transaction, ready for LMDB. Preparing them can be spread over turns of the event loop; handing them over cannot,
- * and so does nothing else. A value is stored with a CRC of key and value behind it, as LMDB has no checksums.
+ * The changes of one transaction, encoded for LMDB. `add` can be spread over turns of the event loop, while
+ * `writeTo` cannot and so does minimal work. Each value is followed by a CRC of its key and value, because
+ * LMDB has no checksums.
  */
 class StateBatch {
   readonly #sum: StateSum;
@@ -427,13 +475,15 @@ class StateBatch {
   #buffer = Buffer.allocUnsafeSlow(0);
   #used = 0;
 
-  /** `sum` is that of the entries before the transaction, and follows the changes. */
+  /** `sum` is the digest of the entries before the transaction. The batch updates it with each change. */
   constructor(sum: StateSum, storedBefore: (key: Uint8Array) => Uint8Array | undefined) {
     this.#sum = sum;
     this.#storedBefore = storedBefore;
   }
 
-  /** Copies the value. Throws for a bad key, and when the value before cannot be read. */
+  /**
+   * Adds a change, and copies its value. Throws if the key is invalid or its previous value cannot be read.
+   */
   add({ key, value }: StateChange): void {
     checkKey(key);
     const keyBytes = bytesOf(key);
@@ -444,7 +494,10 @@ class StateBatch {
     this.#changes.set(key, value && this.#stored(keyBytes, value));
   }
 
-  /** To be called within `transactionSync`, or within `batch`, whose own promise stands for those of its parts. */
+  /**
+   * Writes the changes and the new digest. Must be called within `transactionSync` or `batch`. The promise of
+   * a `batch` covers the individual writes, so they are not awaited.
+   */
   writeTo(environment: Writable): void {
     for (const [key, stored] of this.#changes) {
       if (stored === null) environment.remove(bytesOf(key));

@@ -5,7 +5,7 @@
 
 const BYTES = 12;
 
-/** Spreads a checksum over 32 bits, so that sums of related ones differ. */
+/** Mixes the bits of a checksum, so that related checksums do not add up to the same sum. */
 function spread(crc: number, factor: number): number {
   const half = Math.imul(crc ^ (crc >>> 15), factor);
   return (half ^ (half >>> 13)) >>> 0;
@@ -14,7 +14,7 @@ function spread(crc: number, factor: number): number {
 export class StateSum {
   readonly #words = new Uint32Array(3);
 
-  /** `null` for a wrong length. */
+  /** Decodes a stored digest. Returns `null` if its length is wrong. */
   static decode(bytes: Uint8Array): StateSum | null {
     if (bytes.length !== BYTES) return null;
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -36,7 +36,7 @@ export class StateSum {
     return sum;
   }
 
-  /** `crc` covers the entry's key and value. */
+  /** Adds an entry to the digest, given the CRC of its key and value. */
   add(crc: number): void {
     this.#change(crc, 1);
   }
