@@ -1,6 +1,6 @@
 /**
- * Serves subscribers that are behind, from kept batches or pages of the store. Turns and concurrent reads are bounded,
- * so that a thousand replays do not hold up the node.
+ * Serves subscribers that are behind the live stream, from cached batches or from the message store. The time
+ * per turn and the concurrent reads are limited, so that a thousand replays do not stall the node.
  */
 
 import type { Clock } from "../base/runtime/clock.js";
@@ -10,16 +10,25 @@ import { RecentBatches } from "./recent-batches.js";
 import type { Flusher, TopicBroker } from "./topic-broker.js";
 import type { PresentTopics } from "./topic-selection.js";
 
-/** A subscriber that is behind. */
+/** A subscriber that is behind the live stream and has to catch up. */
 export interface Straggler {
-  /** Takes a few steps. "more": needs another turn; "full": waits for a free read; "done": will call `wake` itself. */
+  /**
+   * Delivers a few batches. Returns "more" if it needs another turn, "full" if it must wait for a free read
+   * slot, or "done" if it will call `wake` itself when it has more to do.
+   */
   pump(): "more" | "full" | "done";
 }
 
-/** Pages from the store have their own budget, this fraction of `recentBatchBytesMax`, so that they evict no live batches. */
+/**
+ * The size of the cache for pages read from the store, as a fraction of `recentBatchBytesMax`. It is a
+ * separate cache, so that replays do not evict live batches.
+ */
 const PAGES_SHARE = 1 / 4;
 
-/** Limits on the concurrent reads of all brokers, by memory and by number. The store combines small reads. */
+/**
+ * Limits on the concurrent store reads of all topic brokers, by memory (in full pages) and by count. The
+ * store combines small reads.
+ */
 const FULL_PAGES_IN_FLIGHT_MAX = 16;
 const READS_IN_FLIGHT_MAX = 128;
 
@@ -40,13 +49,16 @@ export class CatchUp implements PageSource {
   readonly topics: PresentTopics;
   readonly limits: CatchUpOptions["limits"];
   readonly budget: RecentBatches;
-  /** Separate from the flusher's, so that live subscribers never wait for replays. */
+  /**
+   * The timer that paces catch-up work. It is separate from the timer for live delivery, so that live
+   * subscribers never wait for replays.
+   */
   readonly timer: FlushTimer;
   readonly #clock: Clock;
   readonly #runnable = new Set<Straggler>();
-  /** Subscribers that could go on if fewer reads were in flight. */
+  /** The subscribers that are waiting because too many reads are in flight. */
   readonly #blocked = new Set<Straggler>();
-  /** A turn waits for the scheduler. */
+  /** Whether a catch-up turn is already queued in the scheduler. */
   #isQueued = false;
   #readsInFlight = 0;
   #bytesInFlight = 0;
@@ -86,8 +98,9 @@ export class CatchUp implements PageSource {
   }
 
   /**
-   * The kept batch that continues after a cursor, or `null`. Drops a batch with messages of a deleted topic.
-   * A reader of all messages also drops the page of a backlog, so that its own page can be kept instead.
+   * Returns the cached batch that continues after `cursor`, or `null`. A batch with messages of a deleted
+   * topic is evicted. A session backlog page may lack QoS 0 messages, so a reader that needs all messages
+   * evicts it too, and can cache its own page instead.
    */
   keptAfter(broker: TopicBroker, cursor: number, isBacklog: boolean): Page | null {
     const kept = broker.kept.find(cursor);
@@ -112,7 +125,7 @@ export class CatchUp implements PageSource {
     this.#bytesInFlight += bytes;
   }
 
-  /** The subscriber that was blocked first becomes runnable. */
+  /** Releases the capacity of a finished read, and unblocks the subscriber that has waited longest. */
   readEnded(bytes: number): void {
     this.#readsInFlight -= 1;
     this.#bytesInFlight -= bytes;

@@ -1,6 +1,6 @@
 /**
- * The filters of one subscriber as a value: two subscribers with the same filters and options have equal keys and share one topic
- * broker, and so every encoded byte.
+ * Represents a subscriber's topic filters as a value. Subscribers with the same filters and options have
+ * equal keys, so they share one topic broker and its encoded messages.
  */
 
 import { firstIndex } from "../../common/search.js";
@@ -8,25 +8,28 @@ import { limits } from "../base/limits/limits.js";
 import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
 
-/** One filter with its options. Protocols that know no QoS use 0 and leave the rest out. */
+/** A topic filter with its subscription options. Protocols without QoS use 0 and omit the other options. */
 export interface Filter {
   readonly filter: string;
   readonly qos: 0 | 1 | 2;
-  /** Messages of the subscriber itself do not match (MQTT 5.0, 3.8.3.1). */
+  /** The No Local option: whether the subscriber's own messages are excluded (MQTT 5.0, 3.8.3.1). */
   readonly noLocal?: boolean;
-  /** The RETAIN flag is forwarded as it was published (3.8.3.1). */
+  /** Whether the RETAIN flag is forwarded as it was published (MQTT 5.0, 3.8.3.1). */
   readonly retainAsPublished?: boolean;
-  /** 0 or missing for none (3.8.2.1.2). */
+  /** The Subscription Identifier, which is 0 or absent if there is none (MQTT 5.0, 3.8.2.1.2). */
   readonly subscriptionId?: number;
-  /** Only these parts of the filter match: the subscriber may not read the rest. */
+  /**
+   * The narrower filters that match in place of `filter`, if the subscriber has permission to read only some
+   * of its topics.
+   */
   readonly within?: readonly string[] | undefined;
 }
 
-/** How a message goes to the subscriber: the combined options of all matching filters. */
+/** The options with which a message is delivered to a subscriber, combined from all matching filters. */
 export interface Match {
-  /** The highest (MQTT-3.3.4-2). */
+  /** The highest QoS of the matching filters (MQTT-3.3.4-2). */
   readonly qos: 0 | 1 | 2;
-  /** True if any matching filter asks for it. */
+  /** Whether any matching filter has the Retain As Published option. */
   readonly retainAsPublished: boolean;
   /**
    * The identifiers of all matching filters (MQTT-3.3.4-4), without duplicates: libmosquitto treats a second such
@@ -34,46 +37,62 @@ export interface Match {
    * a number.
    */
   readonly subscriptionIds: readonly number[];
-  /** Where several filters have an identifier, equal or not: a match for each, and one for those without (MQTT-3.3.4-5). */
+  /**
+   * The options for sending separate copies of the message (MQTT-3.3.4-5). Set if several matching filters
+   * have a Subscription Identifier, even the same one. There is one copy for each of them, and one for all
+   * filters without an identifier.
+   */
   readonly copies?: readonly Match[];
 }
 
 /** The cache of matches by topic is cleared at this size. */
 const MATCHES_KEPT_MAX = 1_024;
 
-/** From this many filters on, a search is faster than trying each. */
+/** The number of filters from which an indexed lookup is faster than testing each filter. */
 const SEARCHED_MIN = 16;
 
 /** Digits of a 28-bit subscription identifier (MQTT 5.0, 3.8.2.1.2) in base 36. */
 const ID_DIGITS = 6;
 
-/** By QoS: the matches without options, which most sets share. */
+/** Preallocated matches without options, indexed by QoS. Most filter sets share them. */
 const PLAIN_MATCHES = ([0, 1, 2] as const).map(
   (qos): Match => ({ qos, retainAsPublished: false, subscriptionIds: [] }),
 );
 
 export class FilterSet {
-  /** As subscribed: sorted by filter, no filter twice. */
+  /** The filters as the client subscribed to them, sorted and without duplicates. */
   readonly asked: readonly Filter[];
-  /** As routed: a narrowed filter is replaced by its parts, which two of them may have in common. */
+  /**
+   * The filters used for routing. A filter that permissions restrict is replaced by its readable parts, so
+   * there may be duplicates.
+   */
   readonly filters: readonly Filter[];
   /** The `publisher` that No Local filters exclude; 0 when no filter has that option. */
   readonly excluding: number;
-  /** Equal for equal sets, and only for them (a filter has no NUL). */
+  /**
+   * A string that is equal for two filter sets exactly if the sets are equal. Its separator is NUL, which no
+   * filter contains.
+   */
   readonly key: string;
   /** The only topic this set can match, or `null` when it has several filters, none, or a wildcard. */
   readonly exactTopic: string | null;
-  /** The match of every filter, when all have the same options. */
+  /** The delivery options of every filter if all have the same options, and otherwise `null`. */
   readonly #uniform: Match | null;
   readonly #isUniformlyNoLocal: boolean;
-  /** Cache by topic, with a leading NUL for the subscriber's own messages. Created lazily: most sets never need it. */
+  /**
+   * Caches the results of `matchFor` by topic. The key has a leading NUL for the subscriber's own messages.
+   * It is created lazily, because most sets never need it.
+   */
   #byTopic: Map<string, Match | null> | null = null;
-  /** The places in `asked` of the filters that are not found by their names. Created lazily. */
+  /**
+   * A trie of the filters that have wildcards or `within`, and so cannot be looked up by topic name. Its
+   * values are indexes into `asked`. It is created lazily.
+   */
   #wide: TopicTrie<number> | null = null;
 
   /**
-   * Takes valid filters; of a repeated filter the last counts (MQTT-3.8.4-3). An empty set matches nothing. `excluding`
-   * is the subscriber's own `publisher` number, used for No Local.
+   * Creates a set from valid filters. If a filter is repeated, the last occurrence wins (MQTT-3.8.4-3). An
+   * empty set matches nothing. `excluding` is the subscriber's own `publisher` number, used for No Local.
    */
   constructor(filters: Iterable<Filter>, excluding = 0) {
     const byName = new Map<string, Filter>();
@@ -84,7 +103,8 @@ export class FilterSet {
     this.excluding = this.filters.some(({ noLocal }) => noLocal === true) ? excluding : 0;
     const names = this.asked.map((it) => optionsKey(it) + (it.within?.join("\0\0") ?? it.filter)).join("\0");
     const key = this.excluding === 0 ? names : `!${this.excluding}\0${names}`;
-    // A wildcard that is narrowed to one topic does not end with that topic, so it cannot share the topic's broker.
+    // Give sets that permissions restrict a distinct key. A wildcard restricted to one topic stays subscribed
+    // when that topic is deleted, so it cannot share the broker of that topic's exact subscribers.
     this.key = isNarrowed ? `~${key}` : key;
     const [only, second] = this.filters;
     const isExact = !isNarrowed && only !== undefined && second === undefined && !isWildcard(only.filter);
@@ -99,7 +119,7 @@ export class FilterSet {
     return this.filters.some(({ filter }) => filterMatches(filter, topic));
   }
 
-  /** In the order of `asked`. */
+  /** Returns the subscribed filters that match the topic, in the order of `asked`. */
   #matching(topic: string): Filter[] {
     const { asked } = this;
     if (this.filters.length < SEARCHED_MIN)
@@ -122,7 +142,10 @@ export class FilterSet {
     return places;
   }
 
-  /** How a message to `topic` of `publisher` (0 for none) goes to the subscriber; `null` when nothing matches. */
+  /**
+   * Returns the delivery options for a message on `topic` from `publisher` (0 for none), or `null` if no
+   * filter matches.
+   */
   matchFor(topic: string, publisher = 0): Match | null {
     const isOwn = publisher !== 0 && publisher === this.excluding;
     const key = isOwn ? `\0${topic}` : topic;
@@ -149,7 +172,10 @@ function partsOf(it: Filter): Filter[] {
   return within.map((filter) => ({ filter, qos, noLocal, retainAsPublished, subscriptionId }));
 }
 
-/** QoS and options in a character, the identifier behind it where there is one. */
+/**
+ * Encodes a filter's options as a string: one character for the QoS and flags, followed by the Subscription
+ * Identifier if there is one.
+ */
 function optionsKey({ qos, noLocal, retainAsPublished, subscriptionId = 0 }: Filter): string {
   const bits =
     qos + (noLocal === true ? 4 : 0) + (retainAsPublished === true ? 8 : 0) + (subscriptionId === 0 ? 0 : 16);
@@ -174,7 +200,8 @@ function combined(filters: readonly Filter[]): Match | null {
   const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
   const copies = [...ids].flatMap((id) => {
     const alike = filters.filter(({ subscriptionId = 0 }) => subscriptionId === id);
-    // Copies with one identifier share their RETAIN flag: a listed exchange does not say which of them it is.
+    // Give all copies with the same identifier the same RETAIN flag, because a stored in-flight delivery does
+    // not record which of them it is.
     const copy = joined(alike);
     return id === 0 || identified > limits.copiesMax ? [copy] : alike.map(({ qos }) => ({ ...copy, qos }));
   });

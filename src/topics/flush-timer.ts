@@ -1,29 +1,38 @@
-/** Decides how long messages gather before they are written to many subscribers. */
+/** Decides how long messages are batched before they are written to many subscribers. */
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 
-/** Shorter waits get no timer, because timers have a resolution of one millisecond. */
+/** Delays shorter than this run without a timer, because timers have a resolution of one millisecond. */
 const SOON_BELOW_MS = 0.25;
 
-/** A bound on the time of a write that Node sends later. Other work may run between a turn and its writes, and must not count without limit. */
+/**
+ * The maximum time attributed to each write that Node defers until after a flush. Unrelated work may run in
+ * between, and must not count as flush time without limit.
+ */
 const LATER_WRITE_MS_MAX = 0.1;
 
 export interface FlushTimerOptions {
   readonly clock: Clock;
   readonly delayMsMax: number;
-  /** After a turn of `t` ms the next waits this many times `t`: with 7 the turns take an eighth of the time. */
+  /**
+   * The pause after a turn, as a multiple of the turn's duration. With 7, turns use at most an eighth of the
+   * time.
+   */
   readonly restFactor: number;
   readonly turn: () => void;
-  /** Runs for `requestUrgent`; defaults to `turn`. */
+  /** The callback that `requestUrgent` schedules. Defaults to `turn`. */
   readonly urgentTurn?: () => void;
 }
 
-/** Turns come at once while the node is idle, later and fuller under load, so that publishers keep most of the processor. */
+/**
+ * Paces delivery work. It runs immediately while the node is idle, and less often with larger batches under
+ * load, so that publishers keep most of the CPU.
+ */
 export class FlushTimer {
   readonly #options: FlushTimerOptions;
   #cancelTurn: Cancel | null = null;
   #cancelUrgent: Cancel | null = null;
   #notBeforeMs = 0;
-  /** A message was published since the last turn began, so publishers need processor time. */
+  /** Whether a message was published since the last turn began, which means that publishers need CPU time. */
   #publishersBusy = false;
   #isStopped = false;
   #laterWrites = 0;
@@ -36,12 +45,15 @@ export class FlushTimer {
     this.#publishersBusy = true;
   }
 
-  /** A sink has taken bytes that Node sends only after this turn. */
+  /**
+   * Records a write that Node will send only after the current turn, so that its time counts towards the next
+   * pause.
+   */
   wroteLater(): void {
     this.#laterWrites += 1;
   }
 
-  /** Schedules a turn, unless one is scheduled already. */
+  /** Schedules the `turn` callback, unless it is already scheduled. */
   request(): void {
     if (this.#cancelTurn !== null || this.#isStopped) return;
     const { clock } = this.#options;
@@ -55,7 +67,7 @@ export class FlushTimer {
     this.#cancelTurn = waitMs < SOON_BELOW_MS ? clock.soon(run) : clock.after(Math.ceil(waitMs), run);
   }
 
-  /** Schedules the urgent turn without a rest, regardless of the load. */
+  /** Schedules the `urgentTurn` callback without the usual pause, regardless of the load. */
   requestUrgent(): void {
     if (this.#isStopped) return;
     this.#cancelUrgent ??= this.#options.clock.soon(() => {
@@ -64,7 +76,7 @@ export class FlushTimer {
     });
   }
 
-  /** Runs fan-out outside the turns and counts its time. */
+  /** Runs unscheduled delivery work immediately, and counts its duration towards the next pause. */
   measured(task: () => void): void {
     this.#measure(task, true);
   }
@@ -85,7 +97,7 @@ export class FlushTimer {
     this.#restFor(endMs - startMs);
     const laterMsMax = this.#laterWrites * LATER_WRITE_MS_MAX;
     if (laterMsMax === 0) return;
-    // An older request keeps its time, or urgent turns could put it off for ever.
+    // Do not postpone a turn that is already scheduled, or urgent turns could delay it forever.
     const mayPutOff = this.#cancelTurn === null;
     clock.soon(() => {
       this.#restFor(Math.min(laterMsMax, clock.monotonicMs() - endMs));

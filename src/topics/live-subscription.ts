@@ -1,6 +1,9 @@
 /**
- * A running subscription: live (handed every batch of its broker at the flush) or behind (goes through recent batches and pages
- * of the store, as fast as its sink takes them, until its cursor meets the broker's). A slow sink costs a cursor, not memory.
+ * A running subscription, which is either live or behind.
+ *
+ * A live subscription receives each batch when its topic broker flushes. A subscription that is behind reads
+ * cached batches and store pages as fast as its sink accepts them, until its cursor reaches the broker's. A
+ * slow subscriber therefore needs only a cursor, not a queue.
  */
 import { extraBytesOf } from "../base/limits/limits.js";
 import type { CatchUp, Straggler } from "./catch-up.js";
@@ -9,22 +12,27 @@ import type { Page, PageReader, PageWaiter } from "./page-reader.js";
 import type { DeliveryBatch, FilterChange, FilterWay, SubscriberSink, Subscription } from "./subscriber.js";
 import type { BrokerMember, Flusher, TopicBroker } from "./topic-broker.js";
 
-/** Batches or pages handed to one subscriber before the next gets a turn. */
+/**
+ * The maximum number of batches delivered to one catching-up subscriber before the next subscriber is served.
+ */
 const STEPS_PER_TURN = 4;
 
-/** Pending filter changes of a subscriber that is behind; more are merged, because each holds a whole filter set. */
+/**
+ * The maximum number of pending filter changes of a subscriber that is behind. Further changes are merged,
+ * because each holds a whole filter set.
+ */
 const CHANGES_MAX = 64;
 
-/** The parts that all subscriptions of a node share. */
+/** The delivery components that all subscriptions of a node share. */
 export interface Fanout {
   readonly flusher: Flusher;
   readonly catchUp: CatchUp;
   readonly slices: Slices;
-  /** The sum of `extraBytesOf` for all subscriptions. */
+  /** The extra memory used by long or complex filters: the sum of `extraBytesOf` over all subscriptions. */
   filterBytes: number;
-  /** Creates the broker if there is none. */
+  /** Returns the topic broker for a filter set, creating it if necessary. */
   brokerFor(filters: FilterSet): TopicBroker;
-  /** The broker's last subscriber has left. */
+  /** Called when the last subscriber of a topic broker has left. */
   emptied(broker: TopicBroker): void;
   onError(error: unknown): void;
 }
@@ -37,20 +45,26 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
   /** Gaps up to this position were reported to the sink. */
   #gapToldThrough = 0;
   #state: "live" | "behind" | "closed" = "behind";
-  /** Behind: nothing can be done before the sink calls `resume`. */
+  /** Whether delivery is paused by backpressure until the sink calls `resume`. */
   #isStalled = false;
   /** Counts the calls of `resume`, to detect one from within `deliver`. */
   #resumes = 0;
-  /** Behind: nothing can be done before this reader has a page. */
+  /** The reader whose store read this subscription is waiting for, or `null` if it is not waiting. */
   #waitingFor: PageReader | null = null;
-  /** The page that was waited for, until the next step. */
+  /** The page from a completed store read, kept until the next catch-up step uses it. */
   #landed: Page | null = null;
-  /** Pending filter changes, ascending. A subscription that has any is behind. */
+  /**
+   * The filter changes that the cursor has not reached yet, in position order. The subscription cannot be
+   * live while there are any.
+   */
   #changes: FilterChange[];
   #changesAsked = 0;
   #filterBytes = 0;
 
-  /** The changes are above the cursor, ascending, and not above the head. */
+  /**
+   * Starts a subscription at `cursor`. `changes` must be in ascending order, above the cursor, and not above
+   * the newest position.
+   */
   constructor(
     fanout: Fanout,
     sink: SubscriberSink,
@@ -89,7 +103,8 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     const { flusher } = this.#fanout;
     const head = flusher.presentHead();
     if (this.#state === "live" && !flusher.isActive) flusher.now(() => this.#broker.flush());
-    // Both steps may have called the sink, which may have closed, stalled or changed its filters again.
+    // `presentHead` and the flush may have called the sink, which may have closed the subscription, stalled
+    // or changed its filters again.
     if (asked !== this.#changesAsked) return;
     if (this.#state === "live" && !flusher.isActive) this.#switchTo(filters, head);
     else if (this.#isOpen()) this.#switchLater({ at: head, filters });
@@ -113,7 +128,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     this.#changes = [];
   }
 
-  /** A batch of the broker, for a live subscriber. */
+  /** Delivers a batch that the topic broker has flushed to this live subscriber. */
   take(batch: DeliveryBatch): void {
     if (this.#cursor >= batch.through) return;
     // A subscriber that joined between a publish and its flush gets only the tail.
@@ -126,7 +141,9 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     this.#guard(() => this.#sink.moved?.(this.cursor));
   }
 
-  /** Stops being live; catches up from the cursor as soon as the sink is writable. */
+  /**
+   * Switches from live delivery to catching up, which starts at the cursor as soon as the sink is writable.
+   */
   fallBehind(): void {
     if (this.#state !== "live") return;
     this.#cursor = this.cursor;
@@ -153,7 +170,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     this.#guard(() => this.#sink.topicDeleted());
   }
 
-  /** Takes a few steps of catching up. */
+  /** Delivers a few batches to catch up, and reports the new cursor to the sink. */
   pump(): "more" | "full" | "done" {
     const outcome = this.#step();
     if (this.#isOpen()) this.#sink.moved?.(this.cursor);
@@ -163,7 +180,8 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
   #step(): "more" | "full" | "done" {
     for (let step = 0; step < STEPS_PER_TURN; step += 1) {
       if (!this.#canStep() || this.#join()) return "done";
-      // Its next change of filters is ahead of the store, and `skipped` wakes it.
+      // Wait, because the next filter change is at a position that the store has not reached. `skipped` wakes
+      // the subscription.
       if (this.#cursor >= this.#broker.flushedThrough) return "done";
       const page = this.#nextPage();
       if (page === "full") return "full";
@@ -184,7 +202,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     if (this.#waitingFor === reader) this.#fail(error);
   }
 
-  /** The filters in force once every change was made. */
+  /** The filters that will apply after all pending changes. */
   get #lastFilters(): FilterSet {
     return this.#changes.at(-1)?.filters ?? this.#broker.filters;
   }
@@ -204,7 +222,10 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     return isWritable && this.#state === "behind";
   }
 
-  /** Applies the filter changes that the cursor has reached, and goes live once it meets the broker's last flush. */
+  /**
+   * Applies the filter changes that the cursor has reached, and switches to live delivery once the cursor
+   * reaches the broker's last flush. Returns true if catching up is over.
+   */
   #join(): boolean {
     for (let change = this.#changes[0]; change !== undefined; change = this.#changes[0]) {
       if (!this.#isAt(change.at)) return !this.#isOpen();
@@ -217,24 +238,35 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     return true;
   }
 
-  /** Whether all matches up to `position` were delivered. May flush the broker to find out. */
+  /**
+   * Returns whether all matching messages up to `position` have been delivered. May flush the topic broker to
+   * find out.
+   */
   #isAt(position: number): boolean {
     const broker = this.#broker;
     if (this.#cursor < position && this.#isAheadOfStore(position)) return false;
     if (this.#cursor < position && this.#cursor >= broker.flushedThrough) {
       broker.flush();
-      // The queue was empty, so no match lies in between.
+      // If the flush had nothing queued, no matching message lies between the cursor and `position`, so skip
+      // ahead.
       if (this.#isOpen() && this.#cursor >= broker.flushedThrough) this.#cursor = position;
     }
     return this.#isOpen() && this.#cursor >= position;
   }
 
-  /** A snapshot's state is known before its messages are. Until then an empty queue says nothing about the positions in between. */
+  /**
+   * Returns whether `position` is beyond the messages published so far. This happens because a snapshot's
+   * state is installed before its messages. An empty queue then does not prove that nothing matches up to
+   * `position`.
+   */
   #isAheadOfStore(position: number): boolean {
     return position > this.#fanout.flusher.publishedThrough;
   }
 
-  /** The next page, from memory or the store; `null` when a read is in flight or has failed. */
+  /**
+   * Returns the next page to catch up with, from the cache or the store. Returns `null` if a read is in
+   * flight or has failed, and "full" if no read can start yet.
+   */
   #nextPage(): Page | "full" | null {
     const broker = this.#broker;
     const limit = this.#changes[0]?.at ?? Number.POSITIVE_INFINITY;
@@ -265,7 +297,8 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
       this.#gapToldThrough = trimmedThrough;
       this.#guard(() => this.#sink.gap(after, trimmedThrough));
     }
-    // A page that was read for another session's backlog may reach beyond this one's.
+    // Use a backlog page only up to the end of this session's backlog. It may have been read for another
+    // session, and may lack QoS 0 messages.
     const usableThrough = batch.skipped === null ? batch.through : (this.#sink.backlogThrough ?? 0);
     const through = Math.min(batch.through, usableThrough, this.#changes[0]?.at ?? batch.through);
     if (!this.#isOpen() || this.#cursor >= through) return;
@@ -281,7 +314,10 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     if (skipped > 0) this.#guard(() => this.#sink.skipped?.(skipped, this.#cursor));
   }
 
-  /** True when the sink took the whole batch and is still writable. */
+  /**
+   * Delivers a batch to the sink and advances the cursor. Returns true if the sink accepted the whole batch
+   * and is still writable.
+   */
   #handOver(part: DeliveryBatch): boolean {
     const resumes = this.#resumes;
     const taken = this.#guard(() => this.#sink.deliver(part));
@@ -302,8 +338,8 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
   }
 
   /**
-   * Merges the two closest changes: the later filters apply from the earlier position. No message after a change is
-   * missed, and as few as possible come too early.
+   * Merges the two closest pending filter changes, so that the later filters apply from the earlier position.
+   * No message after a change is missed, and as few as possible match too early.
    */
   #joinNearest(): void {
     const changes = this.#changes;
@@ -316,7 +352,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
       changes.splice(nearest, 2, { at: earlier.at, filters: later.filters });
   }
 
-  /** Moves to the broker of `filters`, which serves the positions above `at`. */
+  /** Moves the subscription to the topic broker of `filters`, for the positions above `at`. */
   #switchTo(filters: FilterSet, at: number): void {
     const broker = this.#fanout.brokerFor(filters);
     broker.members.add(this);
@@ -335,7 +371,8 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
   #enter(): void {
     this.#state = "behind";
     this.#broker.members.add(this);
-    // Queued messages are only for earlier subscribers: their topic may have been deleted since.
+    // Go live only if the cursor is beyond the broker's queued messages. They are meant only for earlier
+    // subscribers, because their topic may have been deleted since.
     const isUpToDate = this.#cursor >= this.#broker.queuedThrough;
     if (isUpToDate && !this.#isStalled && this.#changes.length === 0) this.#goLive();
     else if (!this.#isStalled) this.#fanout.catchUp.wake(this);
@@ -363,7 +400,10 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     this.#guard(() => this.#sink.failed(error));
   }
 
-  /** An exception from the sink or the store ends only this subscription; the result is then `undefined`. */
+  /**
+   * Runs a call to the sink or the store. If it throws, closes only this subscription and returns
+   * `undefined`.
+   */
   #guard<Result>(call: () => Result): Result | undefined {
     try {
       return call();
@@ -375,11 +415,17 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
   }
 }
 
-/** Lets subscribers with the same cursor inside a batch share its tail and the encoded bytes. Cleared after each turn. */
+/**
+ * Caches partial batches, so that subscribers with the same cursor inside a batch share the remainder and its
+ * encoded bytes. Cleared after each delivery turn.
+ */
 export class Slices {
   readonly #parts = new Map<DeliveryBatch, Map<number, DeliveryBatch>>();
 
-  /** The part of the batch above `after` and up to `through`; the batch itself if that is all of it. */
+  /**
+   * Returns the part of the batch above `after` and up to `through`, or the batch itself if that is all of
+   * it.
+   */
   of(batch: DeliveryBatch, after: number, through: number): DeliveryBatch {
     if (through < batch.through) return batch.part(after, through);
     const first = batch.messages[0];

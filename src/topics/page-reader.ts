@@ -7,20 +7,23 @@ import type { KeptBatches, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 import { type PresentTopics, selectTopics } from "./topic-selection.js";
 
-/** The store, and the bounds that the readers of all brokers share. */
+/** The message store, and the read limits that the page readers of all topic brokers share. */
 export interface PageSource {
   readonly store: Pick<MessageStore, "read" | "readRecent" | "pageBytes">;
   readonly topics: PresentTopics;
   readonly limits: Readonly<Record<"catchUpPageBytesMax" | "catchUpPageMessagesMax", number>>;
-  /** The room for kept pages. */
+  /** The memory budget for cached pages. */
   readonly budget: RecentBatches;
-  /** False while too many reads are in flight. */
+  /** Whether another store read may start. It is false while too many are in flight. */
   readonly canRead: boolean;
   readBegan(bytes: number): void;
   readEnded(bytes: number): void;
 }
 
-/** A batch to catch up with. `trimmedThrough` is as in `ReadPage`: 0 when retention removed nothing. */
+/**
+ * A batch for a subscriber that is catching up. `trimmedThrough` is the highest position that retention
+ * removed, or 0, as in `ReadPage`.
+ */
 export interface Page {
   readonly batch: DeliveryBatch;
   readonly trimmedThrough: number;
@@ -32,17 +35,26 @@ export interface PageWaiter {
   readFailed(reader: PageReader, error: unknown): void;
 }
 
-/** Reads pages for one broker. Subscribers at the same cursor share a read, and the page is kept for later ones, unless the broker has only one. */
+/**
+ * Reads pages from the store for one topic broker. Subscribers at the same cursor share a read. Pages stay
+ * cached for later subscribers, unless the broker has only one subscriber.
+ */
 export class PageReader {
   readonly #source: PageSource;
   readonly #filters: FilterSet;
   readonly #kept: KeptBatches;
-  /** Reads in flight by the cursor they start from. */
+  /** The subscribers waiting for each read in flight, keyed by the cursor at which the read starts. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
-  /** The latest selection, with `PresentTopics.arrivals` when it was made. */
+  /**
+   * The cached topics that the filters match. `at` is the value of `PresentTopics.arrivals` when they were
+   * selected, to detect newer topics.
+   */
   #selection: { readonly filters: FilterSet; readonly topics: TopicSelection; readonly at: number } | null =
     null;
-  /** Once a backlog has needed a second page: the filters without those of QoS 0, which get none of it. */
+  /**
+   * The filters for reading a persistent session's backlog, without the QoS 0 filters, which receive no
+   * backlog. Computed once a backlog needs a second page.
+   */
   #backlogFilters: FilterSet | null = null;
   /** Caches `TopicDirectory.endedThrough` while `PresentTopics.departures` equals `#endedAt`. */
   #endedThrough = 0;
@@ -55,9 +67,9 @@ export class PageReader {
   }
 
   /**
-   * The page after the cursor, up to `through`, if it is in memory. Otherwise "reading" (the waiter will be called) or
-   * "full" (try again: too many reads are in flight, or the topic names are still being sorted). Errors of the store
-   * are passed on. See `ReadQuery` for `isBacklog`.
+   * Returns the page after `cursor` and up to `through` if it is in memory. Otherwise returns "reading" if
+   * `waiter` will be called, or "full" if the caller must retry because too many reads are in flight or the
+   * topic names are still being sorted. Store errors are passed on. See `ReadQuery` for `isBacklog`.
    */
   read(cursor: number, through: number, waiter: PageWaiter, isBacklog = false): Page | "reading" | "full" {
     const waiters = this.#reads.get(cursor);
@@ -91,11 +103,11 @@ export class PageReader {
     this.#kept.removeAllOf(this.#source.budget);
   }
 
-  /** `null` while the topic names are still being sorted. */
+  /** Returns the topics that the filters match, or `null` while the topic names are still being sorted. */
   #select(filters: FilterSet): TopicSelection | null {
     const { topics } = this.#source;
     const known = this.#selection;
-    // A predicate also covers topics that were created since.
+    // A cached predicate stays valid when topics are created, but a cached list of ids does not.
     if (known?.filters === filters && ("accepts" in known.topics || known.at === topics.arrivals))
       return known.topics;
     const selected = selectTopics(filters, topics);
@@ -103,7 +115,10 @@ export class PageReader {
     return selected;
   }
 
-  /** The highest trimmed position in the range, over present and ended topics. */
+  /**
+   * Returns the highest trimmed position in the query's range, across existing topics (`ofPresent`) and
+   * topics that were removed for being empty.
+   */
   #trimmedThrough({ after, through }: ReadQuery, ofPresent: number): number {
     const { directory, departures } = this.#source.topics;
     if (this.#endedAt !== departures) {

@@ -1,29 +1,41 @@
-/** Batches kept in memory, so that a subscriber that is slightly behind costs neither a read of the store nor an encoding. */
+/**
+ * Caches recent batches, so that a subscriber that is slightly behind needs neither a store read nor a new
+ * encoding.
+ */
 
 import { isCacheable } from "../base/topic-names/topic-name.js";
 import { bodyBytes } from "../state-machine/effects.js";
 import type { DeliveryBatch } from "./subscriber.js";
 
-/** Shared by all brokers that keep no batch, which saves an array each. */
+/** The empty array shared by all topic brokers without cached batches, which saves an allocation each. */
 const NONE: Kept[] = [];
 
-/** One topic broker's batches, flushed or read from the store: disjoint ranges of positions in order. */
+/**
+ * The cached batches of one topic broker, from flushes or store reads. Their position ranges are sorted and
+ * do not overlap.
+ */
 export class KeptBatches {
   #ranges = NONE;
   #isClosed = false;
 
-  /** The batch that continues after the cursor; `null` when it is not in memory. */
+  /** Returns the cached batch that continues after `cursor`, or `null` if there is none. */
   find(cursor: number): Kept | null {
     const kept = this.#ranges[this.#indexAfter(cursor) - 1];
     return kept !== undefined && cursor < kept.batch.through ? kept : null;
   }
 
-  /** Where the next kept batch above the cursor starts: a read need not go further. */
+  /**
+   * Returns the position at which the next cached batch above `cursor` starts, or Infinity. A store read can
+   * stop there.
+   */
   nextStart(cursor: number): number {
     return this.#ranges[this.#indexAfter(cursor)]?.batch.after ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Keeps a batch, unless a part of its range is kept already or it has a dead letter. */
+  /**
+   * Caches a batch, unless it overlaps a cached batch or contains a dead letter, whose payload may be erased
+   * later.
+   */
   add(batch: DeliveryBatch, trimmedThrough: number, budget: RecentBatches): void {
     if (this.#isClosed || !batch.messages.every(({ topic }) => isCacheable(topic))) return;
     const index = this.#indexAfter(batch.after);
@@ -37,7 +49,10 @@ export class KeptBatches {
     budget.reweigh(kept);
   }
 
-  /** A batch may have been encoded in another format since it was kept. */
+  /**
+   * Updates the memory accounted for a cached batch, which may have been encoded in another format since it
+   * was added.
+   */
   reweigh(batch: DeliveryBatch): void {
     const kept = this.#ranges[this.#indexAfter(batch.after) - 1];
     if (kept?.batch === batch) kept.budget.reweigh(kept);
@@ -65,7 +80,7 @@ export class KeptBatches {
     for (const kept of ranges) kept.budget.remove(kept);
   }
 
-  /** How many batches start at or below the position. */
+  /** Returns the number of cached batches that start at or below the position. */
   #indexAfter(position: number): number {
     let low = 0;
     let high = this.#ranges.length;
@@ -78,36 +93,48 @@ export class KeptBatches {
   }
 }
 
-/** Memory of a message beside payload and properties: the object, array slots, its header in an encoding. */
+/**
+ * The estimated memory of a message, excluding its payload and properties: its object, its array slots, or
+ * its header in an encoding.
+ */
 const MESSAGE_OVERHEAD_BYTES = 160;
 
-/** Memory of a batch beside its messages. Also bounds the number of batches. */
+/** The estimated memory of a batch, excluding its messages. It also bounds the number of cached batches. */
 const BATCH_OVERHEAD_BYTES = 1_024;
 
-/** A subscriber that is further behind reads from the store. Without this limit, a slow topic would take hours to fill the budget with batches that nobody asks for. */
+/**
+ * The maximum age of a cached batch. A subscriber that is further behind reads from the store. Without this
+ * limit, a quiet topic would fill the cache over hours with batches that nobody reads.
+ */
 const AGE_MS_MAX = 10_000;
 
-/** A kept batch, in a list that is linked from oldest to newest. */
+/** A cached batch, in a doubly linked list from oldest to newest. */
 export interface Kept {
   readonly batch: DeliveryBatch;
-  /** As in `ReadPage`. */
+  /**
+   * The highest position that retention removed from the batch's topics, or 0 if there is no gap. See
+   * `ReadPage`.
+   */
   readonly trimmedThrough: number;
   readonly home: KeptBatches;
   readonly budget: RecentBatches;
   readonly keptAtMs: number;
-  /** Memory that its payloads are views of. */
+  /** The underlying buffers that the batch's payloads point into, and so keep in memory. */
   readonly buffers: readonly ArrayBufferLike[];
-  /** Estimated size of one encoding. */
+  /** The estimated size of the batch when it is encoded in one wire format. */
   readonly encodingBytes: number;
-  /** Its share of the budget, without `buffers`. */
+  /** The bytes that this batch counts against the cache's limit, excluding `buffers`. */
   bytes: number;
-  /** `PresentTopics.departures` when its topics were last found to exist; -1 before the first check. */
+  /**
+   * The value of `PresentTopics.departures` when all of the batch's topics were last verified to exist, or -1
+   * before the first check.
+   */
   topicsVersion: number;
   older: Kept | null;
   newer: Kept | null;
 }
 
-/** The memory budget of all brokers' batches. Evicts the oldest first. */
+/** Limits the total memory of all topic brokers' cached batches, by evicting the oldest first. */
 export class RecentBatches {
   readonly #bytesMax: number;
   readonly #monotonicMs: () => number;
@@ -115,23 +142,28 @@ export class RecentBatches {
   #oldest: Kept | null = null;
   #newest: Kept | null = null;
   /**
-   * A small payload is a view of a whole log entry and keeps all of it in memory: entries are counted, once each however
-   * many batches hold a part.
+   * The reference count of each payload buffer. A small payload is a view of a whole log entry and keeps all
+   * of it in memory, so each buffer counts in full, but only once however many batches use it.
    */
   readonly #holders = new Map<ArrayBufferLike, number>();
 
-  /** Without a clock, batches do not age. */
+  /**
+   * Creates a cache limited to `bytesMax`. Without the clock `monotonicMs`, batches are never evicted by age.
+   */
   constructor(bytesMax: number, monotonicMs = (): number => 0) {
     this.#monotonicMs = monotonicMs;
     this.#bytesMax = bytesMax;
   }
 
-  /** Estimated memory of everything that is kept. */
+  /** The estimated memory of all cached batches, in bytes. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Adds the newest batch. `home` calls `reweigh` once it has stored the result. */
+  /**
+   * Adds a batch as the newest cache entry. Its owner `home` must call `reweigh` after storing the returned
+   * entry.
+   */
   add(home: KeptBatches, batch: DeliveryBatch, trimmedThrough: number): Kept {
     const kept: Kept = {
       batch,
@@ -153,7 +185,10 @@ export class RecentBatches {
     return kept;
   }
 
-  /** Recounts a batch with its current encodings, and evicts the oldest batches while over the limit or too old. */
+  /**
+   * Recomputes a batch's memory with its current encodings, then evicts the oldest batches while the cache is
+   * over its limit or they are too old.
+   */
   reweigh(kept: Kept): void {
     const bytes =
       BATCH_OVERHEAD_BYTES +
@@ -166,7 +201,10 @@ export class RecentBatches {
       this.#oldest.home.remove(this.#oldest);
   }
 
-  /** Only for `KeptBatches`, which has to drop the batch too. */
+  /**
+   * Removes a batch from the memory accounting. Only `KeptBatches` may call this, because it has to drop its
+   * own reference too.
+   */
   remove(kept: Kept): void {
     if (kept.older === null) this.#oldest = kept.newer;
     else kept.older.newer = kept.newer;
@@ -193,7 +231,10 @@ export class RecentBatches {
   }
 }
 
-/** Adjacent messages mostly share a buffer, so this removes nearly all duplicates; the rest do no harm. */
+/**
+ * Returns the buffers that a batch's payloads point into. Only consecutive duplicates are removed: adjacent
+ * messages usually share a buffer, and remaining duplicates are harmless.
+ */
 function buffersOf(batch: DeliveryBatch): ArrayBufferLike[] {
   const buffers: ArrayBufferLike[] = [];
   let last: ArrayBufferLike | null = null;

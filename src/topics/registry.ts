@@ -17,30 +17,30 @@ import type { SubscribeRequest, Subscription } from "./subscriber.js";
 import { FEW_READERS, Flusher, type FlusherOptions, TopicBroker } from "./topic-broker.js";
 import { PresentTopics, selectTopics, type TopicDirectory, testedTopics } from "./topic-selection.js";
 
-/** Described in limits.ts. */
+/** The limits on flushing and catching up. limits.ts describes each of them. */
 export type FanoutLimits = FlusherOptions["limits"] & CatchUpOptions["limits"];
 
 export interface TopicBrokersOptions {
-  /** Must hold a message before it is published here. */
+  /** The message store. A message must be appended to it before it is passed to `publish`. */
   readonly store: Pick<MessageStore, "read" | "readRecent" | "pageBytes">;
   readonly topics: TopicDirectory;
   readonly clock: Clock;
   /** Position of the newest message in the store. */
   readonly head: () => number;
   readonly metrics: { readonly deliverySeconds: Timing };
-  /** A subscription failed and was closed, or an invariant of fan-out was violated. */
+  /** Called when a subscription failed and was closed, or when an invariant of fan-out was violated. */
   readonly onError: (error: unknown) => void;
-  /** Defaults to the node's limits. */
+  /** The limits on flushing and catching up. Defaults to the node's limits. */
   readonly limits?: FanoutLimits;
 }
 
-/** For metrics. */
+/** Counts of topic brokers, subscriptions and queued messages, for metrics. */
 export interface TopicBrokersStats {
   readonly brokers: number;
   readonly subscriptions: number;
   readonly behind: number;
   readonly queuedMessages: number;
-  /** Payload bytes. */
+  /** The bytes of the payloads and properties of all queued messages. */
   readonly queuedBytes: number;
 }
 
@@ -50,7 +50,7 @@ const NONE: readonly TopicBroker[] = [];
 const CACHED_TOPICS_MAX = 65_536;
 
 export class TopicBrokers {
-  /** Sees every message, with or without a subscriber. */
+  /** An optional callback that receives every published message, even if it has no subscriber. */
   onPublish: ((messages: readonly StoredMessage[]) => void) | null = null;
   readonly #topics: PresentTopics;
   readonly #flusher: Flusher;
@@ -58,7 +58,10 @@ export class TopicBrokers {
   readonly #fanout: Fanout;
   readonly #byKey = new Map<string, TopicBroker>();
   readonly #trie = new TopicTrie<TopicBroker>();
-  /** Caches the trie's answers, so that a publish to a known topic costs one look-up. */
+  /**
+   * Caches the matching brokers by topic name, so that a publish to a known topic needs one map lookup
+   * instead of a trie search.
+   */
   readonly #byTopic = new Map<string, readonly TopicBroker[]>();
 
   constructor(options: TopicBrokersOptions) {
@@ -88,12 +91,15 @@ export class TopicBrokers {
     };
   }
 
-  /** The memory of the subscribers' filters, as far as their number does not tell it. */
+  /** The memory that long or complex filters use beyond the fixed estimate per subscription, in bytes. */
   get filterBytes(): number {
     return this.#fanout.filterBytes;
   }
 
-  /** Takes every effect of the state machine, and ignores those that are about sessions. */
+  /**
+   * Handles an effect of the state machine. Only appended messages and created or removed topics matter here;
+   * other effects are ignored.
+   */
   happened(effect: Effect): void {
     if (effect.kind === "append") this.publish(effect.messages);
     else if (effect.kind === "topic-created") this.topicCreated(effect.topic);
@@ -133,8 +139,8 @@ export class TopicBrokers {
   }
 
   /**
-   * Subscribers of exactly this topic get its queued messages and are ended at once. Other live subscribers get them at
-   * the next flush; later subscribers get none.
+   * Handles a topic's deletion. Subscribers of exactly this topic get its queued messages, and are then
+   * closed. Other live subscribers get those messages at the next flush, and later subscribers get none.
    */
   topicDeleted(topic: TopicRef): void {
     this.#topics.deleted(topic);
@@ -146,15 +152,18 @@ export class TopicBrokers {
     });
   }
 
-  /** The topic ended by itself. Its subscribers stay, because the name may come back. */
+  /**
+   * Handles the automatic removal of an empty topic. Its subscriptions stay open, because the topic may be
+   * created again.
+   */
   topicEnded(topic: TopicRef): void {
     this.#topics.deleted(topic);
     this.#byTopic.delete(topic.name);
   }
 
   /**
-   * A snapshot replaced the store: every subscriber catches up from its cursor. Subscriptions to a single topic end if
-   * it existed `before` and is gone now.
+   * Handles the installation of a snapshot: every subscriber catches up from its cursor. A subscription to a
+   * single topic is closed if that topic is in `before` but no longer exists.
    */
   restored(before: Pick<TopicDirectory, "byName">): void {
     this.#forgetTopics();
@@ -163,12 +172,12 @@ export class TopicBrokers {
     });
   }
 
-  /** Drops the cached batches, because the store now gives their messages differently. */
+  /** Drops all cached batches. Call it when the store would now return their messages differently. */
   dropKept(): void {
     for (const broker of this.#byKey.values()) broker.kept.clear();
   }
 
-  /** The names about which `restored` asks. */
+  /** Yields the topic names of single-topic subscriptions, which are the names that `restored` looks up. */
   *exactTopics(): Iterable<string> {
     for (const { filters } of this.#byKey.values()) if (filters.exactTopic !== null) yield filters.exactTopic;
   }
@@ -180,7 +189,7 @@ export class TopicBrokers {
     return new LiveSubscription(this.#fanout, sink, filters, after ?? head, changes);
   }
 
-  /** The topics that the filters match now, for a query of the store. */
+  /** Returns the topics that the filters currently match, for a store query. */
   selection(filters: FilterSet): TopicSelection {
     const topics = this.#topics;
     return selectTopics(filters, topics) ?? testedTopics(filters, topics.directory);

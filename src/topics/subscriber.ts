@@ -5,40 +5,56 @@
 import type { StoredMessage } from "../state-machine/effects.js";
 import type { FilterSet } from "./filter-set.js";
 
-/** Turns a batch into one wire format. One object per format: its identity is the key under which the bytes are shared. */
+/**
+ * Encodes a batch in one wire format. Use a single object per format, because it is the key under which
+ * encoded bytes are cached and shared.
+ */
 export interface BatchEncoder<Encoded> {
   encode(messages: readonly StoredMessage[], filters: FilterSet): Encoded;
   /**
-   * The messages from index `from` to `to` (excluded) of an encoded batch. A format that can cut its bytes spares subscribers
-   * that took a part of a batch (a full window, a full socket) an encoding of their own.
+   * Returns the messages from index `from` up to, but excluding, `to` of an encoded batch. This avoids
+   * encoding again for a subscriber that accepted only part of a batch because its in-flight window or socket
+   * was full.
    */
   slice?(encoded: Encoded, from: number, to: number): Encoded;
-  /** Whether the bytes are outdated because a message has expired. The batch is then encoded again, once for all. */
+  /**
+   * Returns whether an encoding is outdated because a message has expired. The batch is then encoded again,
+   * once for all subscribers.
+   */
   isStale?(encoded: Encoded): boolean;
 }
 
 interface Encoding {
   readonly encoder: BatchEncoder<unknown>;
   encoded: unknown;
-  /** Of this one and those that follow. */
+  /** The length of the linked list of encodings, from this entry on. */
   readonly count: number;
   readonly next: Encoding | null;
 }
 
-/** Messages of one filter set in position order, with the range of positions they stand for; encoded once per format. */
+/**
+ * The messages that match one filter set within a range of positions, in position order. A batch is encoded
+ * once per wire format.
+ */
 export class DeliveryBatch {
-  /** Every matching message above `after` ... */
+  /** The exclusive start of the range of positions that the batch covers. */
   readonly after: number;
-  /** ... and up to here is in `messages`. */
+  /**
+   * The inclusive end of the batch's range of positions. Every matching message in the range is in
+   * `messages`.
+   */
   readonly through: number;
   readonly messages: readonly StoredMessage[];
   readonly filters: FilterSet;
   /**
-   * Set for a page of a persistent session's backlog, which may lack QoS 0 messages and so serves no other
-   * subscriber. It estimates how many were left out.
+   * The estimated number of QoS 0 messages omitted if this is a page of a persistent session's backlog, and
+   * otherwise `null`. A backlog page must not be delivered to other kinds of subscriber.
    */
   skipped: number | null = null;
-  /** A list, because most batches are encoded in one format and none in more than a few. */
+  /**
+   * The cached encodings. A linked list suffices, because most batches are encoded in one format and none in
+   * more than a few.
+   */
   #encodings: Encoding | null = null;
   readonly #cutFrom: { readonly whole: DeliveryBatch; readonly from: number } | null;
 
@@ -61,7 +77,10 @@ export class DeliveryBatch {
     return this.#encodings?.count ?? 0;
   }
 
-  /** The batch in one format; the same object for every subscriber of that format, as long as it is not stale. */
+  /**
+   * Returns the batch in the encoder's format. The result is cached and shared by all subscribers of that
+   * format until it is stale.
+   */
   encodedBy<Encoded>(encoder: BatchEncoder<Encoded>): Encoded {
     const known = this.#known(encoder);
     if (known !== undefined) return known;
@@ -72,7 +91,10 @@ export class DeliveryBatch {
     return encoded;
   }
 
-  /** The part above `after` and up to `through`, both within the batch's range. Keeps the whole batch alive. */
+  /**
+   * Returns the part above `after` and up to `through`, which must both be within the batch's range. The part
+   * keeps the whole batch in memory.
+   */
   part(after: number, through: number): DeliveryBatch {
     const from = indexAbove(this.messages, after);
     const to = indexAbove(this.messages, through);
@@ -89,7 +111,7 @@ export class DeliveryBatch {
     return encoder.slice(encoded, from, from + this.messages.length);
   }
 
-  /** The cached encoding, unless it is stale. */
+  /** Returns the cached encoding in the encoder's format, unless it is missing or stale. */
   #known<Encoded>(encoder: BatchEncoder<Encoded>): Encoded | undefined {
     const known = this.#encodingBy(encoder)?.encoded as Encoded | undefined;
     return known === undefined || encoder.isStale?.(known) === true ? undefined : known;
@@ -114,31 +136,50 @@ function indexAbove(messages: readonly StoredMessage[], position: number): numbe
   return low;
 }
 
-/** The protocol's end of a subscription. All calls come on the event loop, none while another is running or `subscribe` has not returned. */
+/**
+ * The receiving end of a subscription, which a protocol server implements. Its methods are called on the
+ * event loop, never reentrantly and never before `subscribe` has returned.
+ */
 export interface SubscriberSink {
-  /** Node sends its bytes only after the turn that wrote them, as for HTTP/2. The pacing of flushes counts that time too. */
+  /**
+   * Whether Node sends this sink's bytes only after the flush that wrote them, as with HTTP/2. Flush pacing
+   * then counts that time too.
+   */
   readonly writesLater?: boolean;
-  /** Up to this position the sink drops what it would deliver at QoS 0, so those messages need not be read. */
+  /**
+   * The position at which a persistent session's backlog ends. Up to it, the sink discards messages that it
+   * would deliver at QoS 0, so they need not be read.
+   */
   readonly backlogThrough?: number;
-  /** About this many of those messages, up to this position, were skipped. */
+  /**
+   * Reports the approximate number of QoS 0 backlog messages that were skipped up to the position `through`.
+   */
   skipped?(messages: number, through: number): void;
   /**
-   * Takes all or the beginning of a batch and returns the last position taken (`batch.through` for all, `batch.after`
-   * for nothing). The rest is offered again after `Subscription.resume()`.
+   * Delivers a batch, of which the sink may accept only the beginning. Returns the last position accepted:
+   * `batch.through` for all, or `batch.after` for nothing. The rest is offered again after
+   * `Subscription.resume()`.
    */
   deliver(batch: DeliveryBatch): number;
-  /** Whether `deliver` would take something. Once false, the sink calls `Subscription.resume()` when it is true again. */
+  /**
+   * Returns whether `deliver` would accept any message. After returning false, the sink must call
+   * `Subscription.resume()` when it is writable again.
+   */
   isWritable(): boolean;
   /**
-   * Retention trimmed matching messages above `after` and up to `resumedAt`; messages that other topics still keep in
-   * that range follow. Called once per trim, before the first affected batch.
+   * Reports that retention trimmed matching messages above `after` and up to `resumedAt`. Messages that other
+   * topics still store in that range are delivered afterwards. Called once per trim, before the first
+   * affected batch.
    */
   gap(after: number, resumedAt: number): void;
-  /** The cursor is here now, with or without a batch. */
+  /** Reports the subscription's current cursor, which can advance even if no message was delivered. */
   moved?(cursor: number): void;
-  /** The one exact topic that this subscription is about was deleted. No call follows. */
+  /** Reports that the topic of a single-topic subscription was deleted. The sink is not called again. */
   topicDeleted(): void;
-  /** Reading the store failed, or a method of the sink threw; the protocol server closes the connection. No call follows. */
+  /**
+   * Reports that a store read failed or a method of the sink threw. The protocol server must close the
+   * connection. The sink is not called again.
+   */
   failed(error: unknown): void;
 }
 
@@ -146,29 +187,38 @@ export interface SubscriberSink {
 export interface Subscription {
   /** Every matching message up to this position was handed to the sink, or announced as a gap. */
   readonly cursor: number;
-  /** Replaying from memory or from the store instead of being served live. */
+  /** Whether the subscription is catching up from memory or the store, instead of receiving messages live. */
   readonly behind: boolean;
-  /** The sink became writable again. */
+  /** Resumes delivery. The sink calls this when it has become writable again. */
   resume(): void;
   /**
-   * Uses other filters for positions above the present head. If a subscriber that is behind changes very often, a
-   * change may apply slightly earlier.
+   * Changes the filters for all messages published from now on. If a subscriber that is behind changes its
+   * filters very often, a change may apply to slightly earlier messages too.
    */
   change(filters: FilterSet): void;
-  /** Replaces the cursor, the filters and all pending changes, none of which is merged. Must not be called from `deliver`. */
+  /**
+   * Replaces the cursor, the filters and all pending filter changes. Unlike `change`, it never merges
+   * changes. Must not be called from `deliver`.
+   */
   follow(way: FilterWay): void;
-  /** No call to the sink follows. May be called from any method of the sink. */
+  /**
+   * Closes the subscription, after which the sink is not called again. May be called from any method of the
+   * sink.
+   */
   close(): void;
 }
 
-/** From a position on, other filters. */
+/** A change of a subscription's filters, which applies to the positions above `at`. */
 export interface FilterChange {
   readonly at: number;
-  /** Read only when the subscriber reaches `at`, so it may be a lazy getter. */
+  /** The new filters. They are read only when the subscriber reaches `at`, so this may be a lazy getter. */
   readonly filters: FilterSet;
 }
 
-/** The filters above `after` and their later changes, which are ascending, above `after` and not above the head. */
+/**
+ * A subscription's filters over time. `filters` applies above the position `after`, until the first of
+ * `changes`. The changes must be ascending, above `after`, and not above the newest position.
+ */
 export interface FilterWay {
   readonly after: number;
   readonly filters: FilterSet;
@@ -178,8 +228,14 @@ export interface FilterWay {
 export interface SubscribeRequest {
   readonly filters: FilterSet;
   readonly sink: SubscriberSink;
-  /** Starts after this position (0: from the earliest that is kept); `null` starts live, after the present head. */
+  /**
+   * The position after which delivery starts. 0 starts at the oldest stored message, and `null` delivers only
+   * new messages.
+   */
   readonly after: number | null;
-  /** As in `FilterWay`. For a session whose cursor lies before its latest subscription changes. */
+  /**
+   * The filter changes to apply during replay, as in `FilterWay`. Used for a session whose cursor lies before
+   * its latest subscription changes.
+   */
   readonly changes?: readonly FilterChange[];
 }

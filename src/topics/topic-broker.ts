@@ -1,7 +1,10 @@
 /**
- * From queue to batch. A `TopicBroker` queues the messages of one filter set; the `Flusher` has it flush at once, or at the
- * pace of a `FlushTimer` where that saves writes. A flush turns the queue into one batch, hands it to every live
- * subscription and keeps it for subscribers that are behind. The ranges of successive batches touch.
+ * Queues published messages and delivers them in batches.
+ *
+ * A `TopicBroker` queues the messages of one filter set. The `Flusher` flushes it immediately, or at the pace
+ * of a `FlushTimer` if that saves writes. A flush turns the queue into one batch, delivers it to every live
+ * subscription, and caches it for subscribers that are behind. Successive batches cover contiguous ranges of
+ * positions.
  */
 
 import { beginPiece, notePiece } from "../../common/job-notes.js";
@@ -15,19 +18,31 @@ import type { PageReader } from "./page-reader.js";
 import { KeptBatches, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 
-/** Shared by all empty queues: most are empty, and hold a single message when they are flushed. */
+/**
+ * The array that all empty queues share. Most queues are empty, and hold a single message when they are
+ * flushed.
+ */
 const NOTHING: StoredMessage[] = [];
 
-/** For so few subscribers, a wait that saves writes or a kept batch that saves encodings costs more than it gains. */
+/**
+ * The number of subscribers up to which it is not worth delaying a flush to save writes, or caching a batch
+ * to save encodings.
+ */
 export const FEW_READERS = 8;
 
-/** A subscription, as its broker sees it. */
+/** The methods of a subscription that its topic broker calls. */
 export interface BrokerMember {
-  /** Only a live member is handed the batches. */
+  /** Delivers a flushed batch. Called only for live subscriptions, not for those that are catching up. */
   take(batch: DeliveryBatch): void;
-  /** Its cursor has followed messages of other topics, which came while a flush was paused. */
+  /**
+   * Notifies the subscription that its cursor has advanced over messages of other topics, which arrived while
+   * a flush was paused.
+   */
   moved(): void;
-  /** A snapshot has brought messages that were never queued. */
+  /**
+   * Notifies the subscription that a snapshot added messages that were never queued, so it has to read them
+   * from the store.
+   */
   skipped(): void;
   topicDeleted(): void;
   close(): void;
@@ -36,23 +51,28 @@ export interface BrokerMember {
 export class TopicBroker {
   readonly filters: FilterSet;
   readonly kept = new KeptBatches();
-  /** All subscriptions; `live` has the ones that are not behind. */
+  /** All subscriptions of this broker. `live` is the subset that is not catching up. */
   readonly members = new SmallSet<BrokerMember>();
   readonly live = new SmallSet<BrokerMember>();
-  /** Set by `CatchUp` while a subscriber is behind. */
+  /** The reader for catching up from the store. `CatchUp` sets it while a subscriber is behind. */
   pages: PageReader | null = null;
   readonly #flusher: Flusher;
-  /** Every match up to this position was flushed. */
+  /** The position up to which every matching message has been flushed. */
   #flushedThrough: number;
   #queue = NOTHING;
   #queueBytes = 0;
-  /** When the queue got its first message; while it is empty, when the last flush ended. */
+  /**
+   * The time at which the oldest queued message arrived or, if the queue is empty, at which the last flush
+   * ended.
+   */
   #sinceMs = Number.NEGATIVE_INFINITY;
-  /** The queue waits for the paced turn. */
+  /** Whether the queue waits for the flush timer instead of being flushed immediately. */
   #isPaced = false;
-  /** During a flush, the position before its first message. */
+  /** The position before the first message of the flush in progress, or `null` if there is no such flush. */
   #flushingAbove: number | null = null;
-  /** The rest of a flush that has stopped between two subscribers. */
+  /**
+   * The iterator that resumes a flush which was paused between two subscribers, or `null` if none is paused.
+   */
   #paused: Iterator<void> | null = null;
 
   constructor(filters: FilterSet, flusher: Flusher) {
@@ -64,7 +84,8 @@ export class TopicBroker {
   goesLive(subscription: BrokerMember): void {
     this.live.add(subscription);
     if (this.live.size < this.members.size) return;
-    // The filters of a lone subscriber are mostly its own, so no other will come for its pages.
+    // Drop the cached pages of a sole subscriber. Its filters are usually unique, so no other subscriber will
+    // read them.
     if (this.members.size === 1) this.pages?.dropKept();
     this.pages = null;
   }
@@ -73,7 +94,7 @@ export class TopicBroker {
     return this.#flushedThrough;
   }
 
-  /** Every match up to this position is queued, being flushed or flushed. */
+  /** The position up to which every matching message is queued, being flushed or already flushed. */
   get queuedThrough(): number {
     const isEmpty = this.#queue.length === 0 && this.#flushingAbove === null;
     return isEmpty ? this.#flushedThrough : this.#flusher.publishedThrough;
@@ -87,7 +108,10 @@ export class TopicBroker {
     return this.#queueBytes;
   }
 
-  /** Live subscribers have every match up to this position: the head, if the queue is empty. */
+  /**
+   * The position up to which live subscribers have received every matching message. It is the newest
+   * published position if the queue is empty.
+   */
   get servedThrough(): number {
     if (this.#flushingAbove !== null) return this.#flushingAbove;
     const first = this.#queue[0];
@@ -95,8 +119,9 @@ export class TopicBroker {
   }
 
   /**
-   * `isForMany`: more than `FEW_READERS` get the message, from this broker and others. It then waits for a fuller flush,
-   * unless the last flush is so long ago that no further message is likely to join it.
+   * Queues a message and schedules a flush. `isForMany` means that it has more than `FEW_READERS` subscribers
+   * across all brokers. The flush is then delayed to collect a larger batch, unless the last flush was so
+   * long ago that another message is unlikely to arrive in time.
    */
   enqueue(message: StoredMessage, isForMany: boolean, nowMs: number): void {
     const flusher = this.#flusher;
@@ -106,7 +131,8 @@ export class TopicBroker {
       this.#isPaced = isForMany && isRecent;
       this.#sinceMs = nowMs;
       this.#queue = [message];
-      // The rest before the next flush begins when the paused one has ended.
+      // If a flush is paused, the next flush is requested only when it has ended, so that the pacing delay
+      // starts then.
       if (!this.isPaused) this.#askForFlush();
     } else {
       this.#queue.push(message);
@@ -121,13 +147,19 @@ export class TopicBroker {
     return this.#paused !== null;
   }
 
-  /** Delivers all that is left to the live subscribers. A reentrant call does nothing. */
+  /**
+   * Delivers all queued messages to the live subscribers, finishing a paused flush first. A reentrant call
+   * does nothing.
+   */
   flush(): void {
     if (this.isPaused) this.flushSome(Number.POSITIVE_INFINITY);
     this.flushSome(Number.POSITIVE_INFINITY);
   }
 
-  /** Begins a flush or goes on with a paused one, and pauses after `readersMax` subscribers. Returns how many it has served. */
+  /**
+   * Starts or resumes a flush, and pauses it after `readersMax` subscribers. Returns the number of
+   * subscribers served.
+   */
   flushSome(readersMax: number): number {
     const wasPaused = this.isPaused;
     if (!wasPaused && (this.#queue.length === 0 || this.#flushingAbove !== null)) return 0;
@@ -140,14 +172,20 @@ export class TopicBroker {
     return readers;
   }
 
-  /** Messages up to `position` came with a snapshot, past the queue: subscribers read them from the store. */
+  /**
+   * Advances over the messages up to `position`, which arrived in a snapshot and bypassed the queue.
+   * Subscribers read them from the store.
+   */
   skip(position: number): void {
     this.flush();
     for (const subscription of [...this.members]) subscription.skipped();
     this.#flushedThrough = position;
   }
 
-  /** The broker's only topic was deleted: delivers its queued messages and ends the subscriptions. */
+  /**
+   * Handles the deletion of the broker's only topic: delivers its queued messages and closes the
+   * subscriptions.
+   */
   topicDeleted(topic: TopicRef): void {
     this.#queue = this.#queue.filter((message) => message.topic.id === topic.id);
     this.flush();
@@ -176,12 +214,15 @@ export class TopicBroker {
     else this.#flusher.flushPromptly(this);
   }
 
-  /** Yields after each subscriber. */
+  /**
+   * Delivers the queued messages to the live subscribers. Yields after each subscriber, so that the flush can
+   * be paused.
+   */
   *#deliver(): Generator<void> {
     const queue = this.#queue;
     const { options, publishedThrough } = this.#flusher;
     const { flushBytesMax, flushMessagesMax } = options.limits;
-    // One log entry may hold more than a batch should.
+    // Split a very large queue into several batches. A single log entry can exceed the batch limits.
     const isLarge = this.#queueBytes > 2 * flushBytesMax || queue.length > 2 * flushMessagesMax;
     const wasLive = this.live.size > 0;
     const queuedSinceMs = this.#sinceMs;
@@ -206,7 +247,8 @@ export class TopicBroker {
   *#handOver(messages: readonly StoredMessage[], through: number): Generator<void> {
     const batch = new DeliveryBatch(this.filters, messages, this.#flushedThrough, through);
     this.#flushedThrough = through;
-    // Kept first, because a subscriber that is behind may come for it while the flush is paused.
+    // Cache the batch before delivering it, because a subscriber that is behind may need it while the flush
+    // is paused.
     const isShared = this.members.size > FEW_READERS;
     if (isShared) this.kept.add(batch, 0, this.#flusher.recent);
     for (const subscription of this.live) yield subscription.take(batch);
@@ -226,7 +268,10 @@ export interface FlusherOptions {
   readonly metrics: { readonly deliverySeconds: Timing };
   /** Position of the newest message in the store. */
   readonly head: () => number;
-  /** Positions up to this one came with a snapshot: every broker has to `skip` them. */
+  /**
+   * Called when the messages up to `position` arrived in a snapshot. It must call `skip` on every topic
+   * broker.
+   */
   readonly onSkipped: (position: number) => void;
   readonly onTurnEnded: () => void;
   readonly onError: (error: unknown) => void;
@@ -237,17 +282,28 @@ export class Flusher {
   readonly options: FlusherOptions;
   readonly recent: RecentBatches;
   readonly timer: FlushTimer;
-  /** Every match up to here was queued or skipped. Equals the head, except during `onSkipped`. */
+  /**
+   * The position up to which every message has been queued or skipped. It equals the newest known position,
+   * except during `onSkipped`.
+   */
   publishedThrough = 0;
-  /** A turn is running, so a call may come from within a sink. */
+  /**
+   * Whether a flush or catch-up turn is running, in which case a call may be a reentrant call from a sink.
+   */
   isActive = false;
   #head = 0;
   #isStopped = false;
-  /** By the turn that they wait for. A broker may be listed again, or be empty by then. */
+  /**
+   * The brokers waiting for a delayed flush (`#paced`), an urgent flush (`#full`) or an immediate flush
+   * (`#prompt`). A broker may be listed more than once, or be empty by the time it is flushed.
+   */
   readonly #paced: TopicBroker[] = [];
   readonly #full: TopicBroker[] = [];
   readonly #prompt: TopicBroker[] = [];
-  /** These wait for the scheduler. */
+  /**
+   * The remaining brokers of the flushes that yielded to the event loop and wait for the scheduler to resume
+   * them.
+   */
   readonly #unfinished = new Set<TopicBroker[]>();
   #cancelPrompt: Cancel | null = null;
 
@@ -260,14 +316,19 @@ export class Flusher {
       delayMsMax: limits.flushDelayMsMax,
       // While messages are published, flushes take an eighth of the time at most.
       restFactor: 7,
-      // Listed twice, a broker would begin its next flush as soon as a paused one ends, and publishers would get no rest.
+      // Remove duplicates. A broker that is listed twice would start its next flush as soon as a paused flush
+      // ends, and leave no CPU time for publishers.
       turn: () => this.run(() => this.#flushInPieces([...new Set(this.#paced.splice(0))])),
-      // In one piece: publishers have to wait for it, or the queues would grow without bound.
+      // Flush full queues without yielding. This applies backpressure to publishers, so that the queues
+      // cannot grow without bound.
       urgentTurn: () => this.run(() => flushEach(this.#full)),
     });
   }
 
-  /** Moves the head over positions that are about to be queued. False if they were skipped already. */
+  /**
+   * Advances the stream head over the positions `first` to `last`, which are about to be queued. Returns
+   * false if they were already skipped.
+   */
   advance(first: number, last: number): boolean {
     if (last <= this.#head) return false;
     this.#head = last;
@@ -276,21 +337,27 @@ export class Flusher {
     return true;
   }
 
-  /** The store is ahead of the queues at the start and after a snapshot. Outside a turn this skips to it, and may call sinks. */
+  /**
+   * Returns the position of the stream head. The store is ahead of the queues at startup and after a
+   * snapshot, so unless a turn is running this first skips to the store's position, which may call sinks.
+   */
   presentHead(): number {
     const head = this.options.head();
-    // An empty range: every position before it is skipped.
+    // Advance with an empty range, which marks all positions up to `head` that were not queued as skipped.
     if (!this.isActive) this.advance(head + 1, head);
     return this.#head;
   }
 
-  /** Flushes the broker after the timer's rest. */
+  /** Schedules a flush of the broker after the timer's pacing delay. */
   flushPaced(broker: TopicBroker): void {
     this.#paced.push(broker);
     this.timer.request();
   }
 
-  /** Flushes a broker whose queue is full: without a rest, but the time counts towards the next one. */
+  /**
+   * Schedules a flush without delay for a broker whose queue is full. Its duration still counts towards the
+   * next pacing delay.
+   */
   flushFull(broker: TopicBroker): void {
     this.#full.push(broker);
     this.timer.requestUrgent();
@@ -314,7 +381,7 @@ export class Flusher {
     this.#cancelPrompt?.();
   }
 
-  /** Runs a task that calls sinks at once: within the current turn, or as an extra one. */
+  /** Immediately runs a task that calls sinks, within the current delivery turn or else as an extra turn. */
   now(task: () => void): void {
     if (this.isActive) task();
     else this.timer.measured(() => this.run(task));
@@ -322,7 +389,7 @@ export class Flusher {
 
   /** Runs one turn of flushing or catching up. */
   run(task: () => void): void {
-    // A turn that has waited for the scheduler may come after the store is closed.
+    // Do nothing after `stop`, because a turn that the scheduler deferred may run after the store is closed.
     if (this.#isStopped) return;
     const startMs = beginPiece();
     this.presentHead();
@@ -362,7 +429,10 @@ export class Flusher {
   }
 }
 
-/** Empties the list first, because a sink may cause a broker to be listed again. */
+/**
+ * Flushes the brokers in the list. The list is emptied first, because a sink may cause a broker to be added
+ * again.
+ */
 function flushEach(brokers: TopicBroker[]): void {
   for (const broker of brokers.splice(0)) broker.flush();
 }

@@ -5,17 +5,23 @@
  */
 import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
 
-/** Names in one array; bounds the cost of an insertion. */
+/** The maximum number of names in one sorted array, which bounds the cost of an insertion. */
 const RUN_MAX = 512;
 
-/** The first text after all that begin with `${prefix}/`: `0` follows the separator. */
+/**
+ * The character that follows `/` in sort order. Appended to a prefix, it gives the first string after all
+ * that begin with `${prefix}/`.
+ */
 const AFTER_SEPARATOR = "0";
 
 export class TopicOrder {
-  /** By UTF-16 code units, as texts are compared; no run is empty unless it is the only one. */
+  /**
+   * The topic names, sorted by UTF-16 code units and split into arrays. No array is empty unless it is the
+   * only one.
+   */
   readonly #runs: string[][] = [[]];
 
-  /** Ignores a duplicate. */
+  /** Inserts a topic name, unless it is already present. */
   add(name: string): void {
     const at = this.#runOf(name);
     const run = this.#runs[at] ?? [];
@@ -34,7 +40,10 @@ export class TopicOrder {
     if (run.length === 0 && this.#runs.length > 1) this.#runs.splice(at, 1);
   }
 
-  /** The names that a valid filter matches, in their order; `null` when more than `looksMax` had to be looked at. */
+  /**
+   * Returns the sorted names that match a valid filter, or `null` if that requires examining more than
+   * `looksMax` names.
+   */
   matching(filter: string, looksMax: number): string[] | null {
     const levels = filter.split("/");
     const found: string[] = [];
@@ -63,7 +72,10 @@ export class TopicOrder {
     return found;
   }
 
-  /** The last run that begins at or before the name: the only one that may have it. */
+  /**
+   * Returns the index of the only array in `#runs` that may contain the name: the last that begins at or
+   * before it.
+   */
   #runOf(name: string): number {
     let low = 0;
     let high = this.#runs.length;
@@ -88,11 +100,14 @@ function firstFrom(run: readonly string[], name: string): number {
   return low;
 }
 
-/** Where the next name can be that matches, after one that does not; `null` when there can be none. */
+/**
+ * Given a `name` that does not match the filter's `levels`, returns the string at which the search continues.
+ * Returns `null` if no later name can match.
+ */
 function nextCandidate(levels: readonly string[], name: string): string | null {
   // Wildcards do not match a first level that begins with `$` (MQTT-4.7.2-1).
   if (name.startsWith("$") && levels[0] !== undefined && isWildcard(levels[0])) return "%";
-  /** Where the present level of the name begins. */
+  /** The index in `name` at which the current topic level begins. */
   let start = 0;
   let isWild = false;
   for (const level of levels) {
@@ -106,10 +121,10 @@ function nextCandidate(levels: readonly string[], name: string): string | null {
       // No other name with this prefix can match.
       return isWild ? base.slice(0, -1) + AFTER_SEPARATOR : null;
     }
-    // Fewer levels than the filter has: the next name may have more.
+    // The name has fewer levels than the filter. Continue with the very next name, which may have more.
     if (slash === -1) return `${name}\0`;
     start = slash + 1;
   }
-  // More levels than the filter has.
+  // The name has more levels than the filter, so skip all names under the matched prefix.
   return name.slice(0, start - 1) + AFTER_SEPARATOR;
 }

@@ -7,21 +7,27 @@ import type { FilterSet } from "./filter-set.js";
 import type { Kept } from "./recent-batches.js";
 import { TopicOrder } from "./topic-order.js";
 
-/** The state machine's topics. */
+/** Read access to the topics in the state machine. */
 export interface TopicDirectory {
   byName(name: string): TopicRef | undefined;
   byId(id: number): TopicRef | undefined;
   all(): Iterable<TopicRef>;
-  /** The highest position in ended topics that the filters match; 0 for none. May be too high when very many have ended. */
+  /**
+   * Returns the highest message position of the matching topics that were removed for being empty, or 0 if
+   * there are none. It may be an overestimate if very many topics were removed.
+   */
   endedThrough(filters: FilterSet): number;
 }
 
-/** Names that one filter set may examine, about a millisecond's worth. Beyond that the store is scanned. */
+/**
+ * The maximum number of topic names examined to resolve a filter set, which takes about a millisecond. Beyond
+ * that, the store is scanned with a predicate.
+ */
 const LOOKS_MAX = 4_096;
 
 /**
- * The topics that the filters match: a list of ids, valid until a topic is created, or a predicate if they are too
- * many. `null` while the names are still being sorted.
+ * Returns the topics that the filters match: a list of ids that is valid until a topic is created, or a
+ * predicate if there are too many. Returns `null` while the topic names are still being sorted.
  */
 export function selectTopics(filters: FilterSet, topics: PresentTopics): TopicSelection | null {
   const { directory } = topics;
@@ -43,7 +49,9 @@ export function selectTopics(filters: FilterSet, topics: PresentTopics): TopicSe
   return { ids: [...ids] };
 }
 
-/** A selection that tests each topic that the store meets. */
+/**
+ * Returns a selection whose predicate matches each topic's name against the filters as the store reads it.
+ */
 export function testedTopics(filters: FilterSet, directory: Pick<TopicDirectory, "byId">): TopicSelection {
   return {
     filters: filters.filters.map(({ filter }) => filter),
@@ -54,7 +62,9 @@ export function testedTopics(filters: FilterSet, directory: Pick<TopicDirectory,
   };
 }
 
-/** Names put in order before other work gets a turn: a few milliseconds. */
+/**
+ * The number of topic names that are sorted before yielding to other work, which takes a few milliseconds.
+ */
 const NAMES_PER_TURN = 4_000;
 
 /** The existing topics, sorted on demand, with counters that tell when a cached selection or batch is outdated. */
@@ -62,7 +72,10 @@ export class PresentTopics {
   readonly directory: TopicDirectory;
   #arrivals = 0;
   #departures = 0;
-  /** Built in steps when a subscriber first needs it; `#unordered` yields the remaining topics. */
+  /**
+   * The sorted topic names, built incrementally when a subscriber first needs them. `#unordered` yields the
+   * topics that are not added yet.
+   */
   #order: TopicOrder | null = null;
   #unordered: Iterator<TopicRef> | null = null;
 
@@ -70,12 +83,12 @@ export class PresentTopics {
     this.directory = directory;
   }
 
-  /** Grows when topics are created. */
+  /** A counter that increases whenever a topic is created. */
   get arrivals(): number {
     return this.#arrivals;
   }
 
-  /** Grows when topics are deleted or end. */
+  /** A counter that increases whenever a topic is deleted, or removed for being empty. */
   get departures(): number {
     return this.#departures;
   }
@@ -98,7 +111,10 @@ export class PresentTopics {
     this.#unordered = null;
   }
 
-  /** The sorted names; `null` while sorting needs further turns. */
+  /**
+   * Returns the sorted topic names, or `null` if they are not complete yet. Each call sorts up to
+   * `NAMES_PER_TURN` more.
+   */
   inOrder(): TopicOrder | null {
     if (this.#order === null) {
       this.#order = new TopicOrder();
@@ -114,12 +130,15 @@ export class PresentTopics {
     return this.#order;
   }
 
-  /** The messages without those of deleted topics. */
+  /** Returns the messages whose topics still exist. */
   remaining(messages: readonly StoredMessage[]): readonly StoredMessage[] {
     return messages.filter((message) => this.#isThere(message));
   }
 
-  /** Whether all topics of a kept batch still exist. The answer is cached until the next topic goes. */
+  /**
+   * Returns whether all topics of a cached batch still exist. A positive result is cached until the next
+   * topic is removed.
+   */
   holdAllOf(kept: Kept): boolean {
     if (kept.topicsVersion === this.#departures) return true;
     if (!kept.batch.messages.every((message) => this.#isThere(message))) return false;
