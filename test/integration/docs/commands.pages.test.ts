@@ -113,11 +113,11 @@ describe("every command", () => {
   const readme = readText("README.md");
   const starts = commandsIn(readme).flatMap(({ section, text }) => (section === STARTS ? [text] : []));
 
-  it("of the README's first screen starts one node or three", () => {
+  it("of the README starts one node or three", () => {
     expect(starts).toEqual(["npm start -- --single-node", "npm run cluster"]);
   });
 
-  it.each(starts)("after %s, the README's stream gets what its POST sends", async (start) => {
+  it.each(starts)("after %s, the README's stream gets what it publishes", async (start) => {
     const terminal = await Terminal.open();
     onTestFinished(() => terminal.close());
     await terminal.type([start]);
@@ -128,7 +128,7 @@ describe("every command", () => {
     source.onmessage = ({ data }) => heard.push(data);
     await expect.poll(() => source.readyState).toBe(EventSource.OPEN);
     await terminal.type(textsOf("README.md", ["Run it"]));
-    await expect.poll(() => heard).toEqual(["hello"]);
+    await expect.poll(() => heard).toEqual(["21.5", "hello"]);
   });
 });
 
