@@ -15,9 +15,15 @@ const PICTURE = /\.(png|svg)$/;
 /** Code comes first, so that what looks like a link within it is left alone. */
 const LINK = /^```[\s\S]*?^```|`[^`]+`|(\]\(|<img src=")(?!\w+:)([^)#"]+)/gm;
 
-/** Released programs name some pages that nothing links to any more. */
-const manual = readdirSync(join(ROOT, "docs")).filter((name) => name.endsWith(".md"));
-const files = new Set(["README.md", ...manual.map((name) => `docs/${name}`)]);
+/** Pages that released programs name, each with its successor. The site keeps a pointer at the old address. */
+const MOVED = {
+  configuration: "reference/configuration",
+  errors: "reference/errors",
+  operations: "monitoring",
+  packing: "retention",
+  recovery: "backup",
+};
+const files = new Set(["README.md"]);
 
 /** @type {(file: string, text: string) => void} */
 function write(file, text) {
@@ -32,7 +38,7 @@ const isFolder = (file) => statSync(join(ROOT, file)).isDirectory();
 function markdownOf(file) {
   if (file.endsWith(".md")) {
     // A page that only points to others would take their place among the hits.
-    const onlyPoints = file === "docs/README.md" || read(file).includes("\nThis page is now ");
+    const onlyPoints = file === "docs/README.md";
     return (onlyPoints ? UNSEARCHED : "") + read(file);
   }
   const head = `${UNSEARCHED}# ${file}\n\n`;
@@ -69,6 +75,10 @@ rmSync(PAGES, { recursive: true });
 // An example's HTML would run on the site, or take the place of one of its pages.
 for (const file of files)
   if (!isFolder(file) && !file.endsWith(".html")) cpSync(join(ROOT, file), join(OUT, file));
+for (const [name, successor] of Object.entries(MOVED)) {
+  write(join(OUT, `docs/${name}.md`), `This page has moved to [${successor}.md](${successor}.md).\n`);
+  write(join(OUT, `docs/${name}.html`), `<meta http-equiv="refresh" content="0; url=${successor}.html">\n`);
+}
 const lists = SECTIONS.map(({ title, pages }) => {
   const lines = pages.map(({ title, file, about }) => `- [${title}](${base}${file}): ${about}\n`);
   return `## ${title}\n\n${lines.join("")}`;

@@ -44,6 +44,18 @@ const QUESTIONS = [
   ["how to enable https", "docs/tls.html"],
   ["run in docker", "/docker/"],
   ["messages missing after reconnect", "troubleshooting.html#messages-are-missing-after"],
+  ["persistent session", "docs/mqtt.html#.*persistent-session"],
+  ["mTLS", "docs/tls.html"],
+  ["compare-and-swap", "transactions.html"],
+  ["high availability", "cluster.html"],
+  ["rolling upgrade", "upgrades.html"],
+  ["time series", "history.html"],
+  ["last will", "docs/mqtt.html#.*last-will"],
+  ["TTL", "docs/(mqtt|http).html#.*ttl"],
+  ["deduplication", "docs/(http|guarantees).html#.*deduplication"],
+  ["backpressure", "storage.html#.*backpressure"],
+  ["throughput", "measuring.html|RESULTS.html|#throughput"],
+  ["SSE", "docs/(live-pages|http).html"],
 ];
 
 it("answers questions with one of the first three hits", async () => {
