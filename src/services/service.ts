@@ -1,7 +1,8 @@
 /**
- * The declaration of the part of a feature that needs a member's disk, clock or peers. The state machine may use none of those, so
- * the replicated part has a declaration of its own (state-machine/feature.ts). src/node/upkeep.ts lists the services and calls
- * these methods. A route reaches a service's other methods through `NodeServices.ofMember`.
+ * A service is the part of a feature that needs a member's disk, clock or peers. The state machine may use
+ * none of these, so the replicated part is declared separately (state-machine/feature.ts). src/node/upkeep.ts
+ * lists the services and calls these methods. Routes reach a service's other methods through
+ * `NodeServices.ofMember`.
  */
 
 import type { Metrics } from "../base/runtime/metrics.js";
@@ -10,14 +11,17 @@ import type { OverviewSection, Problem } from "./overview/report.js";
 export interface Service {
   /** Runs when the stores are open, before the first entry is applied. */
   open?(): Promise<void>;
-  /** Runs once the member has caught up. */
+  /** Starts the service. Called once the member has caught up with the Raft log. */
   start(): void | Promise<void>;
-  /** Runs after each envelope. */
+  /** Called after each batch of commands (envelope) has been applied to the state machine. */
   applied?(): void;
   stop(): void | Promise<void>;
   metrics?(metrics: Metrics): void;
-  /** The problems that only this member can see. `lost` counts the messages that sessions have lost here in the last hour. */
+  /**
+   * Returns the problems that only this member can detect. `lost` is the number of messages that sessions
+   * have lost on this member in the last hour.
+   */
   problems?(history: { readonly lost: number }): Iterable<Problem>;
-  /** Its part of the overview, when this member is the one that is asked. */
+  /** Returns the service's section of the overview. Called only on the member that serves the request. */
   overview?(mayRead: (name: string) => boolean): OverviewSection;
 }

@@ -1,4 +1,4 @@
-/** The node's certificate and client authorities, taken anew when their files change. */
+/** Loads the node's TLS certificate and client CAs, and reloads them when their files change. */
 import type { X509Certificate } from "node:crypto";
 import { type FSWatcher, watch } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
@@ -28,10 +28,16 @@ export interface ServedCertificateOptions {
 
 const DAY_MS = 86_400_000;
 const WARNING_MS = 14 * DAY_MS;
-/** A certificate and its key are written one after the other, so a failure is logged only when it has lasted for this many looks. */
+/**
+ * The number of consecutive failed checks of the TLS files before an error is logged. A certificate and its
+ * key are replaced one after the other, so a brief mismatch is normal.
+ */
 const LOOKS_BEFORE_LOG = 3;
 
-/** Compares contents, because events of the file system miss swapped links and mounted folders. */
+/**
+ * Detects changes to TLS files by comparing their contents, because file system events miss swapped symlinks
+ * and mounted directories.
+ */
 class Watched<Files extends TlsFile[], Value> {
   readonly #read: () => Promise<Files>;
   readonly #parse: (...files: Files) => Value;
@@ -49,7 +55,10 @@ class Watched<Files extends TlsFile[], Value> {
     return this.#parse(...files);
   }
 
-  /** Calls `take`, which may throw a refusal, if the files have changed. Gives the reason if they cannot be used. */
+  /**
+   * Rereads the files and, if they have changed, passes the parsed value to `take`, which may throw to reject
+   * it. Returns an error message if the files cannot be used, otherwise `null`.
+   */
   async look(logger: Logger, take: (value: Value) => void): Promise<string | null> {
     try {
       const files = await this.#read();
@@ -73,23 +82,33 @@ function contentOf(files: readonly TlsFile[]): Buffer {
 }
 
 export interface Reloaded {
-  /** Whether a new certificate or new authorities were taken. */
+  /** Whether a new certificate or new client CAs were loaded. */
   readonly changed: boolean;
-  /** Why files cannot be used. What was read from them before stays in use. */
+  /**
+   * An error message for each TLS file that could not be used. Its previously loaded contents remain in use.
+   */
   readonly failures: readonly string[];
 }
 
 export interface ServedCertificate {
   pair(): CertificatePair;
-  /** Only a worker is given `ticketKeys`, by its node. */
+  /**
+   * Returns the options for a TLS context. `ticketKeys` is set only in a worker, which gets it from the main
+   * process.
+   */
   material(): Pick<SecureContextOptions, "cert" | "key" | "ca" | "ticketKeys">;
-  /** Looks at the files and at the expiry until it is cancelled. */
+  /**
+   * Monitors the TLS files for changes and the certificate for expiry, until the returned function is called.
+   */
   watch(onChange: () => void): Cancel;
-  /** Reads the files now, after a look that is under way. Never rejects. */
+  /** Rereads the TLS files now, after any check in progress has finished. Never rejects. */
   reload(): Promise<Reloaded>;
 }
 
-/** Rejects with `ConfigError`. An expired certificate does not stop the start: the cluster may need this node's vote. */
+/**
+ * Loads the TLS certificate and client CAs, or rejects with `ConfigError`. An expired certificate does not
+ * prevent startup, because the cluster may need this node's vote.
+ */
 export async function loadCertificate(options: ServedCertificateOptions): Promise<ServedCertificate> {
   const { tlsCert, tlsKey, tlsClientCa, clock, logger } = options;
   const pairFiles = new Watched(() => readPairFiles(tlsCert, tlsKey), pairOf);
@@ -101,7 +120,7 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
           (file) => clientAuthoritiesIn(file, logger),
         );
   let pair = await pairFiles.first();
-  // An empty list, because Node would otherwise load and trust the public authorities.
+  // Default to an empty CA list, because Node would otherwise load and trust the public CAs.
   let authorities = (await caFile?.first()) ?? [];
   let ca = trustedPems(authorities, "clientAuth", clock.nowMs());
   const warn = expiryWarner(options);
@@ -118,7 +137,8 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
     const caFailure = await caFile?.look(logger, (next) => {
       authorities = next;
     });
-    // An intermediate also comes and goes with its dates.
+    // Recompute the trusted CAs even if the file is unchanged, since an intermediate may have expired or
+    // become valid.
     const trusted = trustedPems(authorities, "clientAuth", clock.nowMs());
     if (trusted.join() !== ca.join()) {
       ca = trusted;
@@ -129,7 +149,8 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
     const failures = [pairFailure, caFailure].filter((reason) => typeof reason === "string");
     return { changed: pair !== before.pair || ca !== before.ca, failures };
   };
-  // One look at a time: a folder that hangs must not fill the thread pool that writes the log.
+  // Run only one check at a time, so that a hanging file system cannot exhaust the thread pool that writes
+  // the log.
   let looking: Promise<Reloaded> | null = null;
   const lookOnce = (): Promise<Reloaded> => {
     looking ??= look().finally(() => {
@@ -168,7 +189,10 @@ function clientAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
   return trusted;
 }
 
-/** Calls `look` several times after each event of the files or their folders, and seldom otherwise. Without events it never rests. */
+/**
+ * Calls `look` several times after each file system event on the files or their directories, and rarely
+ * otherwise. If events are unavailable, it always polls at the full rate.
+ */
 function lookAfterChanges(clock: Clock, paths: readonly string[], look: () => void): Cancel {
   let looks = 0;
   let hasEvents = true;
@@ -200,7 +224,7 @@ function lookAfterChanges(clock: Clock, paths: readonly string[], look: () => vo
     for (const path of paths) {
       follow(path);
       follow(dirname(path));
-      // Any folder above may be a link that is swapped.
+      // Also watch every ancestor directory, because any of them may be a symlink that gets swapped.
       for (let at = resolve(dirname(path)); at !== dirname(at); at = dirname(at))
         follow(dirname(at), basename(at));
     }
@@ -222,7 +246,10 @@ function dateProblem({ validFromMs, expiresAtMs }: CertificatePair, nowMs: numbe
   return validFromMs > nowMs ? "the TLS certificate is not valid yet: check this machine's clock" : null;
 }
 
-/** Warns once a day. A short-lived certificate is usually renewed with a third of its life left, so its warning waits for the last quarter. */
+/**
+ * Returns whether the certificate is close enough to expiry for the daily warning. A short-lived certificate
+ * is usually renewed with a third of its lifetime left, so its warning starts only in the last quarter.
+ */
 export function expiresSoon({ validFromMs, expiresAtMs }: CertificatePair, nowMs: number): boolean {
   return expiresAtMs - nowMs < Math.min(WARNING_MS, (expiresAtMs - validFromMs) / 4);
 }

@@ -1,4 +1,7 @@
-/** A ticket: a login that may open one stream and nothing else. It is signed like a cookie, so no node stores it and every node can read it. */
+/**
+ * Tickets are credentials that can open one SSE stream and nothing else. They are signed like cookies, so no
+ * node stores them and every node can verify them.
+ */
 import { expand, overlap } from "../../base/access/filters.js";
 import { type Login, NO_LIMITS, NO_LOGIN, type Right } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
@@ -8,10 +11,12 @@ import type { Clock } from "../../base/runtime/clock.js";
 import { signed, verified } from "./cookies.js";
 import { digestsOf, GroupDigests } from "./group-digests.js";
 
-/** Tells a ticket from other secrets, for a refusal that names the mistake and for scanners of logs. */
+/**
+ * The prefix that identifies a ticket, so that errors can explain its misuse and log scanners can detect it.
+ */
 export const TICKET_PREFIX = "jgt1_";
 
-/** The parameters of the stream that a ticket fixes. */
+/** The stream parameters that are fixed by a ticket. */
 export interface TicketScope {
   readonly topics: readonly string[];
   readonly presence?: string | undefined;
@@ -20,7 +25,7 @@ export interface TicketScope {
 }
 
 export interface Ticket {
-  /** Expires with the ticket. */
+  /** The identity that the ticket carries, which expires when the ticket does. */
   readonly login: Login;
   readonly scope: TicketScope;
 }
@@ -36,7 +41,10 @@ export class Tickets {
     this.#groups = new GroupDigests(rules);
   }
 
-  /** The cluster must have its key. Throws `invalid_request` for a ticket that proxies would refuse as too long. */
+  /**
+   * Creates a signed ticket. The cluster must already have a signing key. Throws `invalid_request` if the
+   * ticket would be too long for proxies.
+   */
   write(
     login: Login,
     scope: TicketScope,
@@ -65,7 +73,10 @@ export class Tickets {
     );
   }
 
-  /** Throws `login_failed`, and never quotes the value. The gate decides whether the login is still admitted. */
+  /**
+   * Verifies and decodes a ticket, or throws `login_failed` without quoting it. `Gate` checks separately
+   * whether its identity has been revoked.
+   */
   read(value: string): Ticket {
     const parts = value.startsWith(TICKET_PREFIX)
       ? verified("ticket 1", value.slice(TICKET_PREFIX.length), this.#rules().key)
@@ -94,7 +105,10 @@ function isShort(groups: readonly string[]): boolean {
   return Buffer.byteLength(JSON.stringify(groups)) <= loginLimits.ticketGroupBytesMax;
 }
 
-/** Whether the group makes an administrator, or has limits or a grant that the ticket's stream uses. */
+/**
+ * Returns whether a ticket must include `group`: it is the admin group, has limits, or has a grant that the
+ * ticket's stream uses.
+ */
 function matters(rules: AccessRules, group: string, { user, issuer }: Login, scope: TicketScope): boolean {
   if (group === rules.adminGroups.get(issuer)) return true;
   return (

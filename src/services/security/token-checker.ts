@@ -1,4 +1,6 @@
-/** Verifies JSON Web Tokens against the issuers in the rules. A verified token is remembered for as long as its key is valid. */
+/**
+ * Verifies JSON Web Tokens against the configured issuers. A verified token is cached while its key is valid.
+ */
 import { createHash } from "node:crypto";
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
@@ -25,16 +27,22 @@ import {
 } from "./token-claims.js";
 import { type TokenKey, usableKeys } from "./token-keys.js";
 
-/** jose verifies on the pool that also writes the log. With so few at once, a write waits about a millisecond at most. */
+/**
+ * The maximum number of concurrent signature checks. jose uses the thread pool that also writes the Raft log,
+ * and with this limit a log write waits about a millisecond at most.
+ */
 const SIGNATURES_AT_ONCE = 16;
-/** base64 decoders skip white space, which would let one token fill the memory under many spellings. */
+/**
+ * Matches a compact JWT without whitespace. Base64 decoders ignore whitespace, so one token could otherwise
+ * fill the cache under many spellings.
+ */
 const COMPACT = /^[\w-]+={0,2}\.[\w-]+={0,2}\.[\w-]*={0,2}$/;
 const EXPIRED = "has expired; get a new one";
 
-/** An issuer, ready for use. */
+/** A token issuer with its parsed settings and the source of its keys. */
 interface Signer {
   readonly name: string;
-  /** The settings as the rules have them. */
+  /** The issuer's settings as the JSON text stored in the access rules, used to detect changes. */
   readonly stored: string;
   readonly settings: IssuerSettings;
   readonly source: Pick<Jwks, keyof Jwks>;
@@ -46,7 +54,7 @@ interface Verified {
   readonly bearer: Bearer;
 }
 
-/** A token with the parts that choose its key. None of them is verified. */
+/** An unverified JWT, with the fields that select its verification key. */
 interface Token {
   readonly text: string;
   readonly iss: string;
@@ -54,7 +62,7 @@ interface Token {
   readonly kid: unknown;
 }
 
-/** `null` unless the text has the form of a signed JWT. */
+/** Decodes a token without verifying it. Returns `null` if `text` does not have the form of a signed JWT. */
 export function readToken(text: string): Token | null {
   if (!COMPACT.test(text)) return null;
   try {
@@ -72,9 +80,9 @@ export class TokenChecker {
   readonly #log: RateLimitedLog;
   readonly #queue = new LoginQueue(SIGNATURES_AT_ONCE);
   readonly #signers = new Map<string, Signer>();
-  /** By the token's SHA-256. */
+  /** The cache of verified tokens, keyed by each token's SHA-256 hash. */
   readonly #verified = new Recent<Verified>();
-  /** By issuer. */
+  /** The number of failed JWKS fetches, keyed by issuer name. */
   readonly #failedFetches = new Map<string, number>();
   readonly #listeners: AccessListener[] = [];
 
@@ -84,7 +92,10 @@ export class TokenChecker {
     this.#log = new RateLimitedLog(logger, clock);
   }
 
-  /** `null` unless the text is a token of a known issuer. Throws or rejects with `login_failed`, `overloaded` or `not_ready`. */
+  /**
+   * Verifies a JWT and returns its identity, or `null` if `text` is not a token from a known issuer. Throws
+   * or rejects with `login_failed`, `overloaded` or `not_ready`.
+   */
   logIn(text: string, address: string): Login | Promise<Login> | null {
     const { revision } = this.#rules();
     const fingerprint = createHash("sha256").update(text).digest("base64");
@@ -105,7 +116,10 @@ export class TokenChecker {
     });
   }
 
-  /** For the login in a cookie, whose key this node may not have seen yet. Gives a promise if `isWithdrawn` has to wait for the issuer. */
+  /**
+   * Refreshes the issuer's keys for an identity from a cookie, whose signing key this node may not have seen
+   * yet. If it returns a promise, await that before calling `isWithdrawn`.
+   */
   lookUpKey({ issuer, keyId }: Login): Promise<void> | null {
     if (keyId === undefined) return null;
     const source = this.#signer(issuer)?.source;
@@ -172,7 +186,7 @@ export class TokenChecker {
       algorithms: settings.algorithms,
       requiredClaims: ["exp"],
       currentDate: new Date(this.#clock.nowMs()),
-      // For `nbf` only: `#loginOf` holds `exp` exactly.
+      // The clock tolerance effectively applies only to `nbf`, because `#loginOf` enforces `exp` exactly.
       clockTolerance: loginLimits.issuerAheadMs / 1_000,
     };
     for (const key of keys) {
@@ -202,7 +216,8 @@ export class TokenChecker {
         { issuer, user: bearer.user, group, adminGroup },
         "a token makes no administrator, because its group only resembles the issuer's admin group; the names must be equal",
       );
-    // Stored keys change only with the issuer's settings, which ends its logins anyway.
+    // Record the key id only for JWKS keys. Static keys change only with the issuer's settings, which revokes
+    // its identities anyway.
     return jwksUrl === undefined ? bearer : { ...bearer, keyId: key.id };
   }
 
@@ -222,7 +237,7 @@ export class TokenChecker {
     try {
       settings = checkIssuer(JSON.parse(stored));
     } catch {
-      // A newer build may have stored a condition that this one would skip.
+      // Reject the token: a newer release may have stored a restriction that this release would ignore.
       throw badToken(
         "has an issuer whose settings this node cannot read; upgrade the node, or add the issuer again",
       );
@@ -263,7 +278,7 @@ export class TokenChecker {
   }
 }
 
-/** Never quotes the token. */
+/** Describes a JWT verification error for the client, without quoting the token. */
 function causeOf(error: unknown): string {
   if (error instanceof errors.JWTExpired) return EXPIRED;
   if (!(error instanceof errors.JWTClaimValidationFailed))

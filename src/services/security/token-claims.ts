@@ -1,4 +1,4 @@
-/** From the claims of a token with a good signature to its user, groups and end. */
+/** Extracts the user, groups and expiry from the claims of a token whose signature has been verified. */
 import type { JWTPayload } from "jose";
 import { isGroupName, isUserName } from "../../base/access/check.js";
 import { BUILT_IN_GROUPS, type Login } from "../../base/access/model.js";
@@ -8,11 +8,19 @@ import { isRecord } from "./token-keys.js";
 
 export type Bearer = Pick<Login, "user" | "groups" | "expiresAtMs" | "keyId">;
 
-/** These list their values with spaces between. In any other claim a space is part of the name. */
+/**
+ * The claims whose value is a space-separated list. In any other claim, a space is part of the group name.
+ */
 const SCOPE_CLAIMS = ["scope", "scp"];
-/** The year 5138. An `exp` in milliseconds lies beyond it, and would make a token last for ever. */
+/**
+ * The largest accepted `exp` claim, which is in the year 5138. An `exp` mistakenly given in milliseconds
+ * exceeds it, and would otherwise make the token valid forever.
+ */
 const EXP_MAX = 1e11;
-/** For a claim that names the user, the claims in which an issuer says whether it has verified it. `xms_edov` is Microsoft Entra's. */
+/**
+ * Maps a claim that can hold the user name to the claims that state whether the issuer has verified its
+ * value. `xms_edov` is specific to Microsoft Entra.
+ */
 const VERIFIED_BY: ReadonlyMap<string, { readonly what: string; readonly flags: readonly string[] }> =
   new Map([
     ["email", { what: "an email address", flags: ["email_verified", "xms_edov"] }],
@@ -23,7 +31,11 @@ export function badToken(cause: string): JangadaError {
   return new JangadaError("login_failed", `the token ${cause}`);
 }
 
-/** Throws `login_failed`. Cognito's access tokens have no `aud`; a token that has one is for those services alone, whichever client got it. */
+/**
+ * Throws `login_failed` unless the token is intended for `audience`. Cognito's access tokens have no `aud`,
+ * so `client_id` is checked instead. A token that has `aud` is valid only for those audiences, whichever
+ * client obtained it.
+ */
 export function checkAudience(claims: JWTPayload, audience: string): void {
   const named = claims.aud === undefined ? [claims["client_id"]] : [claims.aud].flat();
   if (named.includes(audience)) return;
@@ -31,7 +43,10 @@ export function checkAudience(claims: JWTPayload, audience: string): void {
   throw badToken(`must have ${JSON.stringify(audience)} in "aud"${otherwise}`);
 }
 
-/** Throws `login_failed`. */
+/**
+ * Returns the user, groups and expiry in a token's claims. Throws `login_failed` if the claims are not
+ * acceptable.
+ */
 export function bearerOf(claims: JWTPayload, settings: IssuerSettings): Bearer {
   const { userClaim = "sub", groupsClaim, userPrefix = "", adminGroup } = settings;
   const { exp = 0 } = claims;
@@ -51,12 +66,15 @@ export function bearerOf(claims: JWTPayload, settings: IssuerSettings): Bearer {
   };
 }
 
-/** Issuers write a flag as a boolean, a number or a text. */
+/** Returns whether a claim is explicitly false. Issuers encode flags as booleans, numbers or strings. */
 function isNo(flag: unknown): boolean {
   return typeof flag !== "object" && /^(?:false|0|no)$/i.test(String(flag));
 }
 
-/** A claim of exactly that name, otherwise a path with dots. A step may have dots itself, as a URL or the id of a Keycloak client does. */
+/**
+ * Returns the claim with exactly this name, or else resolves the name as a dotted path. A path segment may
+ * itself contain dots, as in a URL or a Keycloak client id.
+ */
 function claimAt(within: unknown, name: string): unknown {
   if (!isRecord(within)) return undefined;
   if (Object.hasOwn(within, name)) return within[name];
@@ -76,15 +94,19 @@ function namesIn(claims: JWTPayload, claim: string): unknown[] {
   );
 }
 
-/** A group of a token without the admin group that differs from it only in case, or by a path such as Keycloak's `/staff/ops`. */
+/**
+ * Returns a group that differs from the admin group only in case or by a path such as Keycloak's
+ * `/staff/ops`. Returns `undefined` if there is none, or if `groups` contains the admin group itself.
+ */
 export function nearAdminGroup(groups: readonly string[], adminGroup: string): string | undefined {
   const core = (group: string): string => group.toLowerCase().replace(/^@(?:.*\/)?/, "");
   return groups.includes(adminGroup) ? undefined : groups.find((group) => core(group) === core(adminGroup));
 }
 
 /**
- * Whether the key of this value is a role that the user has: `true`, or Zitadel's organizations, as in `{"editor": {"ID": "DOMAIN"}}`.
- * Other keys are no roles, such as `roles` in Keycloak's `realm_access`.
+ * Returns whether a value in an object claim marks its key as one of the user's roles. The value must be
+ * `true` or a Zitadel organization map, as in `{"editor": {"ID": "DOMAIN"}}`. Other keys, such as `roles` in
+ * Keycloak's `realm_access`, are not roles.
  */
 function isHeld(value: unknown): boolean {
   if (!isRecord(value)) return value === true;
@@ -92,7 +114,10 @@ function isHeld(value: unknown): boolean {
   return domains.length > 0 && domains.every((domain) => typeof domain === "string");
 }
 
-/** For the log. It names claims and never their values. */
+/**
+ * Explains, for the log, why a token conferred no groups. The text includes claim names but never their
+ * values.
+ */
 export function whyNoGroups(claims: JWTPayload, claim: string): string {
   const value = claimAt(claims, claim);
   const fieldsIn = (object: object): string => Object.keys(object).join(", ").slice(0, 500);
@@ -105,7 +130,10 @@ export function whyNoGroups(claims: JWTPayload, claim: string): string {
   return `the token has no such claim; it has ${fieldsIn(claims)}`;
 }
 
-/** The valid groups among the names in a token or a certificate, with their `@`. An issuer's own group may be called `admins`. */
+/**
+ * Returns the valid group names from a token or certificate, with a leading `@`. Built-in groups are
+ * excluded, except `adminGroup`, because an issuer's own admin group may be called `admins`.
+ */
 export function conferredGroups(names: readonly unknown[], adminGroup?: string): string[] {
   const groups = names.filter((name) => typeof name === "string").map(asGroup);
   return [...new Set(groups)]

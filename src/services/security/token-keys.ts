@@ -1,19 +1,22 @@
-/** The keys that verify tokens, and the algorithms that each is good for. */
+/** Parses the keys that verify JWTs and determines which algorithms each supports. */
 import { createHash, createPublicKey, createSecretKey, type KeyObject } from "node:crypto";
 
 /** A JSON Web Key (RFC 7517). */
 export type JWK = Readonly<Record<string, unknown>>;
 
 export interface TokenKey {
-  /** Names a public key on every node, whatever its `kid`. "" for a shared secret. */
+  /**
+   * A fingerprint that identifies a public key on every node, regardless of its `kid`. It is "" for a shared
+   * secret.
+   */
   readonly id: string;
-  /** Without private parts and certificates. */
+  /** The key as a JWK, with any private key parameters and certificates removed. */
   readonly jwk: JWK;
   readonly object: KeyObject;
   readonly algorithms: readonly string[];
 }
 
-/** By curve, or by type for a key without a curve. */
+/** The supported signature algorithms, keyed by curve, or by key type for keys without a curve. */
 const ALGORITHMS_OF: ReadonlyMap<unknown, readonly string[]> = new Map([
   ["RSA", ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"]],
   ["P-256", ["ES256"]],
@@ -22,7 +25,7 @@ const ALGORITHMS_OF: ReadonlyMap<unknown, readonly string[]> = new Map([
   ["Ed25519", ["EdDSA", "Ed25519"]],
   ["oct", ["HS256", "HS384", "HS512"]],
 ]);
-/** RFC 7518, 3.2 and 3.3. */
+/** The minimum sizes of HMAC secrets and RSA keys (RFC 7518, 3.2 and 3.3). */
 const SECRET_BYTES_MIN = 32;
 const RSA_BITS_MIN = 2_048;
 
@@ -36,7 +39,10 @@ export function isRecord(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** Leaves out keys that fit none of `algorithms`, as key sets often have some. `problem` has the reasons when none is left. */
+/**
+ * Returns the keys that can be used with any of `algorithms`. Other keys, which key sets often contain, are
+ * skipped. If no key is usable, `problem` gives the reasons.
+ */
 export function usableKeys(
   jwks: readonly unknown[],
   algorithms: readonly string[],

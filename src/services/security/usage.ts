@@ -1,6 +1,7 @@
 /**
- * Each user's use of this process, over all protocols, against the user's limits. Clients without a login count as the one user "".
- * In a node with workers, the processes add up their use through `Sharing`.
+ * Tracks each user's resource usage on this process, across all protocols, and enforces the user's limits.
+ * All anonymous clients count as the single user "". In a node with workers, the processes combine their
+ * usage through `Sharing`.
  */
 
 import { ANONYMOUS, NO_LIMITS, type UserLimits } from "../../base/access/model.js";
@@ -8,7 +9,7 @@ import { limits as ceilings } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 
-/** Accounts that are not in use are forgotten when there are more than this. */
+/** The number of user accounts at which idle accounts start to be evicted. */
 export const ACCOUNTS_KEPT = 10_000;
 
 export const COUNTED = ["connections", "subscriptions"] as const;
@@ -25,23 +26,32 @@ export interface UserUse extends Counts {
 /** A row of GET /access/usage. */
 export type UsageRow = Pick<Account, "user" | Counted | "slowed" | "refused" | "limits">;
 
-/** Port: the other processes of a node with workers. It hears only of users with limits. */
+/**
+ * The interface for sharing per-user usage with a node's other processes. Only users with limits are
+ * reported.
+ */
 export interface Sharing {
-  /** The account's connections, subscriptions or limits have changed. */
+  /** Called when the account's connections, subscriptions or limits have changed. */
   counted(account: Account): void;
-  /** The account has publishes to report. */
+  /** Called when the account has publishes that have not been reported yet. */
   spent(account: Account): void;
-  /** Calls `decide` later with the use of the other processes, which leave the wanted room free until it returns. */
+  /**
+   * Reserves the `wanted` capacity across the node, then calls `decide` with the user's usage on the other
+   * processes. The reservation lasts until `decide` returns.
+   */
   claim(account: Account, wanted: Counts, decide: (elsewhere: Counts) => void): void;
-  /** Whether the account must not be forgotten yet. */
+  /** Returns whether the account has pending reports and so must not be evicted yet. */
   needs(account: Account): boolean;
-  /** The whole node's use by the users with limits. Only the node's own process lists any. */
+  /** Returns the node-wide usage of the users with limits. Empty except in the node's main process. */
   limited(): Iterable<UserUse>;
-  /** The accounts of the workers, with and without limits. Only the node's own process lists any. */
+  /**
+   * Returns the usage of all users on the workers, with or without limits. Empty except in the node's main
+   * process.
+   */
   rowsElsewhere(): Promise<readonly UsageRow[]>;
 }
 
-/** Whether there is room for all that is wanted. */
+/** Returns whether all `wanted` connections and subscriptions fit within the user's limits. */
 export function fits(limits: UserLimits, used: Counts, wanted: Counts, elsewhere = NONE): boolean {
   return COUNTED.every(
     (kind) =>
@@ -55,21 +65,32 @@ export function hasSameRates(one: UserLimits, other: UserLimits): boolean {
 
 export class Account {
   readonly user: string;
-  /** As of the user's latest action. */
+  /** The user's limits as of the user's most recent operation. */
   limits: UserLimits;
-  /** Publishes that had to wait, and refusals by any limit. */
+  /**
+   * The number of publishes delayed by a rate limit. `refused` counts the operations rejected by any limit.
+   */
   slowed = 0;
   refused = 0;
-  /** The revision of the rules that `limits` are from. */
+  /** The revision of the access rules from which `limits` was taken. */
   revision = 0;
-  /** What the node's other processes use. It is known only within `Usage.withRoom`. */
+  /**
+   * The user's usage on the node's other processes. It is set only while the callback of `Usage.withRoom`
+   * runs.
+   */
   elsewhere = NONE;
-  /** The other processes are told of the counts. It stays true, because a token of the same user may have no limits. */
+  /**
+   * Whether the connection and subscription counts are reported to the node's other processes. It is never
+   * reset, because the same user may have tokens both with and without limits.
+   */
   isCountShared = false;
   readonly #usage: Usage;
-  /** Monotonic time at which the publishes so far are paid for at the user's rates. */
+  /** The monotonic time at which the user's rate limit will have caught up with all publishes so far. */
   #paidAtMs = 0;
-  /** The part of that time that the other processes do not know of, and the latest rates that they were told of. */
+  /**
+   * The cost of the publishes not yet reported to the other processes, as time at the user's rate limit.
+   * `#reportedLimits` holds the limits from the last report.
+   */
   #unreportedMs = 0;
   #reportedLimits: UserLimits;
   #waitMsMax: number = ceilings.userWaitMsMax;
@@ -83,7 +104,7 @@ export class Account {
     this.#reportedLimits = limits;
   }
 
-  /** MQTT connections and event streams. The protocol servers count them up and down. */
+  /** The number of the user's MQTT connections and SSE streams. The protocol servers update it. */
   get connections(): number {
     return this.#connections;
   }
@@ -94,7 +115,7 @@ export class Account {
     if (this.isCountShared) this.#usage.sharing?.counted(this);
   }
 
-  /** The filters of those connections. */
+  /** The number of topic filters to which the user's connections are subscribed. */
   get subscriptions(): number {
     return this.#subscriptions;
   }
@@ -106,9 +127,10 @@ export class Account {
     if (this.isCountShared) this.#usage.sharing?.counted(this);
   }
 
-  /** A wait that an earlier rate caused ends with that rate. */
+  /** Updates the user's limits. If a rate has changed, any delay caused by the old rate is cleared. */
   setLimits(limits: UserLimits, revision: number): void {
-    // Within one revision limits differ between tokens of the same user, which must not clear each other's wait.
+    // Clear the delay only if the access rules changed too. Tokens of the same user can have different limits
+    // within one revision, and must not clear each other's delay.
     if (revision !== this.revision && !hasSameRates(limits, this.limits)) {
       this.#paidAtMs = 0;
       this.#unreportedMs = 0;
@@ -119,17 +141,22 @@ export class Account {
     this.limits = limits;
   }
 
-  /** On the whole node, as far as it is known. */
+  /** Returns the user's connections or subscriptions on the whole node, as far as this process knows them. */
   used(kind: Counted): number {
     return this[kind] + this.elsewhere[kind];
   }
 
-  /** Whether `more` fit under the limit. False is counted as a refusal. */
+  /**
+   * Returns whether `more` connections or subscriptions fit within the limit, and counts a rejection if not.
+   */
   hasRoom(kind: Counted, more: number): boolean {
     return this.limits[kind] === 0 || this.used(kind) + more <= this.limits[kind] || this.#refuse();
   }
 
-  /** False, and counted as a refusal, when the user is so far ahead of the rates that slowing down has not helped. */
+  /**
+   * Returns whether the user may publish. Returns false and counts a rejection if the user is so far over its
+   * rate limit that delaying publishes has not helped.
+   */
   mayPublish(): boolean {
     return this.waitMs <= this.#waitMsMax || this.#refuse();
   }
@@ -139,7 +166,7 @@ export class Account {
     return Math.max(0, this.#paidAtMs - this.#usage.clock.monotonicMs() - ceilings.userBurstMs);
   }
 
-  /** Counts a publish, and returns how long it has to wait for its turn. */
+  /** Charges a publish to the user's rate limits, and returns how many milliseconds it must be delayed. */
   publish(messages: number, bytes: number): number {
     const { publishesPerSecond, bytesPerSecond } = this.limits;
     const { waitMs } = this;
@@ -167,12 +194,17 @@ export class Account {
     return spentMs;
   }
 
-  /** Takes the node's answer to the last report: how long the publishes at all its processes take, and at how many they came in. */
+  /**
+   * Applies the ledger's response to the last usage report. `debtMs` is the time until the rate limit catches
+   * up with the user's publishes on all processes, and `spenders` is the number of processes that received
+   * them.
+   */
   takeDebt(debtMs: number, spenders: number): void {
     if (!hasSameRates(this.limits, this.#reportedLimits)) return;
     const paidAtMs = this.#usage.clock.monotonicMs() + debtMs + this.#unreportedMs;
     this.#paidAtMs = Math.max(this.#paidAtMs, paidAtMs);
-    // Each process may have let a burst in before it heard of the others. That is not the clients' fault, so it only slows them.
+    // Tolerate one extra burst per process, since each may have allowed a burst before learning of the
+    // others. Clients are then only delayed, not rejected.
     this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
   }
 
@@ -189,23 +221,31 @@ export class Account {
   }
 }
 
-/** Publishes need an account only under such limits. */
+/**
+ * Returns whether the limits include a publish or byte rate. Publishes need to be counted only if they do.
+ */
 export function hasRates({ publishesPerSecond, bytesPerSecond }: UserLimits): boolean {
   return publishesPerSecond !== 0 || bytesPerSecond !== 0;
 }
 
 export class Usage {
   readonly clock: Clock;
-  /** That of the rules. */
+  /** The current revision of the access rules. */
   revision = 0;
-  /** Set before the first client, in each process of a node with workers. */
+  /**
+   * Shares usage with the node's other processes. It is set before the first client connects, and stays
+   * `null` in a node without workers.
+   */
   sharing: Sharing | null = null;
-  /** Totals of all accounts, including forgotten ones. */
+  /**
+   * The number of delayed publishes. This and the following counters are totals for all users, including
+   * evicted accounts.
+   */
   slowed = 0;
   refused = 0;
   connections = 0;
   subscriptions = 0;
-  /** The memory of the filters that wait for their retained messages. */
+  /** The memory used by subscription filters that are still waiting for their retained messages. */
   passBytes = 0;
   readonly #accounts = new Map<string, Account>();
   #sweepAt = ACCOUNTS_KEPT;
@@ -214,7 +254,10 @@ export class Usage {
     this.clock = clock;
   }
 
-  /** The user's account under these limits. It stays the same object while it has a connection. */
+  /**
+   * Returns the user's account, creating it if needed, and applies `limits`. The same object is returned for
+   * as long as the user has a connection.
+   */
   of(user: string, limits: UserLimits): Account {
     let account = this.#accounts.get(user);
     if (account === undefined) {
@@ -226,19 +269,20 @@ export class Usage {
     return account;
   }
 
-  /** The user's account, if it has one. */
+  /** Returns the user's account without creating it. */
   find(user: string): Account | undefined {
     return this.#accounts.get(user);
   }
 
-  /** Whether `withRoom` has to ask the node's other processes first. */
+  /** Returns whether checking this limit requires asking the node's other processes (see `withRoom`). */
   mustAsk(limits: UserLimits, kind: Counted): boolean {
     return this.sharing !== null && limits[kind] !== 0;
   }
 
   /**
-   * Runs `work`, which checks the user's room with `hasRoom` and takes up to `wanted` of it without waiting. It runs at once
-   * unless other processes may hold some of a limit.
+   * Runs `work` with the user's node-wide usage available. `work` must synchronously check the limits with
+   * `hasRoom` and take at most `wanted`. It runs immediately unless other processes may be using part of a
+   * limit.
    */
   withRoom<Result>(
     user: string,
@@ -263,24 +307,28 @@ export class Usage {
     );
   }
 
-  /** The accounts of this process. */
+  /** Returns the usage accounts of all users on this process. */
   all(): Iterable<Account> {
     return this.#accounts.values();
   }
 
-  /** The users that may be near a limit. In a node with workers, its own process lists them for all. */
+  /**
+   * Returns the usage of users that may be near a limit. With workers, the main process reports it for the
+   * whole node.
+   */
   limited(): Iterable<UserUse> {
     return this.sharing?.limited() ?? this.all();
   }
 
-  /** One row for each user of this process and of its workers. */
+  /** Returns one row per user, with usage summed over this process and its workers. */
   async rows(): Promise<readonly UsageRow[]> {
     const elsewhere = (await this.sharing?.rowsElsewhere()) ?? [];
     const rows = new Map<string, UsageRow>();
     for (const row of [...this.all(), ...elsewhere]) {
       const before = rows.get(row.user);
       const sum = (kind: Counted | "slowed" | "refused"): number => row[kind] + (before?.[kind] ?? 0);
-      // An account without a connection does not learn of new limits.
+      // Prefer the limits from a process where the user is connected, since idle accounts may have stale
+      // limits.
       const { user, limits } = before !== undefined && row.connections === 0 ? before : row;
       rows.set(user, {
         user,
@@ -303,7 +351,9 @@ export class Usage {
   }
 }
 
-/** So many users are named in a metric: a fleet has a user for each device. */
+/**
+ * The maximum number of users with their own series in a metric, since a fleet may have one user per device.
+ */
 const USERS_IN_METRICS = 100;
 
 export function registerUsage(metrics: Metrics, usage: Usage): void {

@@ -1,4 +1,7 @@
-/** Checks what a login service has answered. No reason quotes a value, because a service may echo the password. */
+/**
+ * Validates the response of a login service. Error messages never quote values, as a service may echo the
+ * password.
+ */
 import * as z from "zod";
 import { isUserName } from "../../../base/access/check.js";
 import { placeholderWarnings } from "../../../base/access/filters.js";
@@ -7,14 +10,17 @@ import { loginLimits } from "../../../base/limits/limits.js";
 import { isTopicFilter, utf8Bytes } from "../../../base/topic-names/topic-name.js";
 import { conferredGroups } from "../token-claims.js";
 
-/** The part of a login that the service decides. */
+/** The fields of a client's identity that the login service determines. */
 export type Accepted = Pick<Login, "user" | "groups" | "expiresAtMs"> & { readonly grants: OwnGrants };
 
-/** The service has answered, but not with an answer. */
+/** Thrown when the login service's response is malformed. */
 export class InvalidAnswer extends Error {}
 
 const { answerEntriesMax, answerBytesMax } = loginLimits;
-/** Ten years. A larger number is a date, or counts milliseconds. */
+/**
+ * The maximum `expiresIn`, which is ten years. A larger value must be a timestamp or in milliseconds by
+ * mistake.
+ */
 const SECONDS_MAX = 3_650 * 86_400;
 const NAME = "must be a name of 1 to 256 bytes without control characters";
 const RIGHT = 'must be "read" or "write"; for both, give two grants';
@@ -23,14 +29,18 @@ const SECONDS = "must be a number of seconds, at most ten years";
 const TIME = "must be a Date, or a time with a zone such as 2030-01-31T12:00:00Z; for seconds, use expiresIn";
 const TOO_MANY = `has more than ${answerEntriesMax} entries; use wildcards, or grant the rights to a group`;
 
-/** A database's id is often a number. */
+/** The schema for a user or group name. Integers are accepted because database ids are often numeric. */
 const name = z.union([z.string(), z.int().transform(String)], NAME);
 const grant = z.strictObject(
   { right: z.enum(["read", "write"], RIGHT), filter: z.string(FILTER).refine(isTopicFilter, FILTER) },
   "must have only right and filter",
 );
 
-/** Strict, or `{user, allowed: false}` would log in, and a misspelt expiry would last for ever. Many languages write a missing value as `null`. */
+/**
+ * The schema of a login service's response. Unknown fields are rejected, because otherwise
+ * `{user, allowed: false}` would authenticate the client and a misspelled expiry would never expire. Optional
+ * fields accept `null`, which many languages use for missing values.
+ */
 const answerSchema = z.strictObject(
   {
     user: name.refine(isUserName, `${NAME}, not beginning with @`),
@@ -42,7 +52,10 @@ const answerSchema = z.strictObject(
   "must be an object with only user, groups, grants, expiresIn and expiresAt",
 );
 
-/** Throws `InvalidAnswer`. `warn` gets what is valid but probably not meant. */
+/**
+ * Validates a login service's response and returns the identity in it, or throws `InvalidAnswer`. Calls
+ * `warn` for values that are valid but probably unintended.
+ */
 export function acceptedOf(answer: unknown, nowMs: number, warn: (warning: string) => void): Accepted {
   const checked = answerSchema.safeParse(answer);
   if (!checked.success) {
@@ -69,7 +82,7 @@ export function acceptedOf(answer: unknown, nowMs: number, warn: (warning: strin
     user,
     groups: conferredGroups(named),
     grants: { read: filtersOf("read"), write: filtersOf("write") },
-    // 0 means never.
+    // Clamp a real expiry time to at least 1, because 0 means "never expires".
     expiresAtMs: endMs === Infinity ? 0 : Math.max(1, Math.floor(endMs)),
   };
 }

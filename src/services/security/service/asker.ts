@@ -1,4 +1,7 @@
-/** Asks a login service one question: waits no longer than the time-out, checks the answer, and counts and logs what went wrong. */
+/**
+ * Sends single requests to a login service. Enforces the timeout, validates the response, and counts and logs
+ * failures.
+ */
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import { JangadaError } from "../../../base/errors.js";
 import type { Clock } from "../../../base/runtime/clock.js";
@@ -9,20 +12,20 @@ import { type Accepted, acceptedOf, InvalidAnswer } from "./answer.js";
 import { NoAnswer } from "./login-url.js";
 
 export interface AskerOptions {
-  /** `authenticate`, or `LoginUrl.ask`. */
+  /** Calls the login service: either the embedding program's `authenticate` function or `LoginUrl.ask`. */
   readonly ask: (question: LoginQuestion, options: { readonly signal: AbortSignal }) => unknown;
   readonly timeoutMs: number;
-  /** `nowMs` gives the date by which logins expire. */
+  /** The clock whose wall-clock time (`nowMs`) determines when identities expire. */
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
-/** The latest failure. */
+/** The most recent failure of the login service. */
 export interface ServiceTrouble {
-  /** Holds no secret, and nothing that the service wrote. */
+  /** A description of the failure. It contains no secrets and no text from the service. */
   readonly reason: string;
   readonly ageMs: number;
-  /** The failures since the latest answer. */
+  /** The number of consecutive failures since the last valid response. */
   readonly inRow: number;
 }
 
@@ -57,7 +60,10 @@ export class Asker {
     return { reason, ageMs: this.#options.clock.monotonicMs() - atMs, inRow: this.#failuresInRow };
   }
 
-  /** `null` for a refusal. Rejects with `not_ready` when the service fails, or with `shutting_down`. */
+  /**
+   * Asks the login service to check credentials, and returns `null` if it rejects them. Rejects with
+   * `not_ready` if the service fails, or with `shutting_down`.
+   */
   async ask(question: LoginQuestion): Promise<Accepted | null> {
     const { clock } = this.#options;
     const startMs = clock.monotonicMs();
@@ -76,7 +82,10 @@ export class Asker {
     }
   }
 
-  /** For a failure of many logins that no single question shows. */
+  /**
+   * Records a login service problem that no single request reveals, such as the service being too slow for
+   * the load.
+   */
   noteTrouble(reason: string): void {
     if (this.#failuresInRow === 0) this.#failure = { reason, atMs: this.#options.clock.monotonicMs() };
     this.#log.warn(reason, { reason }, "logins are refused, because the login service is too slow for them");
@@ -87,7 +96,7 @@ export class Asker {
     for (const controller of this.#open) controller.abort();
   }
 
-  /** Settles in time even if the service ignores its signal. */
+  /** Calls the login service with a timeout, which applies even if the service ignores its abort signal. */
   #inTime(question: LoginQuestion): Promise<unknown> {
     if (this.#isClosed) return Promise.reject(TIMED_OUT);
     const { ask, clock, timeoutMs } = this.#options;
@@ -108,7 +117,8 @@ export class Asker {
     if (answer === null || answer === undefined || answer === false) return null;
     const nowMs = this.#options.clock.nowMs();
     const warn = (warning: string): void => {
-      // A filter may be made of the name that the client sent, and a filter is no secret. The password is.
+      // Redact the filter quoted in the warning if it contains the password or token. The user name is not
+      // checked, because filters are often built from it and are not secret.
       const shown = quotesSecret(warning, { ...question, user: "" })
         ? warning.replace(/".*": /, "")
         : warning;
@@ -132,14 +142,17 @@ export class Asker {
     this.#failuresInRow += 1;
     const facts = { outcome, reason: own ?? `the function has thrown ${thrownText(error, question)}` };
     this.#log.warn(outcome, facts, "the login service has failed, and the client was told to try again");
-    // A stranger learns nothing about the service.
+    // Return a generic error, so that an unauthenticated client learns nothing about the service.
     return new JangadaError("not_ready", "the login service cannot check logins now; try again", {
       retryAfterSeconds: 5,
     });
   }
 }
 
-/** `null` for what the host's function has thrown. */
+/**
+ * Describes a failure that the node detected itself. Returns `null` for an error thrown by the `authenticate`
+ * function.
+ */
 function ownReason(error: unknown, timeoutMs: number): string | null {
   if (error === TIMED_OUT) return `it did not answer within ${timeoutMs} ms`;
   if (error instanceof InvalidAnswer) return `its answer is not valid: ${error.message}`;

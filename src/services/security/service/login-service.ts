@@ -1,4 +1,7 @@
-/** Stands between the clients and a login service, and spares it: a cache, a throttle on guesses, and a bound on open questions. */
+/**
+ * Protects a login service from client load with a cache, a rate limit on failed attempts and a concurrency
+ * limit.
+ */
 import { createHmac, randomBytes } from "node:crypto";
 import { loginLimits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
@@ -11,38 +14,50 @@ import type { Accepted } from "./answer.js";
 import { Asker, type AskerOptions, type ServiceTrouble } from "./asker.js";
 
 export interface Verdicts {
-  /** `null` for a refusal. Throws or rejects with `rate_limited`, `overloaded` or `not_ready` where a later attempt may succeed. */
+  /**
+   * Checks credentials with the login service, and returns `null` if they are rejected. Throws or rejects
+   * with `rate_limited`, `overloaded` or `not_ready` if a later attempt may succeed.
+   */
   verdictOn(question: LoginQuestion): Accepted | null | Promise<Accepted | null>;
 }
 
 export interface LoginServiceOptions extends AskerOptions {
   readonly cacheMs: number;
   readonly openMax: number;
-  /** The memory of the cache. */
+  /** The memory limit for cached login service responses. */
   readonly cacheBytesMax: number;
 }
 
 interface Cached {
   readonly verdict: Accepted | null;
-  /** By the monotonic clock. */
+  /** The monotonic time at which this cache entry expires. */
   readonly untilMs: number;
 }
 
-/** The fingerprints of one question. */
+/** The keyed hashes that identify one authentication attempt for caching and rate limiting. */
 interface Attempt {
-  /** Of all its fields, because the service may decide by any. */
+  /**
+   * The cache key. It is a hash of all request fields, because the service may base its decision on any of
+   * them.
+   */
   readonly key: string;
-  /** Of source, name and secret. Many devices draw a new client id each time. */
+  /**
+   * A hash of the source address, user name and secret. It omits the client id, which many devices generate
+   * anew for each connection.
+   */
   readonly secret: string;
-  /** The key in `guesses`. */
+  /** The rate limiting key in `guesses`: a hash of the source address and user name. */
   readonly guesser: string;
-  /** `null` for a secret that is not throttled. */
+  /** The rate limiter for this kind of secret, or `null` if it is not rate limited. */
   readonly guesses: Guesses | null;
 }
 
-/** One source leaves a quarter of the open questions to the others. */
+/** The fraction of the concurrent login service requests that one source address may use. */
 const SOURCE_SHARE = 0.75;
-/** Answers are cached for up to this part less, so that the clients of one wave do not all come back in another. */
+/**
+ * The maximum fraction by which a cached response's lifetime is shortened, so that the entries from one
+ * connection storm do not all expire at the same time.
+ */
 const JITTER = 0.2;
 const ENTRY_BYTES = 500;
 const TEXT_BYTES = 40;
@@ -55,7 +70,10 @@ export class LoginService implements Verdicts {
   readonly #cache: Recent<Cached>;
   readonly #pending = new Map<string, Promise<Accepted | null>>();
   readonly #pepper = randomBytes(32);
-  /** Whether a secret was accepted the last time. A device that repeats an outdated one is not guessing. */
+  /**
+   * Whether each secret was accepted when it was last checked. A device that repeats an outdated secret is
+   * not counted as guessing.
+   */
   readonly #wasRight = new Recent<boolean>();
   readonly #passwords: Guesses;
   readonly #tokens: Guesses;
@@ -79,7 +97,7 @@ export class LoginService implements Verdicts {
 
   verdictOn(question: LoginQuestion): Accepted | null | Promise<Accepted | null> {
     const attempt = this.#attemptOf(question);
-    // Before the cache, or a throttled client could still tell a right guess from a wrong one.
+    // Check the rate limit before the cache, or a throttled client could still tell when a guess is correct.
     this.#throttle(attempt);
     const cached = this.#cache.get(attempt.key);
     if (cached === undefined || !this.#isFresh(cached))
@@ -120,13 +138,16 @@ export class LoginService implements Verdicts {
   }
 
   #guessesOf(user: string, password: string, token: string): Guesses | null {
-    // Databases ignore spaces at the end, and hashes what follows a NUL, so such padding makes no secret longer.
+    // Exclude padding from the secret's length: databases ignore trailing spaces, and some hashes stop at a
+    // NUL.
     const [counted = ""] = (password || token).split("\0", 1);
     if (counted.trim().length < loginLimits.unguessableLength)
       return token === "" ? this.#passwords : this.#tokens;
-    // Without a name, a stranger behind the same proxy could use up the guesses of all its clients.
+    // Do not rate limit long secrets without a user name, or one attacker could use up the attempts of all
+    // clients behind the same proxy.
     if (user === "") return null;
-    // A fleet may share one name and send its tokens as passwords, and some expired ones must not lock out the rest.
+    // Use the rate limit for tokens. A fleet may share one user name and send tokens as passwords, and a few
+    // expired tokens must not lock out the rest.
     return this.#tokens;
   }
 
@@ -134,7 +155,10 @@ export class LoginService implements Verdicts {
     return createHmac("sha256", this.#pepper).update(JSON.stringify(parts)).digest("base64");
   }
 
-  /** Many clients share the guesses of tokens, so one that was right before passes: its neighbours must not lock it out. */
+  /**
+   * Throws `rate_limited` if the client has no attempts left. A previously accepted token is exempt, because
+   * many clients share the limit for tokens and their failures must not lock it out.
+   */
   #throttle({ secret, guesser, guesses }: Attempt): void {
     if (guesses === this.#tokens && this.#wasRight.get(secret) === true) return;
     try {
@@ -149,7 +173,10 @@ export class LoginService implements Verdicts {
     return untilMs > this.#clock.monotonicMs() && (verdict?.expiresAtMs || Infinity) > this.#clock.nowMs();
   }
 
-  /** One answer for all equal questions. One that has waited too long is not asked any more, because its client has left. */
+  /**
+   * Queues a request to the login service. Identical requests share its result. A request that waits too long
+   * is dropped, because its client will have disconnected.
+   */
   #enqueue(question: LoginQuestion, attempt: Attempt): Promise<Accepted | null> {
     const { user, password, passwordBase64 = "", token, clientId, address } = question;
     const bytes =
@@ -180,7 +207,7 @@ export class LoginService implements Verdicts {
 
   async #ask(question: LoginQuestion, attempt: Attempt): Promise<Accepted | null> {
     const { key, secret, guesser, guesses } = attempt;
-    // Again, or guesses that were sent together would all be tried.
+    // Check the rate limit again after queuing, so that concurrent guesses cannot bypass it.
     this.#throttle(attempt);
     const verdict = await this.#asker.ask(question);
     if (verdict === null && this.#wasRight.get(secret) !== false) guesses?.add(guesser, 1);

@@ -1,4 +1,4 @@
-/** Asks the login service of `--login-url`. */
+/** The HTTP client for the login service at `--login-url`. */
 import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import http, { type IncomingMessage } from "node:http";
@@ -15,20 +15,26 @@ import { trustedPems } from "../authorities.js";
 import type { LoginQuestion } from "../login-question.js";
 import { InvalidAnswer } from "./answer.js";
 
-/** Servers close an idle connection after 5 s or more, and a firewall forgets one without a word. */
+/**
+ * The idle timeout for keep-alive connections to the login service. Servers close idle connections after 5 s
+ * or more, and firewalls drop them silently.
+ */
 const IDLE_MS = 4_000;
 
-/** The service gave no answer. The message is the node's own, and holds no secret. */
+/**
+ * Thrown when the login service is unreachable or returns an unexpected status. The message is written by the
+ * node and contains no secrets.
+ */
 export class NoAnswer extends Error {}
 
 export class LoginUrl {
-  /** What is allowed but unsafe. */
+  /** Warnings about settings that are allowed but insecure. */
   readonly warnings: string[] = [];
   readonly #url: URL;
   readonly #agent: http.Agent;
   readonly #secret: string | null;
 
-  /** Throws `ConfigError` for a file that cannot be used. */
+  /** Throws `ConfigError` if the secret file or the CA file cannot be used. */
   constructor(url: string, files: Pick<ServeConfig, "loginSecretFile" | "loginCa">, nowMs: number) {
     this.#url = new URL(url);
     const { protocol, hostname } = this.#url;
@@ -44,11 +50,14 @@ export class LoginUrl {
     this.#agent = new Agent({ keepAlive: true, timeout: IDLE_MS, lookup: urgentLookup, ...ca });
   }
 
-  /** Resolves with the parsed body, or with `null` for a refusal. Rejects with `NoAnswer` or `InvalidAnswer`. */
+  /**
+   * Posts the credentials to the login service. Resolves with the parsed body, or with `null` if the service
+   * rejects them. Rejects with `NoAnswer` or `InvalidAnswer`.
+   */
   readonly ask = async (question: LoginQuestion, { signal }: { signal: AbortSignal }): Promise<unknown> => {
     try {
       const response = await this.#post(JSON.stringify(question), signal);
-      // Read whatever the status is, so that the connection can serve the next question.
+      // Read the body regardless of the status, so that the connection can be reused.
       const body = await readBody(response, loginLimits.answerBodyBytesMax);
       return this.#answerOf(response.statusCode ?? 0, body);
     } catch (error) {
@@ -82,13 +91,15 @@ export class LoginUrl {
   }
 
   #answerOf(status: number, body: Buffer | null): unknown {
-    // Otherwise a wrong secret would tell every client that its password is wrong.
+    // Treat 401 as a rejection of the node's own secret. Otherwise a misconfigured secret would be reported
+    // to every client as a wrong password.
     if (status === 401 && this.#secret !== null)
       throw new NoAnswer(
         "it refuses the secret of --login-secret-file (status 401); a client is refused with 403",
       );
     if (status === 401 || status === 403) return null;
-    // A redirect could take the password to plain HTTP, or to a host that the operator did not name.
+    // Do not follow redirects, which could send the password over plain HTTP or to a host that was not
+    // configured.
     if (status >= 300 && status < 400)
       throw new NoAnswer(`it redirects (status ${status}); give the final address in --login-url`);
     if (status < 200 || status >= 300) throw new NoAnswer(`it answers with status ${status}`);

@@ -1,4 +1,7 @@
-/** A node's login service from its settings: the host's function, or `--login-url`. */
+/**
+ * Creates a node's login service from either the embedding program's `authenticate` function or
+ * `--login-url`.
+ */
 
 import { ConfigError } from "../../../base/errors.js";
 import { loginLimits } from "../../../base/limits/limits.js";
@@ -12,7 +15,10 @@ import { LoginUrl } from "./login-url.js";
 
 export type ServiceSource = Pick<LoginUrl, "warnings" | "close"> & Pick<AskerOptions, "ask">;
 
-/** `null` for a node without a service. Opens nothing. Throws `ConfigError`. */
+/**
+ * Returns the configured login service without connecting to it, or `null` if there is none. Throws
+ * `ConfigError` if the settings are invalid.
+ */
 export function sourceOfLogins(config: ServeConfig, authenticate?: Authenticate): ServiceSource | null {
   const { loginUrl, edgeOf, clusterSecretFile } = config;
   if (loginUrl !== null && authenticate !== undefined)

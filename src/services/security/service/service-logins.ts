@@ -1,4 +1,7 @@
-/** Makes logins of a login service's verdicts. They count only once the cluster's rules say that it uses such a service. */
+/**
+ * Turns a login service's results into client identities. They are valid only once the replicated access
+ * rules record that the cluster uses a login service.
+ */
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
@@ -25,11 +28,15 @@ export class ServiceLogins {
     this.#verdicts = verdicts;
     this.#broker = broker;
     this.#log = new RateLimitedLog(logger, clock);
-    // Without waiting for a login, because the nodes that have no service stay open until then.
+    // Announce the login service without waiting for a client. Until then, nodes without one require no
+    // authentication.
     this.#stopTrying = clock.every(RETRY_MS, () => void this.announce());
   }
 
-  /** Closes the cluster, if that is still to do. Resolves with the obstacle, or with `null`. */
+  /**
+   * Records in the access rules that a login service is in use, which makes the whole cluster require
+   * authentication. Resolves with `null` once that is recorded, or with the error that prevented it.
+   */
   async announce(): Promise<JangadaError | null> {
     if (this.#broker.state.access.usesLoginService) {
       this.#stopTrying();
@@ -46,7 +53,10 @@ export class ServiceLogins {
     return await this.#announcing;
   }
 
-  /** `null` for a refusal. Throws or rejects as `Verdicts.verdictOn` does. */
+  /**
+   * Authenticates a client through the login service, and returns `null` if it is rejected. Throws or rejects
+   * like `Verdicts.verdictOn`.
+   */
   logIn(question: LoginQuestion): Login | null | Promise<Login | null> {
     const { revision, usesLoginService } = this.#broker.state.access;
     if (!usesLoginService)

@@ -1,6 +1,7 @@
 /**
- * A worker has its node's own process check passwords. The guesses at all workers then count together, and each slow hash is
- * computed once, on one thread. A worker remembers no verdict: a throttled client could tell a right guess by it.
+ * Lets a worker delegate password checks to its node's main process. Failed attempts on all workers then
+ * share one rate limit, and each slow hash is computed once, on one thread. Workers cache no results, because
+ * a cache hit would tell a throttled client that its guess was correct.
  */
 import { isGeneratedPassword, type Passwords } from "../password-checker.js";
 import { type Answered, answered, NodeQuestions } from "./node-questions.js";
@@ -8,7 +9,7 @@ import { type Answered, answered, NodeQuestions } from "./node-questions.js";
 export interface PasswordQuestion {
   readonly user: string;
   readonly hash: string;
-  /** In base64. */
+  /** The submitted password, encoded in base64. */
   readonly password: string;
   readonly address: string;
 }
@@ -30,7 +31,7 @@ export class NodePasswords implements Pick<Passwords, "fits"> {
   }
 }
 
-/** The node's side. */
+/** Handles a worker's password check in the node's main process. */
 export function answerPassword(
   passwords: Pick<Passwords, "fits">,
   { user, hash, password, address }: PasswordQuestion,

@@ -1,4 +1,7 @@
-/** A worker's questions about logins to its node's own process. A refusal travels as a value, with its code. */
+/**
+ * Authentication requests from a worker to its node's main process. Errors are returned as values, with their
+ * codes.
+ */
 import { type ErrorCode, JangadaError } from "../../../base/errors.js";
 import { sourceOf } from "../guesses.js";
 import { LoginQueue } from "../login-queue.js";
@@ -7,19 +10,27 @@ export type Answered<Verdict> =
   | { readonly verdict: Verdict }
   | { readonly code: ErrorCode; readonly detail: string; readonly retryAfterSeconds: number | undefined };
 
-/** A worker's link takes 10,000 open calls. Passwords and the login service each get so many, and reads of the store the rest. */
+/**
+ * The maximum number of concurrent requests of one kind (password or login service) from a worker. Its
+ * connection to the main process allows 10,000 open calls, and the remainder is left for store reads.
+ */
 const QUESTIONS_MAX = 4_096;
 
 export class NodeQuestions<Question extends { readonly address: string }, Verdict> {
   readonly #ask: (question: Question) => Promise<Answered<Verdict>>;
-  /** One source leaves some places to the others. */
+  /**
+   * The queue of requests to the main process. One source address may use at most 75% of the concurrent
+   * requests.
+   */
   readonly #queue = new LoginQueue(QUESTIONS_MAX, 0.75 * QUESTIONS_MAX);
 
   constructor(ask: (question: Question) => Promise<Answered<Verdict>>) {
     this.#ask = ask;
   }
 
-  /** `bytes` is the memory that the question holds while it waits. */
+  /**
+   * Sends an authentication request to the main process. `bytes` is the memory that it holds while queued.
+   */
   ask(question: Question, bytes: number): Promise<Verdict> {
     return this.#queue
       .run(sourceOf(question.address), 1, bytes, () => this.#ask(question))
@@ -38,7 +49,10 @@ function unanswered(cause: unknown): never {
   throw new JangadaError("not_ready", "the node cannot check passwords now; try again", options);
 }
 
-/** The node's side. */
+/**
+ * Runs an authentication check in the main process, and converts its result or error into a response for the
+ * worker.
+ */
 export async function answered<Verdict>(
   decide: () => Verdict | Promise<Verdict>,
 ): Promise<Answered<Verdict>> {

@@ -1,6 +1,6 @@
 /**
- * A worker has its node's own process ask the login service. Only that process has the host's function, and the cache, the guesses and
- * the open questions are then the whole node's.
+ * Lets a worker query the login service through its node's main process. Only that process has the
+ * `authenticate` function, and the cache, rate limits and concurrency limit then apply to the whole node.
  */
 import type { LoginQuestion } from "../login-question.js";
 import type { Accepted } from "../service/answer.js";

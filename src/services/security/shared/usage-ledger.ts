@@ -1,28 +1,33 @@
-/** The account that a node with workers keeps of its users with limits. Each of its processes reports to it (usage-reporter.ts). */
+/**
+ * Tracks the total usage of users with limits across all processes of a node with workers. Each process
+ * reports its own usage to this ledger (see usage-reporter.ts).
+ */
 import type { UserLimits } from "../../../base/access/model.js";
 import { limits as ceilings } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import { ACCOUNTS_KEPT, COUNTED, type Counts, fits, hasSameRates, NONE, type UserUse } from "../usage.js";
 
-/** What one process says of one user. */
+/** One process's report of one user's resource usage. */
 export interface UsageReport {
   readonly user: string;
   readonly limits: UserLimits;
-  /** The revision of the rules that the limits are from. */
+  /** The revision of the access rules from which `limits` was taken. */
   readonly revision: number;
   readonly held: Counts;
-  /** The clients that wait to be let in, in their order. */
+  /** The connections and subscriptions requested by each waiting client, in arrival order. */
   readonly wanted: readonly Counts[];
-  /** The publishes since the last report, as the time that they take at the user's rates. */
+  /**
+   * The cost of the publishes since the last report, as the time that they take at the user's rate limits.
+   */
   readonly spentMs: number;
 }
 
 export interface UsageAnswer {
-  /** What the other processes hold, or are about to take. */
+  /** The connections and subscriptions that the user holds or has reserved on the node's other processes. */
   readonly elsewhere: Counts;
-  /** How long it takes until the publishes at all processes are paid for. */
+  /** The time until the user's rate limit has caught up with its publishes on all processes. */
   readonly debtMs: number;
-  /** How many processes have added to that debt. */
+  /** The number of processes whose publishes contributed to `debtMs`. */
   readonly spenders: number;
 }
 
@@ -31,7 +36,7 @@ interface Entry {
   revision: number;
   paidAtMs: number;
   readonly spenders: Set<string>;
-  /** By process. */
+  /** The user's connections and subscriptions, keyed by process name. */
   readonly held: Map<string, Counts>;
 }
 
@@ -48,13 +53,16 @@ export class UsageLedger {
   readonly #entries = new Map<string, Entry>();
   #sweepAt = ACCOUNTS_KEPT;
 
-  /** What a process holds counts until `isAlive` is false for it. */
+  /** The usage reported by a process is counted until `isAlive` returns false for that process. */
   constructor(clock: Clock, isAlive: (process: string) => boolean) {
     this.#clock = clock;
     this.#isAlive = isAlive;
   }
 
-  /** The room that is wanted counts as taken until the process reports again, so two processes cannot both take the last place. */
+  /**
+   * Records a process's report and returns the user's usage on the other processes. Requested capacity stays
+   * reserved until the process reports again, so two processes cannot both take the last slot.
+   */
   take(process: string, report: UsageReport): UsageAnswer {
     const entry = this.#entryOf(report);
     const debtMs = this.#charge(entry, process, report);
@@ -65,7 +73,7 @@ export class UsageLedger {
     for (const wanted of report.wanted) {
       const used = sum(held, elsewhere);
       if (!fits(limits, used, { ...wanted, subscriptions: 0 })) continue;
-      // A SUBSCRIBE gets as many of its filters as fit.
+      // Reserve as many of a SUBSCRIBE's filters as fit within the limit.
       const room =
         limits.subscriptions === 0 ? wanted.subscriptions : limits.subscriptions - used.subscriptions;
       held = sum(held, { ...wanted, subscriptions: Math.max(0, Math.min(wanted.subscriptions, room)) });
@@ -91,7 +99,11 @@ export class UsageLedger {
     return entry;
   }
 
-  /** As in an `Account`, a wait ends with the rate that caused it. The processes learn of a new rate at different times. */
+  /**
+   * Charges the reported publishes to the user's rate limit and returns the accumulated delay. As in
+   * `Account`, a rate change resets the delay. Processes learn of a new rate at different times, so reports
+   * with an outdated rate are ignored.
+   */
   #charge(entry: Entry, process: string, { limits, revision, spentMs }: UsageReport): number {
     if (!hasSameRates(limits, entry.limits)) {
       if (revision < entry.revision) return 0;

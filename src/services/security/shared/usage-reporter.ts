@@ -1,14 +1,16 @@
 /**
- * One process's side of the ledger (usage-ledger.ts). A new connection or subscription waits for the ledger's answer, so those
- * limits are exact. A publish never waits for it: the process charges its own copy of the user's debt, reports the sum a moment
- * later, and learns from the answer what the others have spent.
+ * Reports one process's per-user usage to the node's ledger (usage-ledger.ts).
+ *
+ * A new connection or subscription waits for the ledger's response, so those limits are exact. A publish
+ * never waits: the process charges its local copy of the user's rate limit, reports the total shortly
+ * afterwards, and learns from the response what the other processes have used.
  */
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { type Account, type Counts, fits, NONE, type Sharing } from "../usage.js";
 import type { UsageAnswer, UsageReport } from "./usage-ledger.js";
 
 export interface UsageReporterOptions extends Pick<Sharing, "limited" | "rowsElsewhere"> {
-  /** Port: gives an answer for each report. */
+  /** Sends usage reports to the ledger and resolves with one response per report. */
   readonly send: (reports: readonly UsageReport[]) => Promise<readonly UsageAnswer[]>;
   readonly clock: Clock;
 }
@@ -16,30 +18,39 @@ export interface UsageReporterOptions extends Pick<Sharing, "limited" | "rowsEls
 interface Claim {
   readonly wanted: Counts;
   readonly decide: (elsewhere: Counts) => void;
-  /** It has found no room once. */
+  /** Whether this request is being retried after it exceeded the user's limit once. */
   readonly isRepeated: boolean;
 }
 
 type Round = readonly (readonly [Account, readonly Claim[]])[];
 
-/** Publishes are reported together after this time. */
+/** The delay during which publishes are batched before they are reported to the ledger. */
 const SPENT_REPORT_MS = 20;
-/** A client that has just closed its connection at one worker may reach the next before the first has told the ledger. */
+/**
+ * The delay before rechecking a request that exceeded a limit. A reconnecting client may reach a new worker
+ * before its previous worker has reported the disconnect.
+ */
 const SECOND_LOOK_MS = 100;
 const RETRY_MS = 250;
-/** So many users take the node's own process about a millisecond. */
+/** The maximum number of user reports per batch. The main process needs about a millisecond for this many. */
 const REPORTS_MAX = 500;
 
 export class UsageReporter implements Sharing {
   readonly limited: Sharing["limited"];
   readonly rowsElsewhere: Sharing["rowsElsewhere"];
   readonly #options: UsageReporterOptions;
-  /** The accounts that the next round reports, oldest first. */
+  /** The accounts to include in the next report, oldest first, each with its waiting capacity requests. */
   readonly #due = new Map<Account, Claim[]>();
-  /** The accounts that must not be forgotten, with the number of rounds and claims that will come back to each. */
+  /**
+   * The accounts that must not be evicted, each with the number of pending reports and requests that refer to
+   * it.
+   */
   readonly #awaited = new Map<Account, number>();
   readonly #lastElsewhere = new WeakMap<Account, Counts>();
-  /** Only one round is under way, so a report always follows the decisions on the room that the one before asked for. */
+  /**
+   * Whether a batch of reports is in flight. Only one is allowed at a time, so that each report reflects the
+   * decisions on the capacity that the previous report requested.
+   */
   #isSending = false;
   #isUrgent = false;
   #cancelRound: Cancel | null = null;
@@ -107,7 +118,10 @@ export class UsageReporter implements Sharing {
     );
   };
 
-  /** Without an answer the clients are judged by the last one, and the counts are reported again. */
+  /**
+   * Applies the ledger's responses and decides the waiting requests. If a response is missing, the previous
+   * response is used and the counts are reported again.
+   */
   #answered(round: Round, answers: readonly UsageAnswer[]): void {
     for (const [at, [account, claims]] of round.entries()) {
       const answer = answers[at];
@@ -117,7 +131,8 @@ export class UsageReporter implements Sharing {
         account.takeDebt(answer.debtMs, answer.spenders);
       }
       for (const claim of claims) this.#decide(account, claim);
-      // The ledger holds the wanted room until it hears how much of it was taken.
+      // Report again immediately: the ledger keeps the requested capacity reserved until it learns how much
+      // was used.
       if (claims.length > 0) this.#add(account, true);
       this.#await(account, -1);
     }
