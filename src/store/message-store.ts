@@ -256,8 +256,8 @@ export interface RewritePolicy {
    */
   readonly roomBytes: number;
   /**
-   * The node's byte limit. While the files exceed it, a segment is rewritten even if that frees less space
-   * than is normally required.
+   * While the files exceed this size, a segment is rewritten even if that frees less space than is normally
+   * required. It is usually the node's byte limit, or 0 to free space urgently.
    */
   readonly bytesMax: number;
   /**
@@ -335,8 +335,9 @@ export interface DamageListener {
 
 export interface MessageStore {
   /**
-   * Opens the store and truncates it to `mark`; the log replays later messages. `resolve` returns `undefined` for a deleted topic,
-   * whose messages are then skipped. Throws `FatalError` `store_corrupt` when data up to the mark is missing or damaged.
+   * Opens the store and truncates it to `mark`; the log replays later messages. `resolve` returns `undefined`
+   * for a deleted topic, whose messages are then skipped. Throws `FatalError` `store_corrupt` when data up to
+   * the mark is missing or damaged.
    */
   open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void>;
 
@@ -346,7 +347,10 @@ export interface MessageStore {
    */
   append(messages: readonly StoredMessage[]): void;
 
-  /** Resolves when everything appended before the call is durable, with its mark. Rejects with `disk_full` or `disk_failed`. */
+  /**
+   * Resolves when everything appended before the call is durable, with its mark. Rejects with `disk_full` or
+   * `disk_failed`.
+   */
   sync(): Promise<StoreMark>;
 
   /** Position of the newest message. */
@@ -456,7 +460,10 @@ export interface MessageStore {
    */
   files(mark: StoreMark): readonly { readonly name: string; readonly path: string; readonly bytes: number }[];
 
-  /** Verifies a range of a file from `files` before it enters a snapshot. Rejects with `store_corrupt`, or as `tolerateDamage` says. */
+  /**
+   * Verifies a range of a file from `files` before it enters a snapshot. Rejects with `store_corrupt`, or as
+   * `tolerateDamage` says.
+   */
   check(file: {
     readonly name: string;
     readonly path: string;
@@ -471,8 +478,8 @@ export interface MessageStore {
   hold(): () => void;
 
   /**
-   * Stages a snapshot's files, which replace all messages at the next `open` with the snapshot's mark. `link` tries a hard link;
-   * where it returns false, `read` supplies the bytes.
+   * Stages a snapshot's files, which replace all messages at the next `open` with the snapshot's mark. `link`
+   * tries a hard link; where it returns false, `read` supplies the bytes.
    */
   replace(
     files: readonly { readonly name: string; readonly bytes: number }[],

@@ -535,7 +535,10 @@ export class SegmentStore implements MessageStore {
     return opened;
   }
 
-  /** Removes dropped and superseded files, unless a snapshot holds them. Recovery removes any that a crash leaves. */
+  /**
+   * Removes dropped and superseded files, unless a snapshot holds them. Recovery removes any that a crash
+   * leaves.
+   */
   #removeFiles(): void {
     if (this.#holds > 0 || this.#opened === null) return;
     const paths = this.#removals.splice(0);

@@ -32,9 +32,9 @@ export interface Match {
   /** Whether any matching filter has the Retain As Published option. */
   readonly retainAsPublished: boolean;
   /**
-   * The identifiers of all matching filters (MQTT-3.3.4-4), without duplicates: libmosquitto treats a second such
-   * property as an error and reconnects for the same message endlessly, and MQTT.js gives a list where programs expect
-   * a number.
+   * The identifiers of all matching filters (MQTT-3.3.4-4), without duplicates: libmosquitto treats a second
+   * such property as an error and reconnects for the same message endlessly, and MQTT.js gives a list where
+   * programs expect a number.
    */
   readonly subscriptionIds: readonly number[];
   /**
@@ -159,7 +159,9 @@ export class FilterSet {
     return match;
   }
 
-  /** `matchFor` for a topic that is known to match. Skips the matching when all filters have the same options. */
+  /**
+   * `matchFor` for a topic that is known to match. Skips the matching when all filters have the same options.
+   */
   knownMatchOf(topic: string, publisher: number): Match | null {
     if (this.#uniform === null) return this.matchFor(topic, publisher);
     if (this.#isUniformlyNoLocal && publisher !== 0 && publisher === this.excluding) return null;

@@ -138,7 +138,8 @@ export class PageReader {
     let end: (waiter: PageWaiter) => void;
     try {
       const read = await store.read(query);
-      // A topic may have been deleted during the read, and a waiter that joined since must not get its messages.
+      // A topic may have been deleted during the read, and a waiter that joined since must not get its
+      // messages.
       const page = this.#keep(query, { ...read, messages: topics.remaining(read.messages) });
       end = (waiter) => waiter.landed(this, page);
     } catch (error) {

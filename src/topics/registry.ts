@@ -1,7 +1,7 @@
 /**
- * The entry to fan-out: routes applied messages to the topic brokers whose filters match. There is one broker for each
- * distinct filter set that has a subscriber. From here a message goes to topic-broker.ts (queue, batch),
- * live-subscription.ts (cursor) and the protocol server's sink. Nothing in this folder is durable.
+ * The entry to fan-out: routes applied messages to the topic brokers whose filters match. There is one broker
+ * for each distinct filter set that has a subscriber. From here a message goes to topic-broker.ts (queue,
+ * batch), live-subscription.ts (cursor) and the protocol server's sink. Nothing in this folder is durable.
  */
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
@@ -108,8 +108,8 @@ export class TopicBrokers {
   }
 
   /**
-   * Queues new messages, in position order, once the store has them. Calls no sink, unless positions were skipped (a
-   * snapshot was installed without a call of `restored`).
+   * Queues new messages, in position order, once the store has them. Calls no sink, unless positions were
+   * skipped (a snapshot was installed without a call of `restored`).
    */
   publish(messages: readonly StoredMessage[]): void {
     const first = messages[0];

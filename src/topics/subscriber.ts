@@ -1,6 +1,7 @@
 /**
- * The contract between fan-out and the protocols. A subscriber is a filter set plus a cursor over the committed stream; its
- * protocol server provides a sink, which takes batches while it is writable and resumes the subscription once it has drained.
+ * The contract between fan-out and the protocols. A subscriber is a filter set plus a cursor over the
+ * committed stream; its protocol server provides a sink, which takes batches while it is writable and resumes
+ * the subscription once it has drained.
  */
 import type { StoredMessage } from "../state-machine/effects.js";
 import type { FilterSet } from "./filter-set.js";

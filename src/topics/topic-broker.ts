@@ -277,7 +277,9 @@ export interface FlusherOptions {
   readonly onError: (error: unknown) => void;
 }
 
-/** Flushes the brokers that have messages queued, and tracks how far the stream has passed through the queues. */
+/**
+ * Flushes the brokers that have messages queued, and tracks how far the stream has passed through the queues.
+ */
 export class Flusher {
   readonly options: FlusherOptions;
   readonly recent: RecentBatches;

@@ -1,7 +1,7 @@
 /**
- * Sorted topic names, so that a filter finds its matches without a full scan: names with a common prefix are adjacent,
- * and after a mismatch the search jumps to the next candidate. Costs 8 to 16 bytes a topic, since the strings are
- * shared.
+ * Sorted topic names, so that a filter finds its matches without a full scan: names with a common prefix are
+ * adjacent, and after a mismatch the search jumps to the next candidate. Costs 8 to 16 bytes a topic, since
+ * the strings are shared.
  */
 import { filterMatches, isWildcard } from "../base/topic-names/topic-name.js";
 

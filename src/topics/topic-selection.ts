@@ -67,7 +67,10 @@ export function testedTopics(filters: FilterSet, directory: Pick<TopicDirectory,
  */
 const NAMES_PER_TURN = 4_000;
 
-/** The existing topics, sorted on demand, with counters that tell when a cached selection or batch is outdated. */
+/**
+ * The existing topics, sorted on demand, with counters that tell when a cached selection or batch is
+ * outdated.
+ */
 export class PresentTopics {
   readonly directory: TopicDirectory;
   #arrivals = 0;

@@ -1,6 +1,6 @@
 /**
- * Verifies a store file before it enters a snapshot, so that damage does not spread to peers. A segment that grew since the last
- * snapshot is checked only in its new part.
+ * Verifies a store file before it enters a snapshot, so that damage does not spread to peers. A segment that
+ * grew since the last snapshot is checked only in its new part.
  */
 import { type Disk, type DiskFile, readWhole } from "../../../common/disk.js";
 import { SealedIndex } from "./sealed-index.js";

@@ -98,8 +98,8 @@ export class RecentMessages {
   }
 
   /**
-   * Follows one topic's links back from `newest` and adds the positions above `after` to `found`. Returns the first position not
-   * added, or `null` when `found` would exceed `foundMax`.
+   * Follows one topic's links back from `newest` and adds the positions above `after` to `found`. Returns the
+   * first position not added, or `null` when `found` would exceed `foundMax`.
    */
   trace(newest: number, after: number, found: number[], foundMax: number): number | null {
     const lowest = Math.max(after + 1, this.#first);
@@ -111,7 +111,9 @@ export class RecentMessages {
     return at;
   }
 
-  /** Evicts the oldest messages beyond the byte limit, but none above `through`, which are not written yet. */
+  /**
+   * Evicts the oldest messages beyond the byte limit, but none above `through`, which are not written yet.
+   */
   evict(through: number, bytesMax = this.#bytesMax): void {
     while (this.#bytes > bytesMax && this.#first <= Math.min(through, this.#last)) {
       const page = this.#pageOf(this.#first);

@@ -119,7 +119,10 @@ export class RecentReader {
 /** The `visibleAbove` position of a deleted or unselected topic, which hides all of its messages. */
 export const NOTHING_VISIBLE = Number.POSITIVE_INFINITY;
 
-/** Maps a topic to the position above which this reader sees its messages. Caches `accepts`, which may match wildcards. */
+/**
+ * Maps a topic to the position above which this reader sees its messages. Caches `accepts`, which may match
+ * wildcards.
+ */
 function visibleAbove(topics: TopicSelection, table: TopicTable): (topicId: number) => number {
   const floorOf = (topicId: number): number => table.get(topicId)?.floor ?? NOTHING_VISIBLE;
   if ("ids" in topics) {

@@ -239,7 +239,9 @@ export class Recovery {
     });
   }
 
-  /** Verifies a segment's index and closes it again; `null` when it is missing or damaged and must be rebuilt. */
+  /**
+   * Verifies a segment's index and closes it again; `null` when it is missing or damaged and must be rebuilt.
+   */
   async #soundIndex(number: number): Promise<SealedIndex | null> {
     const index = await SealedIndex.open(this.#disk, this.#catalog.path(number, "idx"));
     try {

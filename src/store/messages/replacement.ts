@@ -1,6 +1,7 @@
 /**
- * Replaces the store's files with a snapshot's. They are staged durably in a second directory, and the mark passed to `open` selects
- * one of the two. The mark is committed with the state, so after any crash messages and state belong together.
+ * Replaces the store's files with a snapshot's. They are staged durably in a second directory, and the mark
+ * passed to `open` selects one of the two. The mark is committed with the state, so after any crash messages
+ * and state belong together.
  */
 import { type Disk, readWhole, unlessMissing, writeFully } from "../../../common/disk.js";
 import { assertInvariant } from "../../base/errors.js";
@@ -89,7 +90,8 @@ export async function settleReplacement(disk: Disk, parent: string, mark: StoreM
   } else if (names.includes(OUTGOING) && !names.includes(CURRENT)) {
     await disk.rename(path(OUTGOING), path(CURRENT));
   }
-  // The renames, including those of a run that crashed here, must be durable before the other directory is removed.
+  // The renames, including those of a run that crashed here, must be durable before the other directory is
+  // removed.
   await disk.syncDirectory(parent);
   await disk.removeTree(path(INCOMING));
   await disk.removeTree(path(OUTGOING));

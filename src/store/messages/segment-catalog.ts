@@ -1,6 +1,6 @@
 /**
- * The list of segments: the sealed ones, oldest first, and the active one. Keeps recently used sealed segments open, within limits
- * on descriptors and on index memory.
+ * The list of segments: the sealed ones, oldest first, and the active one. Keeps recently used sealed
+ * segments open, within limits on descriptors and on index memory.
  */
 
 import type { Disk, DiskFile } from "../../../common/disk.js";
@@ -50,7 +50,10 @@ export interface SealedSegment {
   isDamaged?: boolean;
 }
 
-/** The segment that is being written. `bytes` and `lastPosition` cover the groups that are written and indexed. */
+/**
+ * The segment that is being written. `bytes` and `lastPosition` cover the groups that are written and
+ * indexed.
+ */
 export interface ActiveSegment {
   readonly kind: "active";
   readonly number: number;
@@ -436,7 +439,10 @@ export class SegmentCatalog implements StorePorts {
  */
 const BITS_PER_TOPIC = 8;
 
-/** A bitmap of the topics in a sealed segment, so that readers can skip it unopened. It has false positives but no false negatives. */
+/**
+ * A bitmap of the topics in a sealed segment, so that readers can skip it unopened. It has false positives
+ * but no false negatives.
+ */
 export class TopicMarks {
   readonly #bits: Uint8Array;
   readonly #lowest: number = Number.POSITIVE_INFINITY;

@@ -1,6 +1,6 @@
 /**
- * The index of one segment: each topic's summary and blocks, and the groups by position. `GrowingIndex` serves the active segment
- * and stores columns of numbers, to avoid an object for each block.
+ * The index of one segment: each topic's summary and blocks, and the groups by position. `GrowingIndex`
+ * serves the active segment and stores columns of numbers, to avoid an object for each block.
  */
 import { lowerBound } from "../../../common/search.js";
 import type { BlockEntry, GroupHead } from "./block.js";

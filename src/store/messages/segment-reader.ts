@@ -1,6 +1,6 @@
 /**
- * Reads by cursor: older messages from the segments, newer ones from memory. A few topics are read by index and merged by position;
- * many topics are read by scanning whole groups.
+ * Reads by cursor: older messages from the segments, newer ones from memory. A few topics are read by index
+ * and merged by position; many topics are read by scanning whole groups.
  */
 import { JangadaError } from "../../base/errors.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -272,7 +272,10 @@ function mayHave(segment: Segment, { waiting }: Reading): boolean {
   );
 }
 
-/* Selects the topics, positions and blocks that one read needs, and chooses between the index and a scan of the segment. */
+/*
+ * Selects the topics, positions and blocks that one read needs, and chooses between the index and a scan of
+ * the segment.
+ */
 
 /**
  * A wildcard is read by index if it selects at most `TOPICS_BY_INDEX_MAX` topics, in a segment with at most

@@ -1,4 +1,7 @@
-/** Verifies and indexes the groups of a segment: for the writer after each write, and for recovery when an index is missing. */
+/**
+ * Verifies and indexes the groups of a segment: for the writer after each write, and for recovery when an
+ * index is missing.
+ */
 import { type DiskFile, readFully } from "../../../common/disk.js";
 import {
   BLOCK_HEADER_BYTES,
@@ -18,7 +21,10 @@ import type { GrowingIndex } from "./segment-index.js";
 /** The number of bytes that are read and verified at a time, which takes a few milliseconds. */
 const READ_BYTES = 1024 * 1024;
 
-/** Checks a segment's header and returns the position before its first message. Throws as `decodeSegmentHeader` does. */
+/**
+ * Checks a segment's header and returns the position before its first message. Throws as
+ * `decodeSegmentHeader` does.
+ */
 export async function readBasePosition(file: DiskFile, path: string, number: number): Promise<number> {
   return (await readHeader(file, path, number)).basePosition;
 }
@@ -86,8 +92,8 @@ export interface GroupRange {
 }
 
 /**
- * Verifies and indexes a segment up to `bytes`, and returns the last position. Positions must follow `basePosition` without a gap.
- * Throws `FatalError` `store_corrupt` with the file and offset of the damage.
+ * Verifies and indexes a segment up to `bytes`, and returns the last position. Positions must follow
+ * `basePosition` without a gap. Throws `FatalError` `store_corrupt` with the file and offset of the damage.
  */
 export async function scanSegment(
   file: DiskFile,

@@ -1,6 +1,7 @@
 /**
- * Writes recent messages to the active segment, many appends in one write. There is no timer: messages are written when enough have
- * gathered or on `sync`, and are safe in the Raft log until then. Sealing and retention share the queue of writes.
+ * Writes recent messages to the active segment, many appends in one write. There is no timer: messages are
+ * written when enough have gathered or on `sync`, and are safe in the Raft log until then. Sealing and
+ * retention share the queue of writes.
  */
 import { writeFully } from "../../../common/disk.js";
 import { assertInvariant, type FatalError } from "../../base/errors.js";
@@ -127,8 +128,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Makes the messages appended before the call durable and returns their mark. No write passes that position first, because the
-   * mark must match the state that the caller is about to commit.
+   * Makes the messages appended before the call durable and returns their mark. No write passes that position
+   * first, because the mark must match the state that the caller is about to commit.
    */
   sync(): Promise<StoreMark> {
     const target = this.#recent.lastPosition;
@@ -160,7 +161,10 @@ export class SegmentWriter {
     });
   }
 
-  /** Finishes the active segment and writes its index; the next write begins another. To be called within `exclusive`. */
+  /**
+   * Finishes the active segment and writes its index; the next write begins another. To be called within
+   * `exclusive`.
+   */
   async seal(): Promise<void> {
     const catalog = this.#catalog;
     const { active } = catalog;
@@ -208,7 +212,10 @@ export class SegmentWriter {
     return this.#isClosed;
   }
 
-  /** Resolves when the queued work is done. Later calls get `JangadaError` `not_ready`, because a snapshot may reuse the file names. */
+  /**
+   * Resolves when the queued work is done. Later calls get `JangadaError` `not_ready`, because a snapshot may
+   * reuse the file names.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#queue;

@@ -1,6 +1,6 @@
 /**
- * Coalesces concurrent reads of one file. Requests that arrive during a read are served together in file order, so a thousand
- * readers of a few messages each cost one pass instead of thousands of calls.
+ * Coalesces concurrent reads of one file. Requests that arrive during a read are served together in file
+ * order, so a thousand readers of a few messages each cost one pass instead of thousands of calls.
  */
 import { type DiskFile, readFully } from "../../../common/disk.js";
 

@@ -174,8 +174,8 @@ export class TopicTable {
   }
 
   /**
-   * Counts the recent messages up to `position` and links each to its topic's previous one. It runs when they are written or first
-   * queried, to keep `append` cheap.
+   * Counts the recent messages up to `position` and links each to its topic's previous one. It runs when they
+   * are written or first queried, to keep `append` cheap.
    */
   countThrough(recent: RecentMessages, position: number): void {
     for (let at = this.#countedThrough + 1; at <= position; at += 1) {

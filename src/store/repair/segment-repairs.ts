@@ -1,6 +1,7 @@
 /**
- * Finds and repairs the damage of an open segment store. A repair is a rewrite (rewrite.ts) whose copy gets the missing messages
- * from elsewhere. The damaged file stays until the copy is durable and has been read back, so a crash only repeats the repair.
+ * Finds and repairs the damage of an open segment store. A repair is a rewrite (rewrite.ts) whose copy gets
+ * the missing messages from elsewhere. The damaged file stays until the copy is durable and has been read
+ * back, so a crash only repeats the repair.
  */
 
 import { type Pace, readWhole } from "../../../common/disk.js";

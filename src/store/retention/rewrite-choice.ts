@@ -42,7 +42,7 @@ export interface Run {
 }
 
 export interface RunLimits {
-  /** Whether there is disk pressure, because the files exceed the node's byte limit. */
+  /** Whether there is disk pressure: free space is low, or the files exceed the node's byte limit. */
   readonly isPressed: boolean;
   readonly mayPack: boolean;
   /**

@@ -1,12 +1,15 @@
 /**
- * Validates an LMDB data file before LMDB opens it, so that damage ends in `store_corrupt` with its remedy.
+ * Validates an LMDB data file before LMDB opens it, so that damage is reported as `store_corrupt` with a
+ * remedy.
  *
- * The checksums of the state store cannot replace this check. They see a value only after LMDB has followed the pages to it, and
- * LMDB trusts its pages: a damaged one can kill the process with SIGSEGV, SIGABRT or SIGBUS. A trial read in a child process is
- * not enough either, because some damage, as in the lists of free pages, reads cleanly and crashes or corrupts a later commit.
+ * The checksums of the state store cannot replace this check. A value is verified only after LMDB has
+ * followed the pages to it, and LMDB trusts its pages: a damaged page can kill the process with SIGSEGV,
+ * SIGABRT or SIGBUS. A trial read in a child process is not enough either. Some damage, such as in the free
+ * lists, does not affect reads but crashes or corrupts a later commit.
  *
- * The file begins with two meta pages: a page header, magic u32, format u32, two addresses, the records of the two trees, the last
- * page's number and the transaction's. Flags must match exactly, since one more bit would make LMDB decrypt the pages.
+ * The file begins with two meta pages. Each has a page header, magic u32, format u32, two addresses, the
+ * records of the two trees, the last page number and the transaction id. Flags must match exactly, since one
+ * more bit would make LMDB decrypt the pages.
  */
 
 import { readSync } from "node:fs";
@@ -187,7 +190,9 @@ interface LmdbTree {
   readonly pages: LmdbPages;
   /** The minimum number of children of a branch page. LMDB asserts at least two in the tree of entries. */
   readonly childrenMin: number;
-  /** Whether a key length is valid: free lists are keyed by transaction number, and entries have no empty key. */
+  /**
+   * Whether a key length is valid: free lists are keyed by transaction number, and entries have no empty key.
+   */
   readonly isKeyBytes: (bytes: number) => boolean;
   /** Compares two keys in the tree's sort order. Called only with keys of a valid length. */
   readonly compareKeys: (a: Buffer, b: Buffer) => number;
@@ -409,8 +414,9 @@ export class LmdbPages {
   }
 
   /**
-   * Marks the pages of a free list; false if the list is malformed or names a used page. A list is a sequence of signed words: its length,
-   * then entries that are zero (unused), a page number, or a negative count followed by the first page of a run.
+   * Marks the pages of a free list; false if the list is malformed or names a used page. A list is a sequence
+   * of signed words: its length, then entries that are zero (unused), a page number, or a negative count
+   * followed by the first page of a run.
    */
   takeFree(list: Buffer): boolean {
     if (list.length < WORD_BYTES || list.length % WORD_BYTES !== 0) return false;

@@ -432,7 +432,9 @@ async function failure(error: unknown, what: string, path: string): Promise<Fata
   return new FatalError("disk_failed", text, { cause });
 }
 
-/** The key of the `StateSum`. It is invalid UTF-8, so it sorts after every key of the state and equals none. */
+/**
+ * The key of the `StateSum`. It is invalid UTF-8, so it sorts after every key of the state and equals none.
+ */
 const SUM_KEY = Buffer.from([0xff, 0xff]);
 const CRC_BYTES = 4;
 

@@ -1,6 +1,7 @@
 /**
- * An order-independent digest of all entries: their count and two sums of their checksums. It is committed with the entries and
- * compared on every full read. It detects a lost or stale page, whose values all have valid checksums.
+ * An order-independent digest of all entries: their count and two sums of their checksums. It is committed
+ * with the entries and compared on every full read. It detects a lost or stale page, whose values all have
+ * valid checksums.
  */
 
 const BYTES = 12;
