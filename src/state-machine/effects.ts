@@ -1,4 +1,7 @@
-/** The output of the state machine: a result for each command's caller, and effects that the replica carries out. */
+/**
+ * The output of the state machine: a result for each command's caller, and effects that the replica carries
+ * out.
+ */
 import type { ErrorCode } from "../base/errors.js";
 import { hashText } from "./hash.js";
 

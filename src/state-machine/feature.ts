@@ -42,7 +42,10 @@ export interface Feature<Commands extends { readonly kind: string }, Queries = o
   readonly settle?: (state: State, effects: EffectList) => void;
   /** Runs for a log entry without commands: a new leader's first entry, or a membership change. */
   readonly leaderChanged?: (state: State) => void;
-  /** The views through which the rest of the node reads the feature. Each becomes a field of `Machine` and of `Broker.state`. */
+  /**
+   * The views through which the rest of the node reads the feature. Each becomes a field of `Machine` and of
+   * `Broker.state`.
+   */
   queries?(state: State): Queries;
   /**
    * Registers the feature's metrics, which every process reports. `view` is a function because installing a

@@ -30,7 +30,9 @@ export type { StateRecord } from "./records/records.js";
 export type { MachineOptions } from "./state.js";
 export type { Topic } from "./topics/topics.js";
 
-/** Records are hashed in portions of about this many bytes, so that a large state is never encoded at once. */
+/**
+ * Records are hashed in portions of about this many bytes, so that a large state is never encoded at once.
+ */
 const HASH_CHUNK_BYTES = 1024 * 1024;
 const NOTHING: readonly never[] = Object.freeze([]);
 

@@ -1,6 +1,6 @@
 /**
- * Converts a message's MQTT 5 properties (`OutgoingMessage.properties`) between wire form and values. Between MQTT
- * clients they pass unparsed.
+ * Converts a message's MQTT 5 properties (`OutgoingMessage.properties`) between wire form and values. Between
+ * MQTT clients they pass unparsed.
  */
 
 import { JangadaError } from "../base/errors.js";
@@ -49,7 +49,10 @@ const FIELD_BYTES_MAX = 0xffff;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Parses the wire form. Throws `JangadaError` `internal` for bytes that no protocol server could have produced. */
+/**
+ * Parses the wire form. Throws `JangadaError` `internal` for bytes that no protocol server could have
+ * produced.
+ */
 export function readMessageProperties(bytes: Uint8Array): MessageProperties {
   if (bytes.length === 0) return EMPTY_PROPERTIES;
   let at = 0;
@@ -79,8 +82,8 @@ export function readMessageProperties(bytes: Uint8Array): MessageProperties {
 }
 
 /**
- * Builds the wire form. Throws `invalid_request` for ill-formed text, NUL, or a field above 65,535 bytes. The caller
- * enforces `limits.messagePropertiesBytesMax`.
+ * Builds the wire form. Throws `invalid_request` for ill-formed text, NUL, or a field above 65,535 bytes. The
+ * caller enforces `limits.messagePropertiesBytesMax`.
  */
 export function buildMessageProperties(properties: MessageProperties): Uint8Array {
   const { payloadFormat, responseTopic, correlationData, userProperties } = properties;

@@ -27,7 +27,10 @@ import { PastTopics } from "./topics/past-topics.js";
 import { type RetainedCeiling, RetainedMessages } from "./topics/retained.js";
 import { Topics } from "./topics/topics.js";
 
-/** Ceilings that decide results: they must be the same on every node of a group. A missing one comes from limits.ts. */
+/**
+ * Limits that affect replicated results, and must therefore be the same on every node. The defaults come from
+ * limits.ts.
+ */
 export interface MachineOptions {
   readonly topicsMax?: number | undefined;
   readonly retainedMessagesMax?: number | undefined;
@@ -46,7 +49,10 @@ export interface MachineOptions {
   readonly jobsMax?: number | undefined;
 }
 
-/** While the log's time runs fast, the other nodes are up to this far behind the leader, and one of them may lead next. */
+/**
+ * How far the other nodes' clocks may be behind the leader's while log time runs fast. Durations allow for
+ * it, because one of those nodes may become the next leader.
+ */
 const SPREAD_MS = 1_000;
 
 export class State {
@@ -77,23 +83,34 @@ export class State {
   readonly calendar = new Calendar();
   readonly missedDowntime = new MissedDowntime();
   readonly alarms: Alarms = new Alarms(this);
-  /** The version of the rules in force (behaviour.ts); it only grows. */
+  /** The cluster version currently in effect, which only increases. See behaviour.ts. */
   behaviour = 1;
-  /** The log's time: never moves backwards. */
+  /** The current log time, taken from the applied entries. It never moves backwards. */
   timeMs = 0;
-  /** See `Envelope.lagMs`. */
+  /** How far the cluster's date may be behind because of uncounted downtime. See `Envelope.lagMs`. */
   lagMs = 0;
-  /** Whether the present envelope may have been dated by a leader that slews, as release 1.0.0 does. */
+  /**
+   * Whether the current entry may have been timestamped by a leader that speeds up log time to catch up, as
+   * release 1.0.0 does.
+   */
   maySlew = true;
   /** Position that the next message gets. */
   nextPosition = 1;
-  /** "" before genesis. */
+  /**
+   * The tag that identifies this message stream in event ids, or "" until the `genesis` command is applied.
+   */
   streamTag = "";
-  /** Oldest first. */
+  /** The tags that identified the message stream before restores, oldest first. */
   formerTags: readonly FormerTag[] = [];
-  /** Number that the next share, pass over retained messages, presence, retention rule, part of an alarm, consumer, revision of one, or incarnation of an edge gets. */
+  /**
+   * The next value of the id counter for shared subscriptions, deliveries of retained messages, presences,
+   * retention rules, alarm records, consumers and their revisions, and edge incarnations.
+   */
   nextSource = 1;
-  /** Counted by this process, and no part of the state. A will is dropped for a limit, an invalid topic or a missing right. */
+  /**
+   * This process's counts of will messages, which are not replicated. A will is dropped if it exceeds a
+   * limit, has an invalid topic or is not authorized.
+   */
   readonly wills = { published: 0, dropped: 0 };
 
   constructor(options: MachineOptions) {
@@ -142,12 +159,12 @@ export class State {
     return this.nextPosition - 1;
   }
 
-  /** The date of the present envelope. */
+  /** The wall-clock date of the entry being applied, in milliseconds since 1970. */
   get dateMs(): number {
     return this.timeMs + this.calendar.offsetMs;
   }
 
-  /** The fraction by which the log's time may be running fast. */
+  /** The fraction by which log time may currently run faster than real time. */
   get slew(): number {
     return this.lagMs > 0 && this.maySlew ? SLEW : 0;
   }
@@ -168,7 +185,10 @@ export class State {
     };
   }
 
-  /** A duration that begins now, in the log's time. It must last its true length even if that time runs fast meanwhile. */
+  /**
+   * Converts a real duration that starts now to log time. While log time runs fast to catch up, the duration
+   * is extended so that it does not end early.
+   */
   stretched(durationMs: number): number {
     if (this.slew === 0 || durationMs <= 0) return durationMs;
     return durationMs + Math.min(this.lagMs, Math.ceil(SLEW * durationMs) + SPREAD_MS);
@@ -191,7 +211,10 @@ function retainedCeiling(behaviour: number, options: MachineOptions): RetainedCe
   };
 }
 
-/** The session of a command; `undefined` when the connection that sent it has ended or was replaced. */
+/**
+ * Returns a command's session, or `undefined` if the connection that sent the command has closed or was
+ * replaced.
+ */
 export function connectedSession(
   state: State,
   command: { readonly session: number; readonly epoch: number },

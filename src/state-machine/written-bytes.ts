@@ -1,11 +1,15 @@
 /**
- * How many bytes of messages each user has stored lately, as seen by this process since it loaded the state. Like the holdings, the
- * sums only tell whom a node refuses first, and decide no result of a command.
+ * Tracks how many message bytes each user has recently stored, as seen by this process since it loaded the
+ * state. Like `Holdings`, the totals only determine which user a node rejects first, and never affect the
+ * result of applying a command.
  */
 
-/** All sums are halved at this total, so that a user's past fades as others write. */
+/** The total at which all users' byte counts are halved, so that old writes count less as new ones arrive. */
 const TOTAL_BYTES_MAX = 8 * 1024 ** 3;
-/** Tokens can bring any number of users. Beyond this many, those with less than twice the mean are forgotten. */
+/**
+ * The number of tracked users above which those with less than twice the mean are dropped. A limit is needed
+ * because tokens can introduce any number of users.
+ */
 const USERS_MAX = 4_096;
 
 export class WrittenBytes {
@@ -19,7 +23,10 @@ export class WrittenBytes {
     else if (this.#byUser.size > USERS_MAX) this.#fade(1);
   }
 
-  /** The user's part of `ofBytes`, in proportion to what all have written, and no more than it has written itself. */
+  /**
+   * Returns the portion of `ofBytes` that is attributed to a user, in proportion to its recent writes. It
+   * never exceeds what the user has written.
+   */
   partOf(user: string, ofBytes: number): number {
     return ((this.#byUser.get(user) ?? 0) * ofBytes) / Math.max(this.#total, ofBytes, 1);
   }

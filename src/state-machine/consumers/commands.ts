@@ -136,7 +136,10 @@ export interface FillCommand extends OfConsumer {
    */
   readonly after: number;
   readonly through: number;
-  /** The highest position above `after` at which the leader's retention has removed a matching message; 0 for none. */
+  /**
+   * The highest position above `after` at which the leader's retention has removed a matching message; 0 for
+   * none.
+   */
   readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
   /**

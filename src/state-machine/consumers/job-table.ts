@@ -95,7 +95,10 @@ export class JobTable {
   readonly bookmarks = new Map<number, JobState>();
   /** The bookmarks of topics whose job queue is nearly empty and should be refilled. */
   readonly hungry = new Set<JobState>();
-  /** The pages that have changed since the last checkpoint; `null` while the jobs are stored in the consumer's own record. */
+  /**
+   * The pages that have changed since the last checkpoint; `null` while the jobs are stored in the consumer's
+   * own record.
+   */
   changedPages: Set<number> | null = null;
   readonly #jobs = new Map<number, JobState>();
   #order: Order = "none";

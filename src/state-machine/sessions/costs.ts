@@ -1,9 +1,12 @@
-/** The memory of sessions and their parts; see footprint.ts. */
+/** Estimates the memory use of sessions, subscriptions and will messages. See footprint.ts. */
 import type { Login } from "../../base/access/model.js";
 import { bodyCost, COSTS, newTopicCost, textCost } from "../footprint.js";
 import type { SubscriptionOptions, Will } from "./commands.js";
 
-/** Includes the topic and the retained message that it may become, because nothing can refuse a will once it is due. */
+/**
+ * Returns the estimated memory of a will message, in bytes. It includes the topic and retained message that
+ * the will may create, because a will cannot be rejected once it is due.
+ */
 export function willCost(will: Will | null): number {
   if (will === null) return 0;
   const retained = will.retain ? COSTS.retained + COSTS.leaf + COSTS.branch : 0;
@@ -14,11 +17,14 @@ export function sessionCost(clientId: string): number {
   return COSTS.session + textCost(clientId);
 }
 
-/** The lists of a login service's answer, and each place in them. */
+/**
+ * The fixed memory cost of the grant lists that a login service returns, in bytes. Each list element adds
+ * `PLACE_COST`.
+ */
 const ANSWER_COST = 250;
 const PLACE_COST = 12;
 
-/** What a login takes beyond `sessionCost`. */
+/** Returns the bytes of memory that a client's groups and grants use in addition to `sessionCost`. */
 export function loginCost({ groups, grants }: Login): number {
   let bytes = grants === undefined ? 0 : ANSWER_COST;
   for (const list of grants === undefined ? [groups] : [groups, grants.read, grants.write])
@@ -30,7 +36,8 @@ export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[])
   let bytes = 0;
   for (const { filter, share, subscriptionId, within } of subscriptions) {
     bytes += COSTS.subscription + textCost(filter);
-    // Such terms are seldom shared with other subscriptions.
+    // Charge for a separate options object, because such options can rarely be shared with other
+    // subscriptions.
     if (subscriptionId !== 0 || within !== undefined) bytes += COSTS.subscription;
     if (share !== "") bytes += COSTS.member + textCost(share);
     if (within !== undefined) for (const part of within) bytes += textCost(part);
@@ -44,7 +51,8 @@ export function passCost({
   readonly subscriptions: readonly Pick<SubscriptionOptions, "filter" | "within">[];
 }): number {
   let bytes = COSTS.pass;
-  // A pass has its own copy of a long filter that the client has repeated.
+  // Count the filter's text, because each delivery of retained messages has its own copy of a long filter
+  // that the client has subscribed to again.
   for (const { filter, within } of subscriptions) {
     bytes += Math.max(COSTS.passFilter, textCost(filter));
     if (within !== undefined) for (const part of within) bytes += textCost(part);

@@ -1,11 +1,16 @@
-/** A session's progress with one source, including acknowledgements that arrived out of order. */
+/**
+ * Tracks a session's delivery progress for one source of messages, including acknowledgements that arrive out
+ * of order.
+ */
 import { firstIndex } from "../../../common/search.js";
 import type { SubscriptionOptions } from "./commands.js";
 import type { DeliveryState, RetainedPass } from "./session-view.js";
 
 const NONE: readonly number[] = Object.freeze([]);
 
-/** A progress report for one source. Positions at or below `through` are ignored. */
+/**
+ * An update to the delivery progress for one source of messages. Positions at or below `through` are ignored.
+ */
 export interface ProgressNews {
   readonly through: number;
   readonly inflightThrough?: number;
@@ -23,7 +28,10 @@ export class DeliveryProgress implements DeliveryState {
     this.through = through;
   }
 
-  /** `done` and `received` hold only positions above this one. */
+  /**
+   * The stream position up to which deliveries are complete or in the in-flight table. `done` and `received`
+   * hold only higher positions.
+   */
   protected get floor(): number {
     return Math.max(this.through, this.inflightThrough);
   }
@@ -50,7 +58,10 @@ export class DeliveryProgress implements DeliveryState {
   }
 }
 
-/** Filters the positions. An empty result, the usual case, is a shared constant. */
+/**
+ * Returns the positions that pass the test. An empty result, which is the usual case, is a shared constant to
+ * save memory.
+ */
 function thinned(positions: readonly number[], isKept: (position: number) => boolean): readonly number[] {
   if (positions.length === 0) return NONE;
   const kept = positions.filter(isKept);
@@ -84,16 +95,20 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
     this.gone = thinned(this.gone, (position) => position > this.floor && !isKnown.has(position));
   }
 
-  /** Records that a message which the pass matches at QoS 2 is no longer retained. Returns whether the pass changed. */
+  /**
+   * Records that a retained message that this delivery includes at QoS 2 was replaced or deleted. Returns
+   * whether the progress changed.
+   */
   lose(position: number): boolean {
-    // The in-flight table has every open exchange of such a pass.
+    // A replay of history needs no such record, because all its unfinished deliveries are in the in-flight
+    // table.
     if (this.pastAfter !== undefined) return false;
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;
     const isNotBelow = (other: number): boolean => other >= position;
     if (done[firstIndex(done, isNotBelow)] === position) return false;
     const index = firstIndex(gone, isNotBelow);
-    // Copied first: V8 slices a frozen array on a slow path.
+    // Copy the array first, because V8 uses a slow path to slice a frozen array.
     this.gone = Object.freeze([...gone].toSpliced(index, 0, position));
     return true;
   }

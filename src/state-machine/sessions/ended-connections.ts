@@ -1,3 +1,10 @@
+/**
+ * Remembers the connections that the cluster has closed while their publishes may still be in transit. Such a
+ * publish is applied unless it would come after the connection's will message on the same topic, or after a
+ * publish from the client's next connection. Added in cluster version 7. The state record is:
+ *
+ *     l/<session>/<epoch>   session epoch clientId dueMs willTopic
+ */
 import { DueTimes } from "../due-times.js";
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
@@ -5,12 +12,21 @@ import { corrupt, openRecord, RECORD_VERSION, type StateRecord } from "../record
 
 export const ENDED_CONNECTIONS_PREFIX = "l/";
 
-/** Longer than a node can hold a publish: it takes them for a few seconds after it is cut off, and each has a deadline. */
+/**
+ * How long a closed connection is remembered. It is longer than a publish can be in transit: a partitioned
+ * node accepts publishes only for a few seconds, and each has a deadline.
+ */
 const KEPT_MS = 20_000;
-/** Two devices with one client id displace each other without end. */
+/**
+ * The maximum number of closed connections remembered per client id. It is needed because two devices with
+ * the same client id disconnect each other endlessly.
+ */
 const CONNECTIONS_PER_CLIENT_MAX = 16;
 
-/** Of two connections of a client, the later has the higher session number, or else the higher epoch. */
+/**
+ * Identifies one connection of a client. Connections are ordered in time by session number, and then by
+ * epoch.
+ */
 interface Connection {
   readonly number: number;
   readonly epoch: number;
@@ -18,21 +34,21 @@ interface Connection {
 }
 
 interface Ended extends Connection {
-  /** When it is forgotten; 0 once it is. */
+  /** The log time at which this entry expires, or 0 once it has been removed. */
   dueMs: number;
-  /** "" until its will is published. */
+  /** The topic of the connection's will message, or "" until that message is published. */
   willTopic: string;
 }
 
 export class EndedConnections {
   readonly #byKey = new Map<string, Ended>();
-  /** Oldest first. */
+  /** The recently closed connections of each client id, oldest first. */
   readonly #byClient = new Map<string, readonly Ended[]>();
   readonly #due = new DueTimes<Ended>();
   readonly #changed = new Set<string>();
   #memoryBytes = 0;
 
-  /** See footprint.ts. */
+  /** The estimated memory use of the remembered connections, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
@@ -59,13 +75,19 @@ export class EndedConnections {
     this.#changed.add(key);
   }
 
-  /** The ended connection, if it may still publish to the topic. */
+  /**
+   * Returns the closed connection if a late publish from it may still be applied. A publish to the topic of
+   * its already published will message may not.
+   */
   speaker(session: number, epoch: number, topic: string): Connection | undefined {
     const ended = this.#byKey.get(keyOf(session, epoch));
     return ended?.willTopic === topic ? undefined : ended;
   }
 
-  /** The connection publishes, so the client's earlier ones have to be silent. */
+  /**
+   * Records that a connection has published. The client's earlier connections are forgotten, so that their
+   * late publishes are rejected.
+   */
   spoke(connection: Connection): void {
     const earlier = this.#byClient.size === 0 ? undefined : this.#byClient.get(connection.clientId);
     if (earlier === undefined) return;
@@ -90,7 +112,7 @@ export class EndedConnections {
     for (const ended of this.#byKey.values()) write(out, ended);
   }
 
-  /** Throws `FatalError` `store_corrupt` or `store_version`. */
+  /** Loads the record of a closed connection. Throws `FatalError` `store_corrupt` or `store_version`. */
   load({ key, value }: StateRecord): void {
     const reader = openRecord(value);
     const number = reader.varint();

@@ -1,3 +1,8 @@
+/**
+ * Holds the replicated state of each node: its current incarnation, MQTT address and connections (`Nodes`),
+ * and its last applied proposal (`Origins`). A member counts as up until a command declares it down. Edges
+ * are numerous and short-lived, so they are stored only from their registration until they are declared down.
+ */
 import { type Applied, isEdge, type SessionOwner } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { encodeNode, encodeOrigin, type NodeRecord, type OriginRecord } from "./session-records.js";
@@ -8,7 +13,7 @@ export const NODE_PREFIX = "n/";
 export interface NodeUp extends SessionOwner {
   /** The node's MQTT address as `host:port`; "" when it announced none. */
   readonly mqtt: string;
-  /** The number of connections that the node owns. */
+  /** The number of sessions that are connected to the node. */
   readonly sessions: number;
 }
 
@@ -24,7 +29,7 @@ export class Nodes {
   readonly #changed = new Set<string>();
   #edgeCount = 0;
 
-  /** Workers included. */
+  /** The number of registered edge nodes, including worker processes. */
   get edgeCount(): number {
     return this.#edgeCount;
   }
@@ -33,13 +38,19 @@ export class Nodes {
     return this.#byName.get(node);
   }
 
-  /** Whether a process counts as up. A member that has not announced itself does. */
+  /**
+   * Returns whether a process is considered alive. A Raft member that has not announced itself yet counts as
+   * alive.
+   */
   readonly isUp = ({ node, incarnation }: SessionOwner): boolean => {
     const known = this.#byName.get(node);
     return known === undefined ? !isEdge(node) : known.isUp && known.owner.incarnation === incarnation;
   };
 
-  /** Registers an incarnation. The caller has already ended the connections of the previous one. */
+  /**
+   * Registers a new run (incarnation) of a node. The caller must already have closed the connections of the
+   * previous run.
+   */
   start(node: string, incarnation: number, mqtt: string): NodeState {
     const owner = Object.freeze({ node, incarnation });
     const known = this.#byName.get(node);
@@ -53,7 +64,7 @@ export class Nodes {
     return state;
   }
 
-  /** A committed proposal proves that its node is up, even after a `node-down`. */
+  /** Marks a node as up because one of its proposals was committed, even if it was declared down before. */
   heard(node: string, incarnation: number): void {
     const known = this.#byName.get(node);
     if (known === undefined || known.isUp || known.owner.incarnation !== incarnation) return;
@@ -66,13 +77,13 @@ export class Nodes {
     this.#changed.add(state.owner.node);
   }
 
-  /** Forgets an edge, whose connections the caller has already ended. */
+  /** Unregisters an edge node. The caller must already have closed its connections. */
   forget(node: string): void {
     if (this.#byName.delete(node)) this.#edgeCount -= 1;
     this.#changed.add(node);
   }
 
-  /** Sorted by name. */
+  /** Returns the nodes that are up, sorted by name. */
   up(): readonly NodeUp[] {
     return [...this.#byName.values()]
       .filter(({ isUp }) => isUp)
@@ -109,15 +120,19 @@ export const ORIGIN_PREFIX = "o/";
 
 const NEVER: OriginRecord = Object.freeze({ incarnation: 0, sequence: 0 });
 
-/** Makes proposals exactly-once: remembers the last applied sequence of each origin, so that a retry or a gap changes nothing. */
+/**
+ * Ensures that each proposal is applied exactly once. It stores the last applied sequence number of each
+ * proposing node, so that a retry or an out-of-order proposal has no effect.
+ */
 export class Origins {
   readonly #byName = new Map<string, OriginRecord>();
   readonly #changed = new Set<string>();
 
   /**
-   * Decides whether a proposal is applied, and records it if so. A higher incarnation restarts at sequence 1. Proposals of a lower
-   * one count as duplicates: their process is gone, so no caller waits for them. So do those of a forgotten edge,
-   * or a late copy of its first one would be applied again.
+   * Decides whether to apply a proposal, and records it if so. A higher incarnation restarts at sequence 1.
+   * Proposals from a lower incarnation count as duplicates, because their process is gone and no caller is
+   * waiting. So do proposals from an unregistered edge, since a delayed copy of its first proposal would
+   * otherwise be applied again.
    */
   admit(origin: string, incarnation: number, sequence: number): Applied["outcome"] {
     const known = this.#byName.get(origin);
@@ -130,7 +145,7 @@ export class Origins {
     return "applied";
   }
 
-  /** The proposal that was just admitted is late. */
+  /** Records that the node's most recently accepted proposal missed its deadline. */
   markLate(origin: string): void {
     this.#byName.set(origin, { ...this.lastOf(origin), isLate: true });
   }
@@ -145,7 +160,7 @@ export class Origins {
     this.#changed.add(origin);
   }
 
-  /** Admits any incarnation of every origin again. */
+  /** Resets every node's last proposal, so that any incarnation is accepted again. */
   reset(): void {
     for (const origin of this.#byName.keys()) {
       this.#byName.set(origin, NEVER);
@@ -153,7 +168,9 @@ export class Origins {
     }
   }
 
-  /** The last proposal of an origin that was applied; zeros when there is none. */
+  /**
+   * Returns the incarnation and sequence number of a node's last applied proposal, or zeros if there is none.
+   */
   lastOf(origin: string): OriginRecord {
     return this.#byName.get(origin) ?? NEVER;
   }

@@ -1,5 +1,6 @@
 /**
- * The bytes of an open exchange, in commands and in state records. It omits its source:
+ * The binary encoding of an unfinished QoS 1 or 2 delivery, used in commands and state records. The `source`
+ * field is not included:
  *
  *     flags position packetId [subscriptionId]
  */

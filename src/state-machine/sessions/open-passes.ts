@@ -1,6 +1,7 @@
 /**
- * The unfinished passes over retained messages, of all sessions. A pass must learn when a retained message is removed, because its
- * client may have received that message and still wait for the PUBREL.
+ * Tracks the unfinished deliveries of retained messages (passes) of all sessions. A pass must be notified
+ * when a retained message is removed, because its client may have received that message and still be waiting
+ * for PUBREL.
  */
 import { firstIndex } from "../../../common/search.js";
 import { limits } from "../../base/limits/limits.js";
@@ -18,7 +19,10 @@ interface OpenPass {
 
 export class OpenPasses {
   readonly #sessions: Sessions;
-  /** Sorted by source number and therefore by `asOf`, since both only grow. */
+  /**
+   * All unfinished deliveries of retained messages, sorted by `source`. That also sorts them by `asOf`, since
+   * both only increase.
+   */
   #oldestFirst: OpenPass[] = [];
   #memoryBytes = 0;
 
@@ -26,12 +30,14 @@ export class OpenPasses {
     this.#sessions = sessions;
   }
 
-  /** See footprint.ts. */
+  /**
+   * The estimated memory use of all unfinished deliveries of retained messages, in bytes. See footprint.ts.
+   */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
 
-  /** The pass must be newer than all others. */
+  /** Starts a delivery of retained messages to a session. `pass` must be newer than all existing passes. */
   begin(session: SessionState, pass: PassProgress): void {
     session.passes = [...session.passes, pass];
     this.#add(session, pass);
@@ -43,7 +49,10 @@ export class OpenPasses {
     this.#forget(pass);
   }
 
-  /** Takes removed filters out of the passes with a past, or a later subscription to one of them would get the rest of this past too. */
+  /**
+   * Removes unsubscribed filters from the session's unfinished replays of history. A later subscription to
+   * the same filter would otherwise receive the rest of the old replay too.
+   */
   unsubscribe(session: SessionState, filters: ReadonlySet<string>): void {
     for (const pass of session.passes) {
       if (pass.pastAfter === undefined || !pass.subscriptions.some(({ filter }) => filters.has(filter)))
@@ -55,12 +64,15 @@ export class OpenPasses {
     }
   }
 
-  /** Drops the passes of a session that has ended. */
+  /** Drops the unfinished deliveries of retained messages for a session that has ended. */
   end(session: SessionState): void {
     for (const pass of session.passes) this.#forget(pass);
   }
 
-  /** Adds the passes of a loaded session; `loaded` sorts them afterwards. */
+  /**
+   * Registers a loaded session's unfinished deliveries of retained messages. Call `loaded` afterwards to sort
+   * them.
+   */
   load(session: SessionState): void {
     for (const pass of session.passes) this.#add(session, pass);
   }
@@ -69,11 +81,16 @@ export class OpenPasses {
     this.#oldestFirst.sort((a, b) => a.pass.source - b.pass.source);
   }
 
-  /** A retained message was replaced or deleted. Only a QoS 2 exchange still has to be completed (MQTT 5.0, 4.3.3). */
+  /**
+   * Notifies the unfinished deliveries that a retained message was replaced or deleted. This matters only at
+   * QoS 2, where a started exchange must still be completed (MQTT 5.0, 4.3.3).
+   */
   gone(message: StoredMessage): void {
     if (message.qos < 2) return;
     const passes = this.#oldestFirst;
-    /** Sessions at the limit of `gone` positions; their newer passes are skipped. */
+    /**
+     * The sessions that have reached the limit on recorded removals (`gone`). Their newer passes are skipped.
+     */
     const full = new Set<SessionState>();
     for (let i = firstIndex(passes, ({ pass }) => pass.asOf >= message.position); i < passes.length; i += 1) {
       const open = passes[i];
@@ -104,8 +121,10 @@ export class OpenPasses {
 }
 
 /**
- * Limits a session's `gone` positions to `unsettledMax` and returns the pass that lost one. Passes are delivered in order and a
- * connection has at most that many unsettled exchanges, so the client cannot have received a later message.
+ * Limits the removed retained messages (`gone`) that a session records to `unsettledMax`, and returns the
+ * pass from which the excess entry was dropped, if any. This is safe because passes are delivered in order
+ * and a connection has at most that many unfinished deliveries, so the client cannot have received a later
+ * message.
  */
 function forgetBeyond({ passes }: SessionState): PassProgress | null {
   let count = 0;

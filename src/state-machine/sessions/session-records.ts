@@ -1,20 +1,24 @@
 /**
- * Sessions and nodes as records. Progress changes with every acknowledgement, so it has a record of its own, which only kept
- * sessions have.
+ * Encodes and decodes the state records of sessions and nodes. Delivery progress changes with every
+ * acknowledgement, so it has a separate record, which only persistent sessions have.
  *
- *     s/<number>   flags clientId epoch expirySeconds createdAtMs sinceMs openedAt closedAt [node] [endsAtMs] [willAtMs] [will]
+ *     s/<number>   flags clientId epoch expirySeconds createdAtMs sinceMs openedAt closedAt [node] [endsAtMs]
+ *                  [willAtMs] [will]
  *                  count subscription...
  *     will         flags topic contentType expirySeconds delaySeconds properties payload
  *     subscription flags filter since end [share source] [subscriptionId]
- *     p/<number>   sentThrough state count (source asOf state count option... [count gone...])... count packetId... [inflight]
- *     inflight     inflightThrough... count (source exchange)...   one inflightThrough for the live stream and for each pass
+ *     p/<number>   sentThrough state count (source asOf state count option... [count gone...])... count
+ *                  packetId... [inflight]
+ *     inflight     inflightThrough... count (source exchange)...   one inflightThrough for the live stream
+ *                  and for each pass
  *     state        through count done... count received...
  *     option       flags filter [subscriptionId]
  *     o/<origin>   incarnation sequence   version 3 says that this envelope was late
  *     n/<node>     flags incarnation mqtt
  *
- * Version 5 has a login before the subscriptions, `flag [count part...]` after each subscription and option, and a flag before `inflight`.
- * Version 7 of progress adds `flag [pastAfter]` after the options of each pass.
+ * Version 5 adds the client's identity before the subscriptions, `flag [count part...]` after each
+ * subscription and option, and a flag before `inflight`. Version 7 of the progress record adds
+ * `flag [pastAfter]` after the options of each pass.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -44,7 +48,10 @@ const SESSION_BITS = 31;
 const SUBSCRIPTION_SHARE = 64;
 const SUBSCRIPTION_ID = 128;
 
-/** `node` names the session's owner, whose record may be read later. */
+/**
+ * A decoded session and the name of the node that it is connected to, whose record may not have been read
+ * yet.
+ */
 export interface LoadedSession {
   readonly session: SessionState;
   readonly node: string | null;
@@ -80,10 +87,10 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
   }
 }
 
-/** The session holds no view of `value`. */
+/** Decodes a session record. The result keeps no reference to the bytes of `value`. */
 export function decodeSession(number: number, value: Uint8Array): LoadedSession {
   const version = value[0] ?? 0;
-  // Sessions have no versions 3 and 4.
+  // Session records never used format versions 3 and 4, so reject those.
   const reader = openRecord(value, version === RECORD_VERSION_ACCESS ? version : RECORD_VERSION);
   const flags = flagsOf(reader, SESSION_BITS);
   const clientId = reader.text();
@@ -166,7 +173,9 @@ function decodeSubscription(reader: ByteReader, version: number): StoredSubscrip
   return new StoredSubscription(filter, terms, since, end);
 }
 
-/** Reads the subscription identifier, which comes last. */
+/**
+ * Decodes subscription options from `flags`, and reads the Subscription Identifier if the flags announce one.
+ */
 function decodeOptions(reader: ByteReader, flags: number): Omit<SubscriptionOptions, "filter" | "share"> {
   return {
     qos: qosOf(reader, flags & 3),
@@ -177,7 +186,7 @@ function decodeOptions(reader: ByteReader, flags: number): Omit<SubscriptionOpti
   };
 }
 
-/** The progress of a session that is kept. */
+/** The stored delivery progress of a persistent session. */
 export interface ProgressRecord {
   readonly sentThrough: number;
   readonly live: DeliveryProgress;
@@ -196,7 +205,7 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
     encodePass(writer, pass, version);
     if (version >= RECORD_VERSION_GONE) encodePositions(writer, pass.gone, pass.through);
   }
-  // Sorted, so that equal states give equal bytes regardless of insertion order.
+  // Sort the identifiers, so that equal states have equal bytes regardless of insertion order.
   const incoming = [...session.incoming].sort((a, b) => a - b);
   writer.varint(incoming.length);
   for (const packetId of incoming) writer.varint(packetId);
@@ -210,7 +219,7 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
   }
 }
 
-/** The oldest version that can represent the progress. */
+/** Returns the oldest record format version that can represent the session's delivery progress. */
 function progressVersion({ inflight, passes }: SessionState): number {
   if (passes.some(({ pastAfter }) => pastAfter !== undefined)) return RECORD_VERSION_PAST;
   if (passes.some(hasNarrowed)) return RECORD_VERSION_ACCESS;
@@ -220,7 +229,7 @@ function progressVersion({ inflight, passes }: SessionState): number {
 
 export function decodeProgress(value: Uint8Array): ProgressRecord {
   const version = value[0] ?? 0;
-  // Progress has no version 6.
+  // Progress records never used format version 6, so reject it.
   const reader = openRecord(
     value,
     version < RECORD_VERSION_PAST ? RECORD_VERSION_ACCESS : RECORD_VERSION_PAST,
@@ -299,7 +308,7 @@ function decodeState(reader: ByteReader, state: DeliveryProgress): DeliveryProgr
   return state;
 }
 
-/** Positions are stored relative to `through`. */
+/** Encodes a list of stream positions as offsets from `through`. */
 function encodePositions(writer: ByteWriter, positions: readonly number[], through: number): void {
   writer.varint(positions.length);
   for (const position of positions) writer.varint(position - through);
@@ -309,7 +318,9 @@ function decodePositions(reader: ByteReader, through: number): number[] {
   return reader.list(() => through + reader.varint());
 }
 
-/** A start of a node and whether it counts as up. */
+/**
+ * The stored state of a node: its current incarnation, its MQTT address, and whether it is considered alive.
+ */
 export interface NodeRecord {
   readonly incarnation: number;
   readonly mqtt: string;
@@ -350,17 +361,17 @@ function flagsOf(reader: ByteReader, known: number): number {
   return flags;
 }
 
-/** A quality of service, or a Retain Handling: both are 0, 1 or 2. */
+/** Validates a decoded QoS or Retain Handling value, both of which must be 0, 1 or 2. */
 function qosOf(reader: ByteReader, value: number): 0 | 1 | 2 {
   if (value !== 0 && value !== 1 && value !== 2) throw reader.malformed("no such QoS");
   return value;
 }
 
-/** How far an origin's proposals are applied. */
+/** Identifies the last applied proposal of one node. */
 export interface OriginRecord {
   readonly incarnation: number;
   readonly sequence: number;
-  /** See `Deadline`. */
+  /** Whether the proposal missed its `Deadline`. */
   readonly isLate?: true;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The mutable state of one session. Most sessions are idle, so empty fields share constants. Every change must be followed by
- * `Sessions.touch`.
+ * The mutable state of one session. Most sessions are idle, so empty fields share constants. Every change
+ * must be followed by `Sessions.touch`.
  */
 import { type Login, OPEN_LOGIN } from "../../base/access/model.js";
 import { ownedCopy } from "../../base/codec/owned-copy.js";
@@ -14,13 +14,18 @@ import type { StoredSubscription } from "./subscription.js";
 const NONE: readonly never[] = Object.freeze([]);
 const NO_IDS: ReadonlySet<number> = new Set();
 
-/** Bits of `marks`: they tell the next checkpoint which records to write or delete. */
+/**
+ * The bits of `SessionState.marks`, which determine the records that the next checkpoint writes or deletes.
+ */
 export const CHANGED_SESSION = 1;
 export const CHANGED_PROGRESS = 2;
 export const IS_STORED = 4;
 export const IS_OVER = 8;
 
-/** A view would hold the whole log entry in memory for as long as the client is connected. */
+/**
+ * Returns a copy of a will message with its own buffers. A view would keep the whole log entry in memory for
+ * as long as the client is connected.
+ */
 export function ownedWill(will: Will): Will {
   const { topic, contentType, qos, retain, expirySeconds, delaySeconds } = will;
   const payload = ownedCopy(will.payload);
@@ -28,13 +33,19 @@ export function ownedWill(will: Will): Will {
   return Object.freeze({ topic, payload, contentType, qos, retain, properties, expirySeconds, delaySeconds });
 }
 
-/** A session knows its shares only by number, so that sessions do not depend on shares. */
+/**
+ * A session's membership in a shared subscription, with its assigned messages. It refers to the subscription
+ * only by id, so that the session code does not depend on the shared subscription code.
+ */
 export interface HoldingMembership extends Membership {
-  /** The messages that the session holds in the share. */
+  /** Returns the unacknowledged messages that the shared subscription has assigned to the session. */
   items(): Iterable<SharedItem>;
 }
 
-/** So many stay a list, which is smaller than a set. */
+/**
+ * The number of shared subscription memberships up to which a session uses an array, which is smaller than a
+ * `Set`.
+ */
 const FEW_MEMBERSHIPS = 16;
 
 export class SessionState implements Session {
@@ -49,10 +60,16 @@ export class SessionState implements Session {
   endsAtMs = 0;
   sinceMs = 0;
   will: Will | null = null;
-  /** When the will is published unless the client returns; 0 while connected or without a will. */
+  /**
+   * The log time at which the will message is published unless the client reconnects. It is 0 while the
+   * client is connected or has no will.
+   */
   willAtMs = 0;
   subscriptions: readonly StoredSubscription[] = NONE;
-  /** Their cost as it was counted: their terms change in place. */
+  /**
+   * The memory last charged for `subscriptions`. It is stored instead of recomputed, because their options
+   * can change in place.
+   */
   subscriptionsBytes = 0;
   live: DeliveryProgress;
   passes: readonly PassProgress[] = NONE;
@@ -62,7 +79,10 @@ export class SessionState implements Session {
   sentThrough = 0;
   marks = 0;
   #incoming: Set<number> | null = null;
-  /** A set during changes to a long list: copying it for each of 50,000 shares in a SUBSCRIBE would stop every node for long. */
+  /**
+   * The session's shared subscription memberships. A long list becomes a `Set` while it is changed, because
+   * copying it for each of 50,000 filters in one SUBSCRIBE would block every node for a long time.
+   */
   #memberships: readonly HoldingMembership[] | Set<HoldingMembership> = NONE;
 
   constructor(number: number, clientId: string, isKept: boolean, createdAtMs: number, through: number) {
@@ -73,7 +93,10 @@ export class SessionState implements Session {
     this.live = new DeliveryProgress(through);
   }
 
-  /** Includes shares that the session has left while it still holds their messages. Later changes do not affect the list. */
+  /**
+   * A snapshot of the session's shared subscription memberships. It includes those that the session has
+   * unsubscribed from but still has unacknowledged messages of.
+   */
   get memberships(): readonly HoldingMembership[] {
     if (this.#memberships instanceof Set) this.#memberships = [...this.#memberships];
     return this.#memberships;
@@ -91,7 +114,7 @@ export class SessionState implements Session {
     return memberships.length === 0 ? NONE : memberships.flatMap((member) => [...member.items()]);
   }
 
-  /** Replaces one source's part of the in-flight table. */
+  /** Replaces the session's in-flight deliveries for one source of messages. */
   setInflight(source: number, exchanges: readonly OpenExchange[]): void {
     const all = [...(this.inflight ?? NONE).filter((it) => it.source !== source), ...exchanges];
     this.inflight = all.length === 0 ? NONE : all;
@@ -111,13 +134,13 @@ export class SessionState implements Session {
     return this.#incoming ?? NO_IDS;
   }
 
-  /** The client used this QoS 2 packet identifier. */
+  /** Records the packet identifier of a QoS 2 message from the client, until its PUBREL arrives. */
   addIncoming(packetId: number): void {
     if (this.#incoming === null) this.#incoming = new Set([packetId]);
     else this.#incoming.add(packetId);
   }
 
-  /** Returns whether the identifier was in use. */
+  /** Frees the packet identifier of a QoS 2 message from the client. Returns whether it was in use. */
   releaseIncoming(packetId: number): boolean {
     const wasThere = this.#incoming?.delete(packetId) ?? false;
     if (this.#incoming?.size === 0) this.#incoming = null;

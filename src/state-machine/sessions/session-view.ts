@@ -1,29 +1,41 @@
 /**
- * The read-only view of a session, from which any node can serve its client. The objects are live, and valid until the next envelope
- * is applied.
+ * Defines the read-only view of a session, from which any node can serve its client. The objects are not
+ * copies, and are valid only until the next log entry is applied.
  */
 import type { Login } from "../../base/access/model.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 
-/** A subscription that matches the positions above `since`, up to `until`. */
+/** A subscription that matches messages with stream positions above `since`, up to and including `until`. */
 export interface SessionSubscription extends SubscriptionOptions {
-  /** Number of the share; 0 for an unshared subscription. */
+  /** The id of the shared subscription, or 0 for a non-shared subscription. */
   readonly source: number;
   readonly since: number;
-  /** Infinity while in force. A removed or replaced subscription still matches earlier messages (MQTT 5.0, 3.10.4). */
+  /**
+   * The last stream position that the subscription matches, or `Infinity` while it is active. A removed or
+   * replaced subscription still matches earlier messages (MQTT 5.0, 3.10.4).
+   */
   readonly until: number;
 }
 
-/** How far a session is with a source: the live stream or a pass over retained messages. */
+/** A session's delivery progress for one source of messages: the live stream or a `RetainedPass`. */
 export interface DeliveryState {
   /** The cursor: every delivery up to this position is complete. */
   readonly through: number;
-  /** Deliveries up to here are complete too, except those in the in-flight table; 0 unless it is above `through`. */
+  /**
+   * The position up to which all deliveries are complete, except those in the session's in-flight table. It
+   * is 0 unless it is above `through`.
+   */
   readonly inflightThrough: number;
-  /** Positions above both limits that were acknowledged out of order; ascending. */
+  /**
+   * The positions above `through` and `inflightThrough` that were acknowledged out of order, sorted
+   * ascending.
+   */
   readonly done: readonly number[];
-  /** Positions above both limits that have their PUBREC but no PUBCOMP; in the order of the PUBRECs. */
+  /**
+   * The positions above `through` and `inflightThrough` for which PUBREC has arrived but PUBCOMP has not, in
+   * the order of the PUBRECs.
+   */
   readonly received: readonly number[];
 }
 
@@ -31,65 +43,96 @@ export interface DeliveryState {
 export interface RetainedPass extends DeliveryState {
   readonly source: number;
   readonly asOf: number;
-  /** A pass with a past loses a subscription at its UNSUBSCRIBE. Every change replaces the array. */
+  /**
+   * The subscriptions that this delivery serves. If it replays history, an UNSUBSCRIBE removes the
+   * subscription. Every change replaces the array.
+   */
   readonly subscriptions: readonly SubscriptionOptions[];
-  /** Present if the pass has a past: it also delivers all stored messages after this position. */
+  /**
+   * The stream position after which all stored messages are replayed too, or `undefined` to deliver only
+   * retained messages.
+   */
   readonly pastAfter: number | undefined;
   /**
-   * Ascending positions above `through`, neither done nor received, of QoS 2 messages that are no longer retained. The client may
-   * have one of them and wait for its PUBREL.
+   * The positions of unacknowledged QoS 2 messages above `through` that are no longer retained, sorted
+   * ascending. The client may have received one of them and be waiting for its PUBREL.
    */
   readonly gone: readonly number[];
 }
 
-/** A session's place in a share. It outlasts the subscription while the session holds messages of the share. */
+/**
+ * A session's membership in a shared subscription. After an unsubscribe, it lasts until the session has
+ * acknowledged its assigned messages.
+ */
 export interface Membership {
-  /** Number of the share. */
+  /** The id of the shared subscription. */
   readonly source: number;
-  /** How many messages of QoS 1 and 2 the member may hold; Infinity when only the limit for all members applies. */
+  /**
+   * The maximum number of unacknowledged QoS 1 and 2 messages for this member, or `Infinity` if only the
+   * general per-member limit applies.
+   */
   readonly window: number;
 }
 
 export interface Session {
   readonly number: number;
   readonly clientId: string;
-  /** Of the latest connection. Only its user can resume the session. */
+  /** The client's identity on its most recent connection. Only the same user can resume the session. */
   readonly login: Login;
-  /** Grows with every connection. */
+  /** A counter that increases with each connection to the session. */
   readonly epoch: number;
-  /** Where the client is connected; `null` when it is not. */
+  /** The process that the client is connected to, or `null` if it is offline. */
   readonly owner: SessionOwner | null;
   readonly expirySeconds: number;
-  /** When the session expires unless the client returns; 0 while connected, or for never. */
+  /**
+   * The log time at which the session expires unless the client reconnects. It is 0 while the client is
+   * connected, or if the session never expires.
+   */
   readonly endsAtMs: number;
   readonly createdAtMs: number;
-  /** When the present connection began, or the last one ended. */
+  /** The log time at which the current connection began or, for an offline session, the last one ended. */
   readonly sinceMs: number;
   readonly will: Will | null;
   /**
-   * The session began with an expiry above 0, so its subscriptions and progress are replicated. Other sessions keep these in their
-   * connection and replicate only shared subscriptions.
+   * Whether the session is persistent: it began with an expiry interval above 0, so its subscriptions and
+   * progress are replicated. Other sessions keep these in their connection, and replicate only shared
+   * subscriptions.
    */
   readonly isKept: boolean;
-  /** Every change replaces the array, so a comparison by identity detects it. */
+  /**
+   * The session's replicated subscriptions. Every change replaces the array, so comparing by identity detects
+   * a change.
+   */
   readonly subscriptions: readonly SessionSubscription[];
   readonly live: DeliveryState;
-  /** Oldest first. They come before anything of the live stream that is above their `asOf`. */
+  /**
+   * The unfinished deliveries of retained messages, oldest first. Each is sent before any live message with a
+   * position above its `asOf`.
+   */
   readonly passes: readonly RetainedPass[];
-  /** Held QoS 1 and 2 messages of each share: the received ones in PUBREC order, then the others in order of assignment. */
+  /**
+   * The unacknowledged QoS 1 and 2 messages from shared subscriptions. For each subscription, those with a
+   * PUBREC come first, in PUBREC order, and the rest follow in order of assignment.
+   */
   readonly shared: readonly SharedItem[];
   readonly memberships: readonly Membership[];
-  /** The in-flight table: the persisted exchanges of all sources. `null` for a session from before behaviour 3, until it first reports one. */
+  /**
+   * The in-flight table: the recorded unfinished deliveries from all sources. It is `null` for a session from
+   * before cluster version 3, until a table is first reported.
+   */
   readonly inflight: readonly OpenExchange[] | null;
-  /** Head of the stream when the present connection began: QoS 0 messages up to here are not sent any more. */
+  /**
+   * The newest stream position when the current connection began. QoS 0 messages up to this position are no
+   * longer sent.
+   */
   readonly openedAt: number;
-  /** Head of the stream when the last connection ended. */
+  /** The newest stream position when the last connection ended. */
   readonly closedAt: number;
   /**
-   * Messages up to here may have been sent before and get DUP at QoS 1 and 2; later ones were not sent. Set to the head when the
-   * true position is unknown, as after a node's death.
+   * The stream position up to which messages may already have been sent, so that they need the DUP flag at
+   * QoS 1 and 2. It is set to the newest position if the exact value is unknown, as after a node failure.
    */
   readonly sentThrough: number;
-  /** QoS 2 packet identifiers of the client that are not released. */
+  /** The packet identifiers of the client's QoS 2 publishes for which no PUBREL has arrived yet. */
   readonly incoming: ReadonlySet<number>;
 }

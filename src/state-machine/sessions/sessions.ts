@@ -1,6 +1,6 @@
 /**
- * The sessions by number and by client id, with their deadlines. Numbers are never reused, so a command for an ended session cannot
- * reach a new one.
+ * The sessions by number and by client id, with their deadlines. Numbers are never reused, so a command for
+ * an ended session cannot reach a new one.
  */
 
 import { firstIndex } from "../../../common/search.js";
@@ -19,13 +19,16 @@ import type { StoredSubscription } from "./subscription.js";
 export class Sessions {
   readonly #byNumber = new Map<number, SessionState>();
   readonly #byClientId = new Map<string, SessionState>();
-  /** Sorted by number. Ended sessions stay until they are a fifth of the array. */
+  /**
+   * All sessions, sorted by number. Ended sessions are removed lazily, once they make up a fifth of the
+   * array.
+   */
   #ordered: SessionState[] = [];
   #nextNumber = 1;
   readonly #changed: SessionState[] = [];
   readonly #ended: SessionState[] = [];
   readonly #due = new DueTimes<SessionState>();
-  /** Sessions without a connection, by user. */
+  /** The number of offline sessions of each user. */
   readonly #away = new Map<string, number>();
   #connected = 0;
   #subscriptions = 0;
@@ -52,17 +55,17 @@ export class Sessions {
     return this.#away.get(user) ?? 0;
   }
 
-  /** Subscriptions in force. */
+  /** The number of active subscriptions in all sessions. */
   get subscriptions(): number {
     return this.#subscriptions;
   }
 
-  /** The sum of `willBytesOf` over all sessions. */
+  /** The total size of the will messages of all sessions, as measured by `willBytesOf`. */
   get willBytes(): number {
     return this.#willBytes;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of all sessions, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
@@ -84,12 +87,12 @@ export class Sessions {
     return this.#byClientId.get(clientId);
   }
 
-  /** Every session, in the order of the numbers. */
+  /** Yields all sessions in order of session number. */
   *all(): Iterable<SessionState> {
     for (const session of this.#ordered) if (!session.isOver) yield session;
   }
 
-  /** At most `limit` sessions after the number `after`, in the order of the numbers. */
+  /** Returns up to `limit` sessions with a number above `after`, in ascending order. */
   page(after: number, limit: number): readonly SessionState[] {
     const page: SessionState[] = [];
     for (let at = firstIndex(this.#ordered, ({ number }) => number > after); page.length < limit; at += 1) {
@@ -100,7 +103,7 @@ export class Sessions {
     return page;
   }
 
-  /** The client id must be free. */
+  /** Creates a session. No other session may have this client id. */
   create(clientId: string, isKept: boolean, createdAtMs: number, through: number): SessionState {
     const session = new SessionState(this.#nextNumber, clientId, isKept, createdAtMs, through);
     this.#nextNumber += 1;
@@ -157,22 +160,26 @@ export class Sessions {
     this.#memoryBytes += bytes - session.subscriptionsBytes;
     this.#charge(session, -1);
     session.subscriptionsBytes = bytes;
-    // An array that grew by filtering has room for 17 elements; its copy has none to spare.
+    // Copy the array to trim it. V8 gives the result of `filter` capacity for 17 elements, whereas a copy has
+    // no spare capacity.
     session.subscriptions = subscriptions.slice();
     this.#charge(session, 1);
   }
 
-  /** Counts a pass over retained messages in or out of what the session's user holds. */
+  /**
+   * Charges (`sign` is 1) or refunds (`sign` is -1) the session's user for the memory of a delivery of
+   * retained messages.
+   */
   chargePass({ login }: SessionState, pass: SessionState["passes"][number], sign: 1 | -1): void {
     this.#holdings.count(login.user, sign).sessionMemory += sign * passCost(pass);
   }
 
-  /** Adjusts the number of subscriptions in force. */
+  /** Adds `more`, which may be negative, to the count of active subscriptions. */
   countSubscriptions(more: number): void {
     this.#subscriptions += more;
   }
 
-  /** To be called after `endsAtMs` or `willAtMs` changed. */
+  /** Updates the session's timer. Call it after changing `endsAtMs` or `willAtMs`. */
   schedule(session: SessionState): void {
     this.#due.changed(session);
     this.#due.tidy(this.all(), this.size);
@@ -192,7 +199,7 @@ export class Sessions {
     session.marks |= what;
   }
 
-  /** About how many records `writeChanges` has to write. */
+  /** The approximate number of records that `writeChanges` has to write. */
   get changedCount(): number {
     return this.#ended.length + this.#changed.length;
   }
@@ -218,7 +225,10 @@ export class Sessions {
     }
   }
 
-  /** Sessions must be loaded in the order of their numbers. Throws `FatalError` `store_corrupt`. */
+  /**
+   * Registers a session that was loaded from storage. Sessions must be loaded in order of their numbers.
+   * Throws `FatalError` `store_corrupt` for a duplicate client id.
+   */
   load(session: SessionState): void {
     if (this.#byClientId.has(session.clientId))
       throw corrupt(`two sessions of one client id, ${session.number}`);
@@ -240,7 +250,7 @@ export class Sessions {
     this.#countAway(session, 1);
   }
 
-  /** Counts the session in or out of what its user holds. */
+  /** Adds the session to its user's resource usage (`sign` is 1), or subtracts it (`sign` is -1). */
   #charge(session: SessionState, sign: 1 | -1): void {
     const { login, will, subscriptions } = session;
     if (will !== null) this.#topics.expect(will.topic, login.user, sign);
@@ -260,7 +270,7 @@ export class Sessions {
   }
 }
 
-/** A will's size for the limit on all wills. */
+/** Returns the size that a will message counts towards the limit on all will messages. */
 export function willBytesOf(will: Will | null): number {
   return will === null ? 0 : will.payload.byteLength + will.properties.byteLength;
 }
@@ -280,7 +290,7 @@ function writeSession(out: RecordBatch, session: SessionState): void {
   out.put(recordKey("s", session.number));
 }
 
-/** Only kept sessions have a progress record. */
+/** Writes a session's delivery progress record. Only persistent sessions have one. */
 function writeProgress(out: RecordBatch, session: SessionState): void {
   if (!session.isKept) return;
   encodeProgress(out.writer, session);

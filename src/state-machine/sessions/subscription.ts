@@ -1,15 +1,21 @@
-/** The compact form of stored subscriptions. They far outnumber sessions and mostly have equal options, so they share those. */
+/**
+ * A memory-efficient representation of subscriptions. They far outnumber sessions and mostly have equal
+ * options, so they share their options objects.
+ */
 import { areSameParts } from "../../base/access/filters.js";
 import type { SubscriptionOptions } from "./commands.js";
 import type { SessionSubscription } from "./session-view.js";
 
 /** A subscription's options without its filter; many subscriptions share one object. */
 export interface SubscriptionTerms extends Omit<SubscriptionOptions, "filter"> {
-  /** Number of the share; 0 for an unshared subscription. */
+  /** The id of the shared subscription, or 0 for a non-shared subscription. */
   readonly source: number;
 }
 
-/** A cache of recent terms, indexed by their flags. A miss only costs another object. */
+/**
+ * The size of the cache of shared options objects, which is indexed by their flags. A miss only costs one
+ * more object.
+ */
 const TERM_SLOTS = 1024;
 const recentTerms: (SubscriptionTerms | undefined)[] = new Array(TERM_SLOTS).fill(undefined);
 
@@ -32,7 +38,10 @@ export function termsOf(options: Omit<SubscriptionOptions, "filter">, source: nu
   return terms;
 }
 
-/** Whether both give the same packets for the same messages; Retain Handling has no part in that. */
+/**
+ * Returns whether two sets of subscription options produce the same packets for the same messages. Retain
+ * Handling is irrelevant to that.
+ */
 export function areSameTerms(
   a: Omit<SubscriptionOptions, "filter" | "share">,
   b: Omit<SubscriptionOptions, "filter" | "share">,
@@ -50,7 +59,7 @@ export class StoredSubscription implements SessionSubscription {
   readonly filter: string;
   readonly since: number;
   terms: SubscriptionTerms;
-  /** The last position that the subscription matches; 0 while it is in force. */
+  /** The last stream position that the subscription matches, or 0 while it is active. */
   end: number;
 
   constructor(filter: string, terms: SubscriptionTerms, since: number, end = 0) {

@@ -1,32 +1,43 @@
+/**
+ * Holds a shared subscription's unassigned messages in position order. New messages are appended, and those
+ * that a subscriber returns are inserted near the front. Each chunk is one record, so a checkpoint writes
+ * only the chunks that changed.
+ */
 import type { RecordBatch } from "../records/record-batch.js";
 import { encodeWaiting } from "./shared-records.js";
 
-/** Items of a chunk: a chunk that changes is written again as a whole. */
+/**
+ * The target number of messages per backlog chunk. Each chunk is one record, which is rewritten whenever it
+ * changes.
+ */
 const CHUNK_ITEMS = 256;
 
-/** A message that waits for a member. */
+/** A message of a shared subscription that is waiting to be assigned to a subscriber. */
 export interface Waiting {
   readonly position: number;
   readonly topicId: number;
-  /** The message's own QoS; the member's subscription may lower it. */
+  /** The QoS with which the message was published. The subscriber's granted QoS may lower it. */
   readonly qos: 1 | 2;
-  /** Number of the session that had it last and did not acknowledge it; 0 for none. */
+  /**
+   * The number of the session that was last assigned the message and did not acknowledge it, or 0 if there is
+   * none.
+   */
   readonly holder: number;
 }
 
 interface Chunk {
   readonly number: number;
   items: Waiting[];
-  /** Items before this one are gone. */
+  /** The index of the first remaining item. Earlier items have been dequeued. */
   start: number;
 }
 
 export class SharedBacklog {
-  /** No chunk is empty. */
+  /** The waiting messages in position order, divided into non-empty chunks. */
   #chunks: Chunk[] = [];
   #size = 0;
   #nextChunk = 1;
-  /** Numbers of chunks that changed or are gone since the last checkpoint. */
+  /** The numbers of the chunks that were changed or removed since the last checkpoint. */
   readonly #changed = new Set<number>();
 
   get size(): number {
@@ -47,7 +58,7 @@ export class SharedBacklog {
     return chunk?.items[chunk.start];
   }
 
-  /** Inserts by position, which must be unique. */
+  /** Inserts a message in position order. Its position must not be in the backlog already. */
   add(item: Waiting): void {
     this.#size += 1;
     const last = this.#chunks.at(-1);
@@ -80,7 +91,9 @@ export class SharedBacklog {
     this.#size = 0;
   }
 
-  /** `keyOf` gives the key of a chunk by its number. */
+  /**
+   * Writes or deletes the records of the changed chunks. `keyOf` returns the record key for a chunk number.
+   */
   writeChanges(out: RecordBatch, keyOf: (chunk: number) => string): void {
     if (this.#changed.size === 0) return;
     for (const chunk of this.#chunks) {
@@ -94,7 +107,10 @@ export class SharedBacklog {
     for (const chunk of this.#chunks) writeChunk(out, keyOf, chunk);
   }
 
-  /** Takes loaded chunks, in any order; none is empty. Returns whether they fit together. */
+  /**
+   * Restores the backlog from non-empty chunks, given in any order. Returns false if they overlap or have
+   * invalid numbers.
+   */
   load(chunks: readonly { readonly number: number; readonly items: Waiting[] }[]): boolean {
     this.#chunks = chunks
       .map(({ number, items }) => ({ number, items, start: 0 }))
@@ -115,7 +131,10 @@ export class SharedBacklog {
     return { number, items, start: 0 };
   }
 
-  /** Searches from the front, where returned messages usually belong. */
+  /**
+   * Inserts a message before the end of the backlog. It searches from the front, where messages returned by a
+   * subscriber usually belong.
+   */
   #insert(item: Waiting): void {
     const at = this.#chunks.findIndex((chunk) => lastPosition(chunk) > item.position);
     const chunk = this.#chunks[at];

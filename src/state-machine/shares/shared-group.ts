@@ -1,3 +1,7 @@
+/**
+ * Holds the members and the backlog of one shared subscription (MQTT 5.0, 4.8.2). Each message is either
+ * assigned to one member or waiting in the backlog.
+ */
 import type { EffectList, StoredMessage } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
@@ -14,28 +18,49 @@ import {
   NO_WINDOW,
 } from "./shared-records.js";
 
-/** A share may hold this many messages even at `heldMax`, so that the shares which have taken the room cannot stop it. */
+/**
+ * The number of unacknowledged messages that a shared subscription may have even when the global limit
+ * `heldMax` is reached, so that other subscriptions cannot starve it.
+ */
 const HELD_ALWAYS = 16;
 
-/** Limits and counters across all groups. */
+/** The limits and counters that apply across all shared subscriptions. */
 export interface SharedTally {
-  /** Messages that one member may hold, and that all may hold together. */
+  /**
+   * The maximum number of unacknowledged messages per subscriber. `heldMax` is the limit for all subscribers
+   * together.
+   */
   readonly outstandingMax: number;
   readonly heldMax: number;
-  /** Messages that may wait in one group, and in all together. */
+  /**
+   * The maximum number of unassigned messages per shared subscription. `waitingMax` is the limit for all of
+   * them together.
+   */
   readonly backlogMax: number;
   readonly waitingMax: number;
-  /** Whether the largest shares bear the common limits, as they do since behaviour 7. */
+  /**
+   * Returns whether the global limits affect the largest shared subscriptions first, as they do from cluster
+   * version 7.
+   */
   readonly isFair: () => boolean;
-  /** Makes room below `waitingMax`. */
+  /** Drops messages from the largest backlogs, to bring the total below `waitingMax`. */
   readonly shedLargest: () => void;
   held: number;
   waiting: number;
-  /** Messages of QoS 1 and 2 that found no room. This counter and the next two are local to the process. */
+  /**
+   * The number of QoS 1 and 2 messages dropped because a backlog was full. This counter and the next two are
+   * local to the process.
+   */
   lost: number;
-  /** Messages of QoS 1 and 2 that went with the session or the subscription that they were for (MQTT-4.8.2-5). */
+  /**
+   * The number of QoS 1 and 2 messages dropped because their session or the last subscription ended
+   * (MQTT-4.8.2-5).
+   */
   ended: number;
-  /** Messages dropped because no member could take them and they, or all subscriptions, have QoS 0. */
+  /**
+   * The number of messages dropped because no subscriber was available, and either the message or all
+   * subscribers had QoS 0.
+   */
   unheard: number;
 }
 
@@ -48,9 +73,9 @@ export class SharedGroup {
   readonly #tally: SharedTally;
   readonly #members = new Map<number, SharedMember>();
   #subscribers = 0;
-  /** Subscribers with a QoS above 0. Messages wait only for them. */
+  /** The number of subscribers with a QoS above 0. Messages are queued only if there is at least one. */
   #acknowledging = 0;
-  /** Sessions whose record as a member is out of date. */
+  /** The numbers of the sessions whose member record the next checkpoint must update. */
   readonly #changedMembers = new Set<number>();
 
   constructor(number: number, share: string, filter: string, tally: SharedTally) {
@@ -64,12 +89,15 @@ export class SharedGroup {
     return this.#subscribers > 0;
   }
 
-  /** No member is left, not even an unsubscribed one that holds messages. */
+  /**
+   * Whether the shared subscription has no members left, not even an unsubscribed one with unacknowledged
+   * messages.
+   */
   get isOver(): boolean {
     return this.#members.size === 0;
   }
 
-  /** The user to whom its backlog counts: that of its oldest session. */
+  /** The user who is charged for the backlog, which is the user of the oldest member session. */
   get user(): string {
     let oldest: SessionState | undefined;
     for (const { session } of this.#members.values())
@@ -77,7 +105,7 @@ export class SharedGroup {
     return oldest?.login.user ?? "";
   }
 
-  /** Loses the oldest waiting messages beyond `size`. */
+  /** Drops the oldest messages from the backlog until at most `size` remain. */
   shedTo(size: number): void {
     while (this.backlog.size > size && this.backlog.shift() !== undefined) {
       this.#tally.lost += 1;
@@ -99,27 +127,36 @@ export class SharedGroup {
     return member;
   }
 
-  /** Subscribes, or takes other options. */
+  /** Subscribes a session, or updates its QoS if it is already subscribed. */
   subscribe(session: SessionState, { qos }: Pick<SubscriptionOptions, "qos">): void {
     const member = this.ensureMember(session);
     this.#setTerms(member, true, qos);
   }
 
-  /** The member completes the deliveries that it holds (MQTT-3.10.4-3) and gets no new ones (MQTT-3.10.4-2). */
+  /**
+   * Unsubscribes a member. It still completes its assigned deliveries (MQTT-3.10.4-3), but gets no new ones
+   * (MQTT-3.10.4-2).
+   */
   unsubscribe(member: SharedMember): void {
     this.#setTerms(member, false, 0);
     this.#removeIfDone(member);
     this.#afterLeave();
   }
 
-  /** The backlog ends with the last subscriber, which therefore gets as much of it as any member may hold, whatever its window. */
+  /**
+   * Assigns backlog messages to the last subscriber before it unsubscribes, because the backlog is dropped
+   * afterwards. It ignores the subscriber's flow control window, but not the per-member limit.
+   */
   fillLast(member: SharedMember, head: number, effects: EffectList): void {
     if (!member.isSubscribed || this.#subscribers > 1 || member.window === NO_WINDOW) return;
     this.setWindow(member, NO_WINDOW);
     this.drain(head, effects);
   }
 
-  /** A member takes turns while it is subscribed, connected and has room. */
+  /**
+   * Updates a member's place in the round robin. A member takes part while it is subscribed, is connected and
+   * has capacity for more messages.
+   */
   updateTurn(member: SharedMember): void {
     const { qos, isSubscribed, session, window } = member;
     const count = qos === 0 ? 0 : member.count;
@@ -128,7 +165,7 @@ export class SharedGroup {
     else this.ring.set(member, count < window ? "in" : "busy");
   }
 
-  /** A member that holds more than its new window keeps the messages. */
+  /** Sets a member's limit on unacknowledged messages. A member that already has more keeps them. */
   setWindow(member: SharedMember, window: number): void {
     member.window = window < this.#tally.outstandingMax ? window : NO_WINDOW;
     this.#changed(member);
@@ -140,21 +177,30 @@ export class SharedGroup {
     this.updateTurn(member);
   }
 
-  /** Returns the member's QoS 1 messages to the backlog, if the share has subscribers. QoS 2 messages stay (MQTT-4.8.2-4). */
+  /**
+   * Moves a member's unacknowledged QoS 1 messages back to the backlog, if any subscriber is left. QoS 2
+   * messages stay with the member (MQTT-4.8.2-4).
+   */
   giveBack(member: SharedMember): void {
     if (!this.hasSubscribers) return;
     const items = member.takeReturnable();
     this.#putBack(member, items, member.session.number);
   }
 
-  /** Returns the messages that the member was never sent, of QoS 2 as well. It keeps them if the share has no subscriber left. */
+  /**
+   * Moves the messages that were assigned but never sent to a member back to the backlog, including QoS 2
+   * messages. The member keeps them if no subscriber is left.
+   */
   takeBackUnsent(member: SharedMember, begun: readonly number[]): void {
     if (!this.hasSubscribers) return;
     this.#putBack(member, member.takeUnsent(begun), 0);
     this.updateTurn(member);
   }
 
-  /** The member's session has ended. Its QoS 2 messages must not go to another member (MQTT-4.8.2-5). */
+  /**
+   * Removes a member whose session has ended. Its QoS 2 messages are dropped, because they must not go to
+   * another member (MQTT-4.8.2-5).
+   */
   end(member: SharedMember): void {
     this.#setTerms(member, false, 0);
     this.giveBack(member);
@@ -164,7 +210,7 @@ export class SharedGroup {
     this.#afterLeave();
   }
 
-  /** Assigns a new matching message, or puts it into the backlog. */
+  /** Assigns a new matching message to a subscriber, or adds it to the backlog. */
   offer(message: StoredMessage, effects: EffectList): void {
     const { position, qos } = message;
     if (this.backlog.size > 0) this.drain(position, effects);
@@ -174,7 +220,7 @@ export class SharedGroup {
     else this.#wait({ ...item, qos });
   }
 
-  /** Assigns messages from the backlog while a member has room. */
+  /** Assigns messages from the backlog for as long as a subscriber has capacity. */
   drain(head: number, effects: EffectList): void {
     for (let item = this.backlog.first; item !== undefined; item = this.backlog.first) {
       if (!this.#give(item, head, this.#acknowledging > 0, effects)) return;
@@ -197,7 +243,10 @@ export class SharedGroup {
     this.#removeIfDone(member);
   }
 
-  /** The lowest position that is held or waiting; Infinity for none. */
+  /**
+   * Returns the lowest stream position of any unacknowledged or unassigned message, or `Infinity` if there is
+   * none.
+   */
   lowest(): number {
     let lowest = this.backlog.first?.position ?? Number.POSITIVE_INFINITY;
     for (const member of this.#members.values()) lowest = Math.min(lowest, member.lowest());
@@ -212,7 +261,7 @@ export class SharedGroup {
     this.updateTurn(member);
   }
 
-  /** Returns whether the chunks are consistent. */
+  /** Restores the backlog from stored chunks. Returns false if they are inconsistent. */
   loadWaiting(chunks: readonly { readonly number: number; readonly items: Waiting[] }[]): boolean {
     const fits = this.backlog.load(chunks);
     this.#tally.waiting += this.backlog.size;
@@ -238,7 +287,7 @@ export class SharedGroup {
     this.#write(out);
   }
 
-  /** Gives the message to the next member. Returns false when there is none. */
+  /** Assigns a message to the next subscriber in the round robin. Returns false if none can accept it. */
   #give(
     item: Omit<Waiting, "qos"> & { readonly qos: 0 | 1 | 2 },
     asOf: number,
@@ -259,7 +308,8 @@ export class SharedGroup {
       effects.assigned(session, { source, topicId, position, asOf, received: false, again, qos: 0 });
       return true;
     }
-    // Without a spread, which V8 runs on a slow path when fields follow it.
+    // List the fields explicitly, because V8 uses a slow path for an object spread that is followed by more
+    // fields.
     const held: HeldItem = {
       source,
       topicId,
@@ -296,7 +346,10 @@ export class SharedGroup {
     this.#removeIfDone(member);
   }
 
-  /** Adds to the backlog. At a limit the oldest waiting message is lost, as with retention. */
+  /**
+   * Adds a message to the backlog. If a limit is reached, the oldest waiting message is dropped, as with
+   * retention.
+   */
   #wait(item: Waiting): void {
     const tally = this.#tally;
     if (tally.waiting >= tally.waitingMax && this.backlog.size < tally.backlogMax && tally.isFair())
@@ -319,7 +372,7 @@ export class SharedGroup {
     this.updateTurn(member);
   }
 
-  /** The backlog is dropped with the last subscriber. */
+  /** Drops the backlog if the last subscriber has left. */
   #afterLeave(): void {
     if (this.hasSubscribers) return;
     this.#tally.waiting -= this.backlog.size;

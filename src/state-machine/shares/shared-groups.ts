@@ -1,6 +1,7 @@
 /**
- * All shared subscriptions: matches messages to groups and keeps the memberships of sessions. Backlogs are drained at the end of an
- * envelope, so that a member is not assigned messages just before it leaves.
+ * Manages all shared subscriptions (groups): it routes messages to them and tracks which sessions are
+ * members. Backlogs are assigned at the end of each batch of commands, so that a member is not given messages
+ * just before it leaves.
  */
 
 import { levelFor } from "../../base/limits/limits.js";
@@ -18,12 +19,21 @@ import type { SharedMember } from "./shared-member.js";
 
 const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
 
-/** The window of a new member, and of one with a new connection, until its node has reported how many messages the client takes. */
+/**
+ * The limit on unacknowledged messages for a new or reconnected subscriber, until its node reports how many
+ * the client accepts.
+ */
 const FIRST_WINDOW = 1;
-/** Finding the largest backlogs takes a look at every share, so this part of `waitingMax` is freed at once. */
+/**
+ * The fraction of `waitingMax` that is freed at once when that limit is reached, because finding the largest
+ * backlogs scans every shared subscription.
+ */
 const SHED_PART = 1 / 1_000;
 
-/** These limits decide results, so they must be equal on all nodes. */
+/**
+ * The limits on the messages of shared subscriptions. They affect replicated results, so they must be equal
+ * on all nodes.
+ */
 export type SharedCeilings = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
 
 export type ShareView = Pick<SharedGroup, "share" | "filter"> & {
@@ -36,19 +46,31 @@ export class SharedGroups {
   readonly #behaviour: () => number;
   readonly #byNumber = new Map<number, SharedGroup>();
   readonly #byKey = new Map<string, SharedGroup>();
-  /** Groups with subscribers. */
+  /** The shared subscriptions that have subscribers, indexed by topic filter. */
   readonly #byFilter = new TopicTrie<SharedGroup>();
   /** Caches the matches of `#byFilter` by topic id; cleared whenever that changes. */
   readonly #byTopic = new Map<number, readonly SharedGroup[]>();
   readonly #changed = new Set<SharedGroup>();
-  /** Groups in which a member may have gained room. */
+  /**
+   * The shared subscriptions in which a member may have gained capacity, so that backlog messages can be
+   * assigned.
+   */
   readonly #toDrain = new Set<SharedGroup>();
-  /** Sessions whose connection ended; they may be back before the envelope is over. */
+  /**
+   * The sessions that disconnected during the current batch of commands. They may reconnect before the batch
+   * ends.
+   */
   readonly #left = new Set<SessionState>();
-  /** `heldMax` was reached during this envelope. */
+  /**
+   * Whether the global limit on unacknowledged messages (`heldMax`) was reached during the current batch of
+   * commands.
+   */
   #wasFull = false;
 
-  /** `takeNumber` gives each group a number that no other source of a session has. */
+  /**
+   * `takeNumber` allocates the id of each shared subscription, which must be unique among all of a session's
+   * message sources.
+   */
   constructor(ceilings: SharedCeilings, takeNumber: () => number, behaviour: () => number) {
     this.#tally = {
       ...ceilings,
@@ -68,7 +90,10 @@ export class SharedGroups {
     return this.#byNumber.size;
   }
 
-  /** See footprint.ts. Members count with their subscriptions. */
+  /**
+   * The estimated memory use of all shared subscriptions, in bytes (see footprint.ts). Members are counted
+   * with their sessions' subscriptions instead.
+   */
   get memoryBytes(): number {
     const { held, waiting } = this.#tally;
     return COSTS.share * this.size + COSTS.sharedHeld * held + COSTS.sharedWaiting * waiting;
@@ -78,7 +103,7 @@ export class SharedGroups {
     return this.#byKey.has(keyOf(share, filter));
   }
 
-  /** How many shares get the messages of a topic, which may be missing yet. */
+  /** Returns the number of shared subscriptions that match a topic, which need not exist yet. */
   countFor(name: string, topic: TopicRef | undefined): number {
     if (this.#byNumber.size === 0) return 0;
     return topic === undefined ? this.#byFilter.match(name).size : this.#groupsOf(topic).length;
@@ -93,7 +118,10 @@ export class SharedGroups {
     return { held, waiting, lost, ended, unheard };
   }
 
-  /** The session becomes a member, or is one with other options from now on. Returns the number of the share. */
+  /**
+   * Adds a session to a shared subscription, or updates its options. Returns the id of the shared
+   * subscription.
+   */
   join(session: SessionState, options: SubscriptionOptions): number {
     const group = this.#ensureGroup(options.share, options.filter);
     const hadSubscribers = group.hasSubscribers;
@@ -106,7 +134,10 @@ export class SharedGroups {
     return group.number;
   }
 
-  /** Before an UNSUBSCRIBE. */
+  /**
+   * Assigns backlog messages to the session if it is the last subscriber. Call it before applying an
+   * UNSUBSCRIBE.
+   */
   beforeLeave(
     session: SessionState,
     { share, filter }: Pick<SubscriptionOptions, "share" | "filter">,
@@ -126,7 +157,10 @@ export class SharedGroups {
     this.#tidy(group);
   }
 
-  /** Messages of QoS 1 in shares that the session may no longer read go to other members. Returns whether it is in such a share. */
+  /**
+   * Reassigns a session's QoS 1 messages from the shared subscriptions that it may no longer read. Returns
+   * whether it is a member of any such subscription.
+   */
   takeBack(session: SessionState, mayRead: (filter: string) => boolean): boolean {
     const lost = this.#membersOf(session).filter(({ group }) => !mayRead(group.filter));
     if (lost.length > 0) this.#noteFull();
@@ -137,7 +171,7 @@ export class SharedGroups {
     return lost.length > 0;
   }
 
-  /** The session has a connection: it has an owner and its present epoch. */
+  /** Resumes deliveries to a session that has connected. Its `owner` and `epoch` must already be set. */
   online(session: SessionState): void {
     this.#left.delete(session);
     for (const member of this.#membersOf(session)) {
@@ -149,7 +183,10 @@ export class SharedGroups {
     }
   }
 
-  /** The session's connection ended, or with `ended` the session itself. */
+  /**
+   * Stops assigning messages to a session whose connection has closed. If `ended` is true, the session itself
+   * has ended, and its memberships are removed.
+   */
   offline(session: SessionState, ended: boolean): void {
     this.#noteFull();
     if (ended) this.#left.delete(session);
@@ -165,7 +202,7 @@ export class SharedGroups {
     }
   }
 
-  /** Offers an appended message to every matching group. */
+  /** Passes a newly published message to every matching shared subscription. */
   assign(message: StoredMessage, effects: EffectList): void {
     if (this.#byNumber.size === 0) return;
     for (const group of this.#groupsOf(message.topic)) {
@@ -174,7 +211,10 @@ export class SharedGroups {
     }
   }
 
-  /** Applies a member's report; positions that it does not hold are ignored. */
+  /**
+   * Applies a subscriber's acknowledgements and flow control updates. Positions that are not assigned to it
+   * are ignored.
+   */
   progress(session: SessionState, { source, received, done, window, begun }: SessionProgress): void {
     const group = this.#byNumber.get(source);
     const member = group?.memberOf(session);
@@ -186,7 +226,10 @@ export class SharedGroups {
     this.#tidy(group);
   }
 
-  /** Ends an envelope: takes messages back from disconnected members and drains the backlogs. */
+  /**
+   * Takes messages back from disconnected subscribers and assigns the backlogs. It runs at the end of each
+   * batch of commands.
+   */
   settle(head: number, effects: EffectList): void {
     if (this.#left.size + this.#toDrain.size === 0 && !this.#wasFull) return;
     this.#noteFull();
@@ -202,7 +245,8 @@ export class SharedGroups {
     if (this.#wasFull && held < heldMax) {
       for (const group of this.#byNumber.values()) if (group.backlog.size > 0) this.#toDrain.add(group);
     }
-    // The first group may take the last room, so the order must be the same on every node.
+    // Process the shared subscriptions in the same order on every node, because the first may use up the
+    // remaining global capacity.
     const waiting = [...this.#toDrain].filter(({ backlog }) => backlog.size > 0);
     for (const group of waiting.sort((a, b) => a.number - b.number)) {
       this.#changed.add(group);
@@ -212,12 +256,18 @@ export class SharedGroups {
     this.#wasFull = false;
   }
 
-  /** Topic ids are never reused, so the cached match would only take memory. */
+  /**
+   * Drops the cached matches of a removed topic. Topic ids are never reused, so the entry would only waste
+   * memory.
+   */
   forgetTopic(topicId: number): void {
     this.#byTopic.delete(topicId);
   }
 
-  /** For retention: each group's lowest position that is held or waiting. */
+  /**
+   * Yields the oldest position that each shared subscription still needs, so that retention keeps those
+   * messages.
+   */
   *cursors(): Iterable<BacklogCursor> {
     for (const group of this.#byNumber.values()) {
       const position = group.lowest();
@@ -235,7 +285,10 @@ export class SharedGroups {
     for (const group of this.#byNumber.values()) group.writeAll(out);
   }
 
-  /** Groups must be loaded in the order of their numbers, before members and backlogs. Returns false for a duplicate. */
+  /**
+   * Registers a shared subscription, or returns false if it is a duplicate. They must be loaded in order of
+   * their numbers, before their members and backlogs.
+   */
   loadGroup(group: SharedGroup): boolean {
     const key = keyOf(group.share, group.filter);
     if (this.#byKey.has(key)) return false;
@@ -244,7 +297,10 @@ export class SharedGroups {
     return true;
   }
 
-  /** Restores a membership. Returns false when its group is missing. */
+  /**
+   * Restores a session's membership in a shared subscription. Returns false if that subscription was not
+   * loaded.
+   */
   loadSubscription(session: SessionState, subscription: SessionSubscription): boolean {
     const { share, filter, source } = subscription;
     const group = this.#byNumber.get(source);
@@ -254,7 +310,7 @@ export class SharedGroups {
     return true;
   }
 
-  /** Creates an empty group without registering it. */
+  /** Creates an empty shared subscription without registering it. */
   newGroup(number: number, share: string, filter: string): SharedGroup {
     return new SharedGroup(number, share, filter, this.#tally);
   }
@@ -263,7 +319,7 @@ export class SharedGroups {
     return this.#behaviour() >= SHARE_WINDOWS_SINCE;
   }
 
-  /** Later changes do not affect the list. */
+  /** Returns a snapshot of a session's memberships, which later changes do not affect. */
   #membersOf(session: SessionState): SharedMember[] {
     return session.memberships.flatMap(({ source }) => this.#byNumber.get(source)?.memberOf(session) ?? []);
   }
@@ -302,7 +358,11 @@ export class SharedGroups {
     this.#byKey.delete(keyOf(group.share, group.filter));
   }
 
-  /** Cuts the users with the most waiting messages to one level, each in its largest shares. The order of the shares plays no part. */
+  /**
+   * Drops backlog messages to get below the global limit. The users with the most waiting messages are cut to
+   * a common level, starting with each user's largest backlogs. The result does not depend on iteration
+   * order.
+   */
   #shedLargest(): void {
     const users = new Map<string, { size: number; readonly groups: SharedGroup[] }>();
     for (const group of this.#byNumber.values()) {
@@ -333,7 +393,10 @@ export class SharedGroups {
   }
 }
 
-/** A share has no slash (MQTT-4.8.2-1). */
+/**
+ * Returns the map key of a shared subscription. It is unambiguous, because a share name cannot contain a
+ * slash (MQTT-4.8.2-1).
+ */
 function keyOf(share: string, filter: string): string {
   return `${share}/${filter}`;
 }

@@ -1,4 +1,7 @@
-/** The members of a share and their turns. A session stays a member after unsubscribing until its deliveries are complete. */
+/**
+ * Defines the members of a shared subscription and the round robin between them. A session stays a member
+ * after unsubscribing, until its deliveries are complete.
+ */
 import { firstIndex } from "../../../common/search.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { HoldingMembership, SessionState } from "../sessions/session-state.js";
@@ -8,16 +11,16 @@ import { encodeMember, type HeldItem, memberKey, NO_WINDOW } from "./shared-reco
 export class SharedMember implements HoldingMembership {
   readonly session: SessionState;
   readonly group: SharedGroup;
-  /** Granted QoS of its subscription. */
+  /** The QoS granted to this member's subscription. */
   qos: 0 | 1 | 2 = 0;
-  /** An unsubscribed member gets no new messages. */
+  /** Whether the member is still subscribed. An unsubscribed member gets no new messages. */
   isSubscribed = false;
   window = NO_WINDOW;
-  /** The group has listed the member for the next checkpoint. */
+  /** Whether the member's record is already queued for the next checkpoint. */
   isChanged = false;
-  /** By position, in order of assignment. */
+  /** The assigned messages that await PUBACK or PUBREC, keyed by position, in order of assignment. */
   readonly #sent = new Map<number, HeldItem>();
-  /** By position, in the order of the PUBRECs. */
+  /** The QoS 2 messages that await PUBCOMP, keyed by position, in the order of their PUBRECs. */
   readonly #received = new Map<number, HeldItem>();
 
   constructor(session: SessionState, group: SharedGroup) {
@@ -33,12 +36,15 @@ export class SharedMember implements HoldingMembership {
     return this.count > 0 || this.window !== NO_WINDOW;
   }
 
-  /** The number of held messages. */
+  /** The number of unacknowledged messages assigned to this member. */
   get count(): number {
     return this.#sent.size + this.#received.size;
   }
 
-  /** Received ones first, in the order of their PUBRECs; then in the order in which they were given. */
+  /**
+   * Yields the unacknowledged messages: first those with a PUBREC, in PUBREC order, and then the rest in
+   * order of assignment.
+   */
   *items(): Iterable<HeldItem> {
     yield* this.#received.values();
     yield* this.#sent.values();
@@ -48,7 +54,10 @@ export class SharedMember implements HoldingMembership {
     (item.received ? this.#received : this.#sent).set(item.position, item);
   }
 
-  /** After PUBREC only PUBREL is sent, and only to this session (MQTT-4.8.2-4). Returns whether the item changed. */
+  /**
+   * Records a PUBREC, after which only PUBREL is sent, and only to this session (MQTT-4.8.2-4). Returns
+   * whether anything changed.
+   */
   receive(position: number): boolean {
     const item = this.#sent.get(position);
     if (item?.qos !== 2) return false;
@@ -57,12 +66,15 @@ export class SharedMember implements HoldingMembership {
     return true;
   }
 
-  /** Returns whether the position was held. */
+  /** Removes a completed delivery. Returns whether the message was assigned to this member. */
   drop(position: number): boolean {
     return this.#sent.delete(position) || this.#received.delete(position);
   }
 
-  /** Marks the held messages for DUP on a new connection. Returns whether any item changed. */
+  /**
+   * Marks all unacknowledged messages to be sent with the DUP flag on a new connection. Returns whether any
+   * changed.
+   */
   markAgain(): boolean {
     let isNews = false;
     for (const items of [this.#sent, this.#received]) {
@@ -75,14 +87,20 @@ export class SharedMember implements HoldingMembership {
     return isNews;
   }
 
-  /** Removes the messages that another member may get, which excludes QoS 2 (MQTT-4.8.2-4). */
+  /**
+   * Removes and returns the messages that may be reassigned to another member, which excludes QoS 2 messages
+   * (MQTT-4.8.2-4).
+   */
   takeReturnable(): HeldItem[] {
     const items = [...this.#sent.values()].filter(({ qos }) => qos === 1);
     for (const { position } of items) this.#sent.delete(position);
     return items;
   }
 
-  /** Removes the messages that no connection has sent: `begun` has those of the present one, and `again` marks those of earlier ones. */
+  /**
+   * Removes and returns the assigned messages that were never sent. `begun` lists the positions sent on the
+   * current connection, and the `again` flag marks those from earlier connections.
+   */
   takeUnsent(begun: readonly number[]): HeldItem[] {
     const isBegun = new Set(begun);
     const items = [...this.#sent.values()].filter(({ position, again }) => !again && !isBegun.has(position));
@@ -90,7 +108,9 @@ export class SharedMember implements HoldingMembership {
     return items;
   }
 
-  /** The lowest position that it holds; Infinity for none. */
+  /**
+   * Returns the lowest stream position of the member's unacknowledged messages, or `Infinity` if it has none.
+   */
   lowest(): number {
     let lowest = Number.POSITIVE_INFINITY;
     for (const { position } of this.items()) lowest = Math.min(lowest, position);
@@ -104,16 +124,19 @@ export class SharedMember implements HoldingMembership {
 }
 
 /**
- * Round robin over the members that can take a message, by session number. The next turn depends only on the members and `last`,
- * so a restarted node picks the same member as its peers.
+ * Round robin over the members that can take a message, by session number. The next turn depends only on the
+ * members and `last`, so a restarted node picks the same member as its peers.
  */
 export class SharedRing {
-  /** Session that had its turn last; 0 for none. */
+  /** The number of the session that was chosen last, or 0 if none has been. */
   last = 0;
   readonly #members: SharedMember[] = [];
-  /** Members in the ring with a granted QoS above 0. */
+  /** The number of available members whose granted QoS is above 0. */
   #acknowledging = 0;
-  /** Members whose window is full. They still take messages of QoS 0, which no window counts (MQTT 5.0, 4.9). */
+  /**
+   * The members whose flow control window is full. They can still receive QoS 0 messages, which flow control
+   * does not count (MQTT 5.0, 4.9).
+   */
   readonly #busy: SharedMember[] = [];
 
   set(member: SharedMember, place: "in" | "busy" | "out"): void {
@@ -128,7 +151,9 @@ export class SharedRing {
     return member;
   }
 
-  /** The next member in turn; with `acknowledges`, the next with a QoS above 0. */
+  /**
+   * Returns the next member in the round robin. If `acknowledges` is true, members with QoS 0 are skipped.
+   */
   next(acknowledges: boolean): SharedMember | undefined {
     const members = this.#members;
     if (acknowledges && this.#acknowledging === 0) return undefined;
@@ -146,7 +171,7 @@ export class SharedRing {
   }
 }
 
-/** Adds or removes the member; returns the change of the list's length. */
+/** Adds a member to a sorted list or removes it, and returns the change in the list's length. */
 function setIn(members: SharedMember[], member: SharedMember, isIn: boolean): number {
   const at = firstAfter(members, member.session.number - 1);
   if ((members[at] === member) === isIn) return 0;
@@ -155,7 +180,7 @@ function setIn(members: SharedMember[], member: SharedMember, isIn: boolean): nu
   return isIn ? 1 : -1;
 }
 
-/** Index of the first member whose number is greater. */
+/** Returns the index of the first member whose session number is greater than `number`. */
 function firstAfter(members: readonly SharedMember[], number: number): number {
   return firstIndex(members, (member) => member.session.number > number);
 }

@@ -1,11 +1,13 @@
 /**
- * Shares as records: their held and waiting messages. The memberships are in the records of the sessions.
+ * Encodes and decodes the state records of shared subscriptions, with their assigned and waiting messages.
+ * Memberships are stored in the session records.
  *
  *     g/<share>               share filter lastGiven nextChunk
  *     g/<share>/m/<session>   [window] count (flags asOf behind topicId)...
  *     g/<share>/q/<chunk>     count (flags positionStep topicId [holder])...
  *
- * A member has a record while it holds messages or has a window. Only the record with a window has version 6, and may have no items.
+ * A member has a record while it has unacknowledged messages or a flow control window. Only a record with a
+ * window has version 6, and only such a record may list no messages.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -23,11 +25,14 @@ export const SHARE_PREFIX = "g/";
 
 const SHARE_KEY_LENGTH = recordKey("g", 0).length;
 
-/** A parsed key: of the share itself, of a member, or of a chunk of the backlog. */
+/**
+ * A parsed record key, which identifies a shared subscription itself, one of its members, or a chunk of its
+ * backlog.
+ */
 export interface ShareKey {
   readonly share: number;
   readonly part: "share" | "member" | "chunk";
-  /** Number of the session or of the chunk; 0 for the share itself. */
+  /** The number of the member's session or of the chunk, or 0 for the shared subscription's own record. */
   readonly number: number;
 }
 
@@ -39,7 +44,10 @@ export function chunkKey(share: number, chunk: number): string {
   return `${recordKey("g", share)}/${recordKey("q", chunk)}`;
 }
 
-/** Throws `FatalError` `store_corrupt` for a key that none of these functions made. */
+/**
+ * Parses the key of a shared subscription record. Throws `FatalError` `store_corrupt` if the key is
+ * malformed.
+ */
 export function parseShareKey(key: string): ShareKey {
   const share = numberOf("g", key.slice(0, SHARE_KEY_LENGTH));
   if (key.length === SHARE_KEY_LENGTH) return { share, part: "share", number: 0 };
@@ -51,7 +59,7 @@ export function parseShareKey(key: string): ShareKey {
 export interface ShareRecord {
   readonly share: string;
   readonly filter: string;
-  /** Session that was given a message last; 0 for none. */
+  /** The number of the session that was last assigned a message, or 0 if none has been. */
   readonly lastGiven: number;
   readonly nextChunk: number;
 }
@@ -76,7 +84,9 @@ export function decodeShare(value: Uint8Array): ShareRecord {
   return record;
 }
 
-/** An assigned message whose delivery is not complete. `messageQos` is needed if it returns to the backlog. */
+/**
+ * An assigned message whose delivery is not complete. `messageQos` is needed if it returns to the backlog.
+ */
 export interface HeldItem extends SharedItem {
   readonly qos: 1 | 2;
   readonly messageQos: 1 | 2;
@@ -89,10 +99,10 @@ const AGAIN = 8;
 const HELD_BITS = 0x0f;
 const HOLDER = 4;
 const WAITING_BITS = MESSAGE_QOS_2 | HOLDER;
-/** The shortest item of either kind. */
+/** The minimum encoded size of an assigned or waiting message, used to validate counts during decoding. */
 const ITEM_BYTES_MIN = 3;
 
-/** The window of a member that may hold as many messages as any member may. */
+/** The flow control window of a member to which only the general per-member limit applies. */
 export const NO_WINDOW = Number.POSITIVE_INFINITY;
 
 export interface MemberRecord {

@@ -1,8 +1,11 @@
 /**
- * Turns the log's time into dates. The log's time never jumps while the cluster runs, so that durations keep their length. A correction
- * of the clocks changes only the offset between the two, from its entry on. Since behaviour 8.
+ * Converts between log time and wall-clock dates. Log time never jumps while the cluster runs, so that
+ * durations keep their length. A clock correction changes only the offset between the two, starting at its
+ * log entry. Added in cluster version 8. The state record is:
  *
- *     y   count (fromMs idleMs offset)...     an offset is its size, and 1 if it is negative or else 0
+ *     y   count (fromMs idleMs offset)...
+ *
+ * An offset is stored as its absolute value, followed by 1 if it is negative and otherwise 0.
  */
 import { lowerBound } from "../../../common/search.js";
 import type { ByteReader } from "../../base/codec/byte-reader.js";
@@ -10,21 +13,21 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { openRecord, type StateRecord } from "../records/records.js";
 
-/** A stretch of the log in which the dates did not jump. */
+/** A span of log time during which the wall-clock date did not jump. */
 interface Era {
   readonly fromMs: number;
-  /** The downtime before it, over which the log's time has stepped. */
+  /** The length of the downtime directly before this era, which log time skipped over. */
   readonly idleMs: number;
-  /** The date by the clocks of those days, minus the log's time. */
+  /** The wall-clock date minus log time, according to the clocks during this era. */
   readonly offsetMs: number;
 }
 
-/** An era with the dates that it has today. */
+/** An `Era` whose dates have been adjusted for all later clock corrections. */
 interface Placed {
   readonly fromMs: number;
   readonly runMs: number;
   offsetMs: number;
-  /** The date at which the next era begins. */
+  /** The upper bound on this era's dates, which is the date at which the next era begins. */
   latestMs: number;
 }
 
@@ -36,15 +39,29 @@ export type Dates = Pick<Calendar, "dateOf">;
 
 const KEY = "y";
 const RECORD_VERSION = 8;
-/** A running leader writes an entry every minute. */
+/**
+ * The shortest gap between log entries that counts as downtime. A running leader writes an entry every
+ * minute.
+ */
 const IDLE_MS_MIN = 120_000;
-/** Enough for a computer without a battery clock that is switched off every night for ten years. */
+/**
+ * The maximum number of stored eras (spans between restarts or clock corrections). It is enough for a
+ * computer without a battery-backed clock that is switched off every night for ten years.
+ */
 const ERAS_MAX = 4_096;
-/** The next correction may have to take back one of the newest jumps. */
+/**
+ * The number of most recent eras that are never merged away, because the next clock correction may have to
+ * undo one of their jumps.
+ */
 const ERAS_KEPT = 16;
-/** Two corrections that cancel each other are measured with this much error. */
+/**
+ * The measurement error that is tolerated when deciding whether two clock corrections cancel each other out.
+ */
 const CLOCKS_AGREE_MS = 2_000;
-/** A jump forward by this share of a jump back undoes it. It falls short if the clock was fast before, or is set roughly. */
+/**
+ * The fraction of a backward clock jump that a later forward jump must reach to count as undoing it. The
+ * forward jump is smaller if the clock was fast before, or is set only roughly.
+ */
 export const PUT_RIGHT_SHARE = 0.9;
 const FIRST: Era = { fromMs: 0, idleMs: 0, offsetMs: 0 };
 
@@ -55,24 +72,27 @@ export function dateIn(placed: Calendar["placed"], timeMs: number): number {
 }
 
 export class Calendar {
-  /** The date minus the log's time, now. */
+  /** The current wall-clock date minus log time. */
   offsetMs = 0;
   #eras: Era[] = [FIRST];
-  /** Empty while the dates have never been corrected. */
+  /** The eras with their corrected dates. The list is empty if the clock has never been corrected. */
   #placed: readonly Placed[] = [];
   #isChanged = false;
 
-  /** Never smaller for a later time, so the dates of messages follow the order of the stream. */
+  /**
+   * Converts a log time to a wall-clock date. The conversion is monotonic, so message dates follow stream
+   * order.
+   */
   dateOf(timeMs: number): number {
     return dateIn(this.#placed, timeMs);
   }
 
-  /** Plain values, from which `dateIn` gives dates in another thread. */
+  /** The conversion table as plain data, which another thread can pass to `dateIn`. */
   get placed(): readonly Readonly<Placed>[] {
     return this.#placed;
   }
 
-  /** The first time of the log that has this date or a later one. */
+  /** Returns the earliest log time whose wall-clock date is at or after `dateMs`. */
   logTimeOf(dateMs: number): number {
     const placed = this.#placed;
     const at = lowerBound(placed.length, (i) => (placed[i]?.latestMs ?? 0) >= dateMs);
@@ -83,14 +103,18 @@ export class Calendar {
   }
 
   /**
-   * The log's time before which messages are older than `ageMs`, by that time and by their dates. A clock that is set ahead makes only
-   * the dates too old, and one that was ahead at a start only the log's time.
+   * Returns the log time before which messages are older than `ageMs`, both in log time and by date. Both are
+   * required because a clock that is set forward ages only the dates, and a clock that was ahead at startup
+   * ages only log time.
    */
   cutoffOf(nowMs: number, ageMs: number): number {
     return Math.min(nowMs - ageMs, this.logTimeOf(this.dateOf(nowMs) - ageMs));
   }
 
-  /** By how much the last correction set the dates back, while they have not got to where they were before it; else 0. */
+  /**
+   * Returns how far the last clock correction set the date back, or 0 once the date has caught up with its
+   * value before the correction.
+   */
   setBackMs(nowMs: number): number {
     const at = this.#eras.findLastIndex(({ offsetMs }) => offsetMs !== this.offsetMs);
     const before = this.#eras[at];
@@ -100,7 +124,10 @@ export class Calendar {
     return nowMs - era.fromMs < backMs ? backMs : 0;
   }
 
-  /** For how long the cluster has been down since that time of the log. Short stops are not known. */
+  /**
+   * Returns the cluster's total downtime since log time `sinceMs`. Outages shorter than `IDLE_MS_MIN` are not
+   * recorded.
+   */
   downtimeSince(sinceMs: number): number {
     const later = this.#eras.slice(
       lowerBound(this.#eras.length, (i) => (this.#eras[i]?.fromMs ?? 0) > sinceMs),
@@ -108,7 +135,10 @@ export class Calendar {
     return later.reduce((sum, { idleMs }) => sum + (idleMs >= IDLE_MS_MIN ? idleMs : 0), 0);
   }
 
-  /** The log's time moves on. The first call begins an era, so that a clock which was wrong from the start can be taken back too. */
+  /**
+   * Records an advance of log time, and starts a new era after downtime. The first call also starts one, so
+   * that the dates from a clock that was wrong from the beginning can be corrected too.
+   */
   advance(fromMs: number, toMs: number): void {
     const idleMs = toMs - fromMs;
     if (idleMs >= IDLE_MS_MIN || this.#eras.length === 1)
@@ -137,7 +167,7 @@ export class Calendar {
     out.put(KEY);
   }
 
-  /** See `Loader.take`. */
+  /** Loads the calendar's record, or returns false for any other record. See `Loader.take`. */
   take({ key, value }: StateRecord): boolean {
     if (key !== KEY) return false;
     const reader = openRecord(value, RECORD_VERSION);
@@ -176,8 +206,9 @@ export function readOffset(reader: ByteReader): number {
 }
 
 /**
- * An era keeps its dates unless they overlap those of a later one. The present clock is believed, so each call begins anew from the
- * dates as they were given, and a wrong clock moves the past only for as long as it is wrong.
+ * Computes non-overlapping dates for all eras. An era keeps its dates unless they overlap those of a later
+ * era, because the current clock is trusted. Each call starts from the originally recorded dates, so a wrong
+ * clock shifts history only while it is wrong.
  */
 function place(eras: readonly Era[]): Placed[] {
   const placed = eras.map(({ fromMs, offsetMs }, at) => {
@@ -188,14 +219,15 @@ function place(eras: readonly Era[]): Placed[] {
   const newestFirst = placed.toReversed();
   newestFirst.reduce((next, era, at) => {
     let overlapMs = endOf(era) - startOf(next);
-    // A clock may have been put right in several steps.
+    // Repeat until no overlap is left, because a clock may have been corrected in several steps.
     while (overlapMs > 0) {
       const behind = erasBehind(newestFirst, at, overlapMs);
       if (behind === null) break;
       for (const later of behind.eras) later.offsetMs += behind.byMs;
       overlapMs -= behind.byMs;
     }
-    // An era that only ends too late had a clock that drifted, and keeps its earlier dates.
+    // Shift the era back only if all of it overlaps. If only its end does, its clock merely drifted, and its
+    // earlier dates stay.
     if (overlapMs > era.runMs) era.offsetMs -= overlapMs;
     return era;
   });
@@ -207,8 +239,9 @@ function place(eras: readonly Era[]): Placed[] {
 }
 
 /**
- * The eras that followed the one `at` with a clock that was behind: a later jump forward leaves room for them, and they ran for less
- * time than the earlier eras whose dates they overlap.
+ * Finds the eras after the one at index `at` whose clock was behind, and how far to shift them forward. A
+ * later forward jump must leave a gap for them, and they must have run for less time than the earlier eras
+ * whose dates they overlap. Returns `null` if there are none.
  */
 function erasBehind(
   newestFirst: readonly Placed[],
@@ -218,7 +251,8 @@ function erasBehind(
   const eras = [] as Placed[];
   const [first] = newestFirst.slice(at - 1, at);
   let leftMs = 0;
-  // An era in between may have been behind too, and so overlap nothing.
+  // Sum the overlap over all earlier eras. One in between may also have had a clock that was behind, and so
+  // overlap nothing.
   for (const era of newestFirst.slice(at))
     leftMs += Math.max(0, Math.min(era.runMs, endOf(era) - startOf(first ?? era)));
   for (let later = at - 1; ; later -= 1) {
@@ -241,7 +275,7 @@ function endOf(era: Placed): number {
   return startOf(era) + era.runMs;
 }
 
-/** The index of the era whose dates change least if the one before it takes over. */
+/** Returns the index of the era whose dates would change least if it were merged into the previous era. */
 function leastMissed(eras: readonly Era[]): number {
   const harms = eras.slice(1, -ERAS_KEPT).map(({ fromMs, offsetMs }, before) => {
     const lengthMs = (eras[before + 2]?.fromMs ?? 0) - fromMs;

@@ -1,5 +1,5 @@
 /**
- * The bytes of the commands about the stream, after their code.
+ * The binary encoding of the commands that affect the whole stream. These fields follow the command code:
  *
  *     genesis   streamTag [renews] [through]
  *     tick
@@ -17,7 +17,7 @@ import type {
   TickCommand,
 } from "./commands.js";
 
-/** Flags of a genesis: these fields follow. */
+/** The flag bits that indicate which optional fields of a `genesis` command are present. */
 const RENEWS = 0x08;
 const THROUGH = 0x10;
 

@@ -1,40 +1,64 @@
-/** The commands about the stream as a whole: its identity, its time and its behaviour. */
+/** Defines the commands that affect the whole message stream: its tag, its time and the cluster version. */
 
-/** Gives the stream its identity. A later genesis has an effect only if it `renews` the current tag. */
+/**
+ * Sets the tag that identifies the message stream in event ids. Once a tag is set, the command has an effect
+ * only if `renews` names that tag.
+ */
 export interface GenesisCommand {
   readonly kind: "genesis";
-  /** Four characters of [a-z0-9], part of every event id. */
+  /** The new stream tag: four characters from [a-z0-9] that become part of every event id. */
   readonly streamTag: string;
-  /** The tag to replace when a node resumes from an older copy of its directory; no effect unless it is the current tag. */
+  /**
+   * The tag to replace when a node starts from an older copy of its data directory. The command has no effect
+   * unless this is the current tag.
+   */
   readonly renews?: string;
-  /** The copy's newest position. A message that has become due since the start must get the new tag. Since behaviour 7. */
+  /**
+   * The newest stream position in the restored copy, at which the old tag ends. Messages that became due
+   * after startup must get the new tag. Added in cluster version 7.
+   */
   readonly through?: number;
 }
 
-/** Only advances the log's time, so that due wills, delayed publishes and expiries happen. */
+/**
+ * A command that only advances log time, so that due will messages, delayed publishes and expiries are
+ * processed.
+ */
 export interface TickCommand {
   readonly kind: "tick";
 }
 
-/** From here on the group has this behaviour (behaviour.ts). No node may propose it before every member knows it. */
+/**
+ * Raises the cluster version (see behaviour.ts). It may be proposed only when every member supports the new
+ * version.
+ */
 export interface AdoptBehaviourCommand {
   readonly kind: "adopt-behaviour";
   readonly behaviour: number;
 }
 
-/** The clocks of a majority were set. From here on, the date is the log's time plus this offset. Since behaviour 8. */
+/**
+ * Records that the clocks of a majority of members were changed. From this entry on, the date is log time
+ * plus `offsetMs`. Added in cluster version 8.
+ */
 export interface CorrectDatesCommand {
   readonly kind: "correct-dates";
   readonly offsetMs: number;
 }
 
-/** Counts downtime that the clocks did not show at the cluster's start, once for each stop. Since behaviour 9. */
+/**
+ * Accounts for downtime that the clocks did not show when the cluster started. It takes effect once per
+ * outage. Added in cluster version 9.
+ */
 export interface CountDowntimeCommand {
   readonly kind: "count-downtime";
-  /** The time of the last entry before the stop. All later entries have a later time. */
+  /** The log time of the last entry before the outage. All later entries have a later time. */
   readonly stoppedMs: number;
   readonly lengthMs: number;
-  /** Delayed publishes with a lower number were made before the stop. */
+  /**
+   * The id of the first delayed publish created after the outage. Those with a lower id were created before
+   * it.
+   */
   readonly nextDelay: number;
 }
 

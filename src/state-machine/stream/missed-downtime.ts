@@ -1,7 +1,8 @@
 /**
- * The downtime that the log's time has missed, because the cluster started with clocks that had stood still.
- * The time cannot jump afterwards without cutting new durations short, so older durations are shortened
- * instead. Stored messages are not rewritten: readers get their expiry through `current`. Since behaviour 9.
+ * Tracks downtime that is missing from log time because the cluster restarted with clocks that had stopped.
+ * Log time cannot jump afterwards without cutting new durations short, so older durations are shortened
+ * instead. Stored messages are not rewritten; readers get their adjusted expiry from `current`. Added in
+ * cluster version 9. The state record is:
  *
  *     downtime   count (stoppedMs lengthMs)...
  */
@@ -15,25 +16,37 @@ type Stop = Pick<CountDowntimeCommand, "stoppedMs" | "lengthMs">;
 
 const KEY = "downtime";
 const RECORD_VERSION = 9;
-/** Enough for a computer that is switched off every night for ten years. The oldest stop is dropped first. */
+/**
+ * The maximum number of recorded outages, beyond which the oldest is dropped. It is enough for a computer
+ * that is switched off every night for ten years.
+ */
 const STOPS_MAX = 4_096;
 
-/** Returns the new end of a duration that began before the stop. An end of 0, which means never, stays. */
+/**
+ * Returns the end time of a duration that began before an outage, moved earlier by the outage's length. An
+ * end of 0 means never, and is unchanged.
+ */
 export function shortened(endMs: number, { stoppedMs, lengthMs }: Stop): number {
   return Math.min(endMs, Math.max(stoppedMs + 1, endMs - lengthMs));
 }
 
 export class MissedDowntime {
-  /** Oldest first. */
+  /** The outages that are missing from log time, oldest first. */
   #stops: readonly Stop[] = [];
   #isChanged = false;
 
-  /** The time of the latest stop; 0 for none. A cache of messages is out of date when this changes. */
+  /**
+   * The log time of the most recent recorded outage, or 0 if there is none. When it changes, the expiry times
+   * of cached messages are out of date.
+   */
   get lastStopMs(): number {
     return this.#stops.at(-1)?.stoppedMs ?? 0;
   }
 
-  /** Returns messages from the store with their current expiry. It must be applied to each only once. */
+  /**
+   * Returns stored messages with their expiry adjusted for missed downtime. A message must not be adjusted
+   * twice.
+   */
   current(messages: readonly StoredMessage[]): readonly StoredMessage[] {
     if (this.#stops.length === 0) return messages;
     return messages.map((message) => {
@@ -64,7 +77,7 @@ export class MissedDowntime {
     out.put(KEY);
   }
 
-  /** See `Loader.take`. */
+  /** Loads the downtime record, or returns false for any other record. See `Loader.take`. */
   take({ key, value }: StateRecord): boolean {
     if (key !== KEY) return false;
     const reader = openRecord(value, RECORD_VERSION);

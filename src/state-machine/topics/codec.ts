@@ -1,13 +1,14 @@
 /**
- * The bytes of the commands about topics, after their code.
+ * The binary encoding of the topic commands. These fields follow the command code:
  *
  *     publish   [topic] [key digest] [publisher [epoch packetId]] [count] message...   (message-codec.ts)
- *               a topic left out is the one of the publish before; the number of the publisher is doubled, odd when an epoch follows;
- *               a packetId of 0 means no receipt
  *     create    topic [ageMs] [bytes]
  *     update    topic [ageMs] [bytes]
  *     delete    topic
  *     end       count (topicId newestPosition)...
+ *
+ * A publish omits its topic if the previous publish has the same one. `publisher` is the session number times
+ * 2, plus 1 if an epoch follows. A `packetId` of 0 means that `receipt` is `null`.
  */
 
 import type { ByteReader } from "../../base/codec/byte-reader.js";
@@ -25,30 +26,35 @@ import type {
 } from "./commands.js";
 import { decodeMessage, encodeMessage } from "./message-codec.js";
 
-/** Flags of a publish. */
+/** The flag bits of an encoded `publish` command. */
 const PUBLISH_SAME_TOPIC = 0x08;
 const PUBLISH_AUTO_CREATE = 0x10;
 const PUBLISH_IDEMPOTENT = 0x20;
-/** A count and several messages follow; without the flag there is one message and no count. */
+/**
+ * The flag for a publish with a count and several messages. Without it, there is one message and no count.
+ */
 const PUBLISH_SEVERAL = 0x40;
-/** The publisher has a number, or a receipt. */
+/** The flag for a publish that has a `publisher` or a QoS 2 `receipt`. */
 const PUBLISH_SESSION = 0x80;
 const PUBLISH_BITS = 0xf8;
 
-/** Flags of a create. */
+/** The flag bits of an encoded `create-topic` command. */
 const CREATE_IF_MISSING = 0x08;
 const CREATE_AGE = 0x10;
 const CREATE_BYTES = 0x20;
 const CREATE_BITS = 0x38;
 
-/** Flags of an update: a field is set, or goes back to the default. */
+/**
+ * The flag bits of an encoded `update-topic` command. Each retention field can be set, or reset to its
+ * default.
+ */
 const UPDATE_AGE = 0x08;
 const UPDATE_AGE_DEFAULT = 0x10;
 const UPDATE_BYTES = 0x20;
 const UPDATE_BYTES_DEFAULT = 0x40;
 const UPDATE_BITS = 0x78;
 
-/** The shortest message has two bytes: this bounds the count. */
+/** The minimum encoded size of a message, used to validate the message count during decoding. */
 const MESSAGE_BYTES_MIN = 2;
 
 export const PUBLISH_CODEC: CommandCodec<PublishCommand> = {

@@ -1,49 +1,61 @@
-/** The commands about topics and their messages. */
+/** Defines the commands that publish messages and manage topics. */
 
-/** A message as its publisher gives it. Times are milliseconds since 1970. */
+/** A message as submitted by its publisher. Times are in milliseconds since 1970. */
 export interface OutgoingMessage {
-  /** The payload, byte for byte. */
+  /** The payload bytes, exactly as published. */
   readonly payload: Uint8Array;
-  /** Media type, "" when the publisher gave none. */
+  /** The payload's media type, or "" if the publisher gave none. */
   readonly contentType: string;
-  /** QoS that subscribers see at most. */
+  /** The QoS of the publish, which is the highest QoS at which subscribers receive the message. */
   readonly qos: 0 | 1 | 2;
-  /** Becomes the topic's retained message; an empty payload deletes it (MQTT 3.1.1, 3.3.1.3). */
+  /**
+   * Whether the message becomes the topic's retained message. With an empty payload, it deletes the retained
+   * message (MQTT 3.1.1, 3.3.1.3).
+   */
   readonly retain: boolean;
-  /** Not delivered at or after this time; 0 for never. */
+  /** The time from which the message is no longer delivered, or 0 if it never expires. */
   readonly expiresAtMs: number;
   /**
-   * The MQTT 5 properties that travel with a message, as they stand in a packet (MQTT 5.0, 2.2.2) without their length: payload format
-   * indicator, response topic, correlation data, user properties in their order. Content type and expiry have fields of their own. Empty for none.
+   * The message's MQTT 5 properties in wire format, without the length prefix (MQTT 5.0, 2.2.2). They may
+   * include the Payload Format Indicator, Response Topic, Correlation Data and User Properties in their
+   * original order, or be empty. Content type and expiry have their own fields.
    */
   readonly properties: Uint8Array;
 }
 
 export const NO_PROPERTIES: Uint8Array = new Uint8Array(0);
 
-/** How long a topic keeps its messages; a missing field means the node's default. 0 bytes or ms is not allowed. */
+/** A topic's retention limits. An omitted field means the node's default, and 0 is not allowed. */
 export interface Retention {
   readonly ageMs?: number | undefined;
   readonly bytes?: number | undefined;
 }
 
-/** Appends messages to a topic, all of them or none. */
+/** Atomically appends messages to a topic. */
 export interface PublishCommand {
   readonly kind: "publish";
   readonly topic: string;
-  /** At least one. */
+  /** The messages to append. There must be at least one. */
   readonly messages: readonly OutgoingMessage[];
-  /** Whether a missing topic is made. */
+  /** Whether to create the topic if it does not exist. */
   readonly autoCreate: boolean;
-  /** With a key, a repeat of the same request gives the first answer. `digest` is a hash of the request (hex). */
+  /**
+   * The idempotency key, with which a repeated request returns the original result. `digest` is a hexadecimal
+   * hash of the request.
+   */
   readonly idempotency: { readonly key: string; readonly digest: string } | null;
   /** Number of the session that publishes, for No Local (MQTT 5.0, 3.8.3.1); 0 without a session. */
   readonly publisher: number;
-  /** Of the connection that publishes, so that it cannot overtake a later one. Only an envelope with a deadline carries it. */
+  /**
+   * The publishing connection's number within its session, which keeps a delayed publish from overtaking
+   * those of a later connection. It is encoded only in a batch with a deadline.
+   */
   readonly epoch?: number | undefined;
   /**
-   * QoS 2 of a kept session: appended unless the session has this packet identifier already, which is then remembered until
-   * `release` (MQTT 5.0, 4.3.3, method B). Refused (`session_displaced`) when `epoch` is not the session's present one. `null` for all else.
+   * Identifies a QoS 2 publish from a persistent session, and is otherwise `null`. The message is appended
+   * only if the packet identifier is not in use, and the identifier is then stored until a `release` command
+   * (MQTT 5.0, 4.3.3, method B). The publish fails with `session_displaced` if `epoch` is not the session's
+   * current one.
    */
   readonly receipt: { readonly epoch: number; readonly packetId: number } | null;
 }
@@ -52,11 +64,14 @@ export interface CreateTopicCommand {
   readonly kind: "create-topic";
   readonly topic: string;
   readonly retention: Retention;
-  /** True: an existing topic is fine and stays as it is. Nodes of the first release say it for a subscription. */
+  /**
+   * Whether to succeed without changes if the topic already exists. Nodes of the first release set it when a
+   * subscription creates a topic.
+   */
   readonly ifMissing: boolean;
 }
 
-/** Replaces the given retention fields; `null` goes back to the node's default. */
+/** Changes the given retention limits of a topic. `null` resets a limit to the node's default. */
 export interface UpdateTopicCommand {
   readonly kind: "update-topic";
   readonly topic: string;
@@ -69,19 +84,23 @@ export interface UpdateTopicCommand {
 export interface DeleteTopicCommand {
   readonly kind: "delete-topic";
   /**
-   * If no such topic exists, the command fails, but still erases the dead letters that came from an ended topic of
-   * this name. A prefix followed by `ANY_SUFFIX` does that for all names with the prefix.
+   * The name of the topic to delete. If it does not exist, the command fails, but still erases the dead
+   * letters from an earlier topic of this name that was removed when empty. A prefix followed by `ANY_SUFFIX`
+   * does that for all names with the prefix.
    */
   readonly topic: string;
 }
 
-/** A topic that a publish made, and the position of its newest message. */
+/** An auto-created topic with no stored messages left, and the position of the last message that it had. */
 export interface EmptyTopic {
   readonly id: number;
   readonly newestPosition: number;
 }
 
-/** Ends topics whose messages are all gone, unless a topic has other state left or has got a message since. */
+/**
+ * Removes topics that have no stored messages left. A topic stays if it has other state or has received a
+ * message in the meantime.
+ */
 export interface EndTopicsCommand {
   readonly kind: "end-topics";
   readonly topics: readonly EmptyTopic[];

@@ -1,6 +1,7 @@
 /**
- * A hash and the last position of each ended topic whose name is forgotten, since behaviour 7. A reader that waits for the end of a
- * missing topic can be told by them whether its messages are gone or still to come.
+ * Keeps a hash and the last position of each removed empty topic after `PastTopics` has dropped its name. A
+ * reader that waits for the last message of a nonexistent topic can thus learn whether the messages are gone
+ * or yet to come. Added in cluster version 7. The state records are:
  *
  *     f/<bucket>   (hash position)...   in 4 and 6 bytes, the oldest first
  */
@@ -10,7 +11,10 @@ import { hashText } from "../hash.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { numberOf, openRecord, RECORD_VERSION, recordKey, type StateRecord } from "../records/records.js";
 
-/** They hold about the latest million names in 10 MiB. A new name is mistaken for one of them once in 16 million times. */
+/**
+ * The number of hash buckets. Together they hold about the last million topic names in 10 MiB, with a false
+ * positive rate of 1 in 16 million.
+ */
 const BUCKETS = 4_096;
 const NAMES_PER_BUCKET_MAX = 256;
 const HASH_BYTES = 4;
@@ -24,7 +28,7 @@ function placeOf(name: string): { readonly number: number; readonly hash: number
 }
 
 export class ForgottenNames {
-  /** See footprint.ts. */
+  /** The total size of the buckets, which are allocated outside the V8 heap. See footprint.ts. */
   outsideBytes = 0;
   readonly #buckets = new Map<number, Buffer>();
   readonly #changed = new Set<number>();
@@ -33,7 +37,7 @@ export class ForgottenNames {
     return this.outsideBytes + COSTS.buffer * this.#buckets.size;
   }
 
-  /** 0 for a name that is not among them. */
+  /** Returns the position of a removed topic's last message, or 0 if the name's hash is unknown. */
   positionOf(name: string): number {
     const { number, hash } = placeOf(name);
     const bucket = this.#buckets.get(number) ?? EMPTY;

@@ -1,3 +1,8 @@
+/**
+ * Stores each idempotency key with its original result, so that a repeated request returns that result
+ * without being applied again. Keys expire by log time. A full table evicts the oldest key of the user with
+ * the most keys, identically on every node.
+ */
 import type { Published } from "../effects.js";
 import { COSTS, keyCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
@@ -6,10 +11,16 @@ import { KeyEntry, KeyList, nameOf } from "./key-lists.js";
 import { KeyQueues } from "./key-queues.js";
 import { encodeIdempotency, type IdempotencyRecord, idempotencyRecordKey } from "./topic-records.js";
 
-/** Bounds the pause after a long silence; further keys expire with later envelopes. */
+/**
+ * The maximum number of idempotency keys that expire per log entry, which bounds the work after a long idle
+ * period. The rest expire with later entries.
+ */
 const EXPIRED_PER_ENVELOPE_MAX = 512;
 
-/** Holds the keys of delayed publishes and transactions, whose topics need not exist yet. Each is led by its topic's name, if it has one. */
+/**
+ * The placeholder topic id for the idempotency keys of delayed publishes and transactions, whose topics need
+ * not exist yet. Such a key is prefixed with its topic's name, if it has one.
+ */
 export const NO_TOPIC_ID = 0;
 
 type Answer = Omit<IdempotencyRecord, "topicId" | "key" | "digest" | "user" | "places"> &
@@ -27,9 +38,9 @@ export class IdempotencyTable {
   readonly #byTopic = new Map<number, KeyList>();
   readonly #queues = new KeyQueues();
   #keyBytes = 0;
-  /** This entry and all newer ones are in no checkpoint yet. */
+  /** The oldest entry that no checkpoint has written yet. All newer entries are unwritten too. */
   #unwritten: KeyEntry | undefined;
-  /** The record keys of entries that are in a checkpoint and are gone since. */
+  /** The record keys of removed entries, which the next checkpoint must delete. */
   readonly #forgotten: string[] = [];
 
   constructor(keysMax: number, ageMs: number, holdings: Holdings, groupsRecords: () => boolean) {
@@ -43,23 +54,23 @@ export class IdempotencyTable {
     return this.#all.size;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of all idempotency keys, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#keyBytes + COSTS.keysOfTopic * this.#byTopic.size + COSTS.keysOfUser * this.#queues.users;
   }
 
-  /** Whether a new key takes the place of an old one. */
+  /** Whether the table is full, so that adding a key evicts an old one. */
   get isFull(): boolean {
     return this.size >= this.#keysMax;
   }
 
-  /** The entry of a key, if it is not past its age at `nowMs`. */
+  /** Returns the stored result for an idempotency key, unless the key has expired at `nowMs`. */
   find(topicId: number, key: string, nowMs: number): IdempotencyRecord | undefined {
     const entry = this.#byName.get(nameOf(topicId, key));
     return entry !== undefined && entry.timestampMs + this.#ageMs > nowMs ? entry : undefined;
   }
 
-  /** Remembers the answer to a key that `find` did not find. */
+  /** Stores the result for a new idempotency key, evicting an old key if the table is full. */
   remember(topicId: number, key: string, digest: string, answer: Answer, user: string): void {
     const { count, firstPosition, firstOffset, timestampMs } = answer;
     const places = answer.places !== undefined && answer.places.length > 1 ? answer.places.join() : undefined;
@@ -71,7 +82,7 @@ export class IdempotencyTable {
     while (this.size > this.#keysMax) this.#forget(this.#queues.takeSurplus());
   }
 
-  /** Forgets entries past their age at `nowMs`, the oldest first. */
+  /** Removes the keys that have expired at `nowMs`, oldest first. */
   expire(nowMs: number): void {
     for (let i = 0; i < EXPIRED_PER_ENVELOPE_MAX; i += 1) {
       const { oldest } = this.#all;
@@ -89,7 +100,7 @@ export class IdempotencyTable {
     while (ofTopic?.oldest !== undefined) this.#forget(ofTopic.oldest);
   }
 
-  /** About how many records `writeChanges` has to write. */
+  /** The approximate number of records that `writeChanges` has to write. */
   get changedCount(): number {
     return this.#forgotten.length + this.nextNumber - this.#firstUnwritten;
   }
@@ -104,7 +115,10 @@ export class IdempotencyTable {
     for (const entry of this.#byName.values()) writeEntry(out, entry);
   }
 
-  /** Entries must come in the order of their numbers. One that is past its age may still hold the name. */
+  /**
+   * Inserts an entry, replacing any expired entry with the same key. Entries must be added in order of their
+   * numbers.
+   */
   add(entry: KeyEntry): void {
     this.#forget(this.#byName.get(entry.name));
     this.#byName.set(entry.name, entry);

@@ -1,22 +1,28 @@
 /**
- * Idempotency keys in the order of their age: all keys, those of a user, those of a topic. The lists are linked through the keys
- * themselves, so they take the same memory however the keys are spread. Arrays and maps grow as their items are replaced.
+ * Lists of idempotency keys in order of age: all keys, a user's keys and a topic's keys. They are intrusive
+ * linked lists, so they use the same memory however the keys are distributed. Arrays and maps would grow as
+ * their items are replaced.
  */
 import type { IdempotencyRecord } from "./topic-records.js";
 
-/** Joined, because V8 keeps a concatenation as its parts. */
+/**
+ * Returns the map key for a topic's idempotency key. It uses `join` to get a flat string, because V8 stores a
+ * concatenation as its separate parts.
+ */
 export function nameOf(topicId: number, key: string): string {
   return [topicId, key].join("/");
 }
 
 /**
- * All entries have one shape. V8 gives each copy of an object that adds a property a hidden class of its own, 300 bytes. And once a
- * field of a literal has held a large number, such as a due time, it boxes the small ones too, which it does not do in a declared field.
+ * An idempotency key with its stored result and list links. It is a class to save memory. V8 gives each
+ * object copy that adds a property its own hidden class, which costs 300 bytes. Also, once a field of an
+ * object literal has held a large number, such as a due time, V8 boxes small numbers in it too, which it does
+ * not do in a declared field.
  */
 export class KeyEntry implements IdempotencyRecord {
-  /** Entries are numbered as they come, so that the lowest number is the oldest. */
+  /** The entry's sequence number. The oldest entry has the lowest number. */
   readonly number: number;
-  /** Whether its record lies with the others of its user; see `idempotencyRecordKey`. */
+  /** Whether the entry's record is stored next to the other keys of its user. See `idempotencyRecordKey`. */
   readonly isGrouped: boolean;
   readonly name: string;
   readonly topicId: number;
@@ -59,7 +65,10 @@ const LINKS = {
   topic: { older: "olderOfTopic", newer: "newerOfTopic" },
 } as const;
 
-/** An entry can be in one list of each kind. */
+/**
+ * A doubly linked list of idempotency keys, oldest first. An entry can be in one list of each kind (all,
+ * user, topic) at a time.
+ */
 export class KeyList {
   readonly #links: (typeof LINKS)[keyof typeof LINKS];
   oldest: KeyEntry | undefined;

@@ -1,13 +1,16 @@
-/** Each user's idempotency keys in the order of their age, to find the key that a full table forgets. */
+/** Keeps each user's idempotency keys in order of age, to choose the key to evict when the table is full. */
 import { DueTimes } from "../due-times.js";
 import { type KeyEntry, KeyList } from "./key-lists.js";
 
-/** A user's place in the heap, which puts the lowest `dueMs` first, and of equal ones the lowest number. */
+/** A user's entry in the eviction heap, which is ordered by lowest `dueMs` and then by lowest `number`. */
 interface Rank {
   readonly queue: Queue;
-  /** That of the user's oldest key. */
+  /** The sequence number of the user's oldest idempotency key. */
   readonly number: number;
-  /** The negated count of the user's keys; 0 once the rank is outdated. */
+  /**
+   * The heap priority, which is not a time here: the negated count of the user's keys, or 0 once this entry
+   * is stale.
+   */
   dueMs: number;
 }
 
@@ -23,7 +26,7 @@ export class KeyQueues {
     return this.#byUser.size;
   }
 
-  /** The entry's number must be higher than all before. */
+  /** Appends a key to its user's queue. Its number must be higher than all earlier ones. */
   add(entry: KeyEntry): void {
     const queue = this.#byUser.get(entry.user) ?? new Queue("user");
     if (queue.size === 0) this.#byUser.set(entry.user, queue);
@@ -39,7 +42,10 @@ export class KeyQueues {
     this.#rank(queue);
   }
 
-  /** The oldest key of the users with the most keys, which the caller must remove. */
+  /**
+   * Returns the key to evict: the oldest key among the users with the most keys. The caller must then remove
+   * it.
+   */
   takeSurplus(): KeyEntry | undefined {
     return this.#ranks.take(0)?.queue.oldest;
   }

@@ -1,5 +1,5 @@
 /**
- * The bytes of a message within a command:
+ * The binary encoding of a message within a command:
  *
  *     flags [contentType] [expiresAtMs] [properties] payload
  */
@@ -7,7 +7,7 @@ import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { NO_PROPERTIES, type OutgoingMessage } from "./commands.js";
 
-/** Flags of a message; the low two bits are its QoS. */
+/** The flag bits of an encoded message. The two lowest bits hold its QoS. */
 export const MESSAGE_QOS_MASK = 0x03;
 export const MESSAGE_RETAIN = 0x04;
 export const MESSAGE_CONTENT_TYPE = 0x08;

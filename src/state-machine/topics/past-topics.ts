@@ -1,18 +1,26 @@
+/**
+ * Remembers the topics that were removed when empty, so that a re-created topic never reuses an offset and a
+ * resuming reader learns of the gap. Only the most recent are kept by name. Older ones are merged into one
+ * highest offset and position, which bounds the memory.
+ */
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { numberOf, recordKey, type StateRecord } from "../records/records.js";
 import { decodePast, encodePast, type PastTopic } from "./topic-records.js";
 import { TopicTree } from "./topic-tree.js";
 
-/** Ended topics kept by name, about 350 bytes each. The number decides results, so it must be equal on all nodes. */
+/**
+ * The number of removed empty topics that are remembered by name, at about 350 bytes each. It affects
+ * replicated results, so it must be equal on all nodes.
+ */
 export const PAST_TOPICS_MAX = 10_000;
 
-/** Number of the record that stands for all that are forgotten. */
+/** The number of the record that summarizes all removed topics whose names are no longer remembered. */
 const FORGOTTEN = 0;
 const NOTHING: PastTopic = Object.freeze({ name: "", nextOffset: 0, newestPosition: 0 });
 
 export class PastTopics {
-  /** Numbered from 1 in the order in which the topics ended. */
+  /** The remembered topics, numbered from 1 in the order in which they were removed. */
   readonly #byNumber = new Map<number, PastTopic>();
   readonly #numbers = new Map<string, number>();
   readonly #tree = new TopicTree();
@@ -21,23 +29,29 @@ export class PastTopics {
   #bytes = 0;
   readonly #changed = new Set<number>();
 
-  /** See footprint.ts. */
+  /** The estimated memory use of the remembered topics, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#bytes + this.#tree.memoryBytes;
   }
 
-  /** Nothing of the topics that were forgotten is above this position. */
+  /** The highest message position of any removed topic whose name is no longer remembered. */
   get forgottenThrough(): number {
     return this.#forgotten.newestPosition;
   }
 
-  /** The offset that the first message of a new topic gets. */
+  /**
+   * Returns the offset for the first message of a new topic, chosen so that a re-created topic never reuses
+   * an offset.
+   */
   firstOffsetOf(name: string): number {
     const past = this.#byNumber.get(this.#numbers.get(name) ?? FORGOTTEN);
     return Math.max(past?.nextOffset ?? 0, this.#forgotten.nextOffset);
   }
 
-  /** The highest position of a remembered topic that a filter matches; 0 for none. */
+  /**
+   * Returns the highest message position among the remembered topics that match any of the filters, or 0 if
+   * none matches.
+   */
   newestOf(filters: readonly string[]): number {
     if (this.#byNumber.size === 0) return 0;
     const found = new Set<number>();
@@ -47,7 +61,10 @@ export class PastTopics {
     return newest;
   }
 
-  /** Returns the topic whose name is forgotten to make room. */
+  /**
+   * Remembers a removed topic. Returns the oldest topic if that was evicted to stay within the limit, and
+   * otherwise `null`.
+   */
   add({ name, nextOffset, newestPosition }: PastTopic): PastTopic | null {
     const before = this.#numbers.get(name);
     if (before !== undefined) this.#remove(before);
@@ -66,7 +83,7 @@ export class PastTopics {
     for (const number of this.#byNumber.keys()) this.#write(out, number);
   }
 
-  /** Takes the records that `writeChanges` wrote, in the order of their numbers. */
+  /** Loads a record that `writeChanges` wrote. Records must be loaded in order of their numbers. */
   load({ key, value }: StateRecord): void {
     const number = numberOf("e", key);
     if (number === FORGOTTEN) this.#forgotten = decodePast(value);

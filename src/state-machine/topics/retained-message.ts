@@ -1,4 +1,7 @@
-/** The compact form of a retained message. It holds no view: that would keep a whole log entry in memory. */
+/**
+ * A memory-efficient representation of a retained message. It copies its bytes, because a view would keep a
+ * whole log entry in memory.
+ */
 import { ownedCopy, packed, unpacked } from "../../base/codec/owned-copy.js";
 import type { StoredMessage, TopicRef } from "../effects.js";
 import { INLINE_BYTES_MAX, type Sized } from "../footprint.js";
@@ -6,7 +9,9 @@ import { NO_PROPERTIES } from "./commands.js";
 import type { RetainedRecord } from "./topic-records.js";
 
 export class RetainedMessage implements StoredMessage {
-  /** While the state is loaded, the name is filled in once the topics are there. */
+  /**
+   * The message's topic. While the state is being loaded, the name is empty until all topics have been read.
+   */
   topic: TopicRef;
   readonly position: number;
   readonly offset: number;
@@ -16,7 +21,7 @@ export class RetainedMessage implements StoredMessage {
   expiresAtMs: number;
   readonly properties: Uint8Array;
   readonly publisher: number;
-  /** See holdings.ts. */
+  /** The user who is charged for this message. See holdings.ts. */
   readonly user: string;
   readonly #payload: string | Uint8Array;
 
@@ -44,18 +49,18 @@ export class RetainedMessage implements StoredMessage {
     return true;
   }
 
-  /** A small payload is copied at each call. */
+  /** The payload bytes. A small payload is stored as a string, so each access makes a copy. */
   get payload(): Uint8Array {
     return typeof this.#payload === "string" ? unpacked(this.#payload) : this.#payload;
   }
 
-  /** The sizes, without a copy of the payload. */
+  /** The fields that determine the message's memory cost, obtained without copying the payload. */
   get sized(): Sized {
     const { properties, contentType, expiresAtMs } = this;
     return { payload: { byteLength: this.#payload.length }, properties, contentType, expiresAtMs };
   }
 
-  /** The message with its payload as a field, for delivery. */
+  /** Returns the message as a plain object for delivery, with the payload as a field instead of a getter. */
   plain(): StoredMessage {
     const {
       position,

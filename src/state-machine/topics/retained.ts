@@ -1,6 +1,7 @@
 /**
- * The retained message of each topic: the last one in log order (MQTT 3.1.1, 3.3.1.3), until another takes its place or an
- * empty payload deletes it. An expired one is left out of answers, and goes when its room is needed.
+ * Holds each topic's retained message, which is the last one in log order (MQTT 3.1.1, 3.3.1.3). It stays
+ * until another replaces it or an empty payload deletes it. An expired message is hidden from queries, and
+ * deleted when its space is needed.
  */
 
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
@@ -14,22 +15,34 @@ import { RetainedMessage } from "./retained-message.js";
 import { encodeRetained } from "./topic-records.js";
 import { TopicTree } from "./topic-tree.js";
 
-/** A look-up in a trie of filters takes about as long as so many steps in the tree of topics. */
+/** The cost of one lookup in a trie of filters, measured in steps through the topic tree. */
 const STEPS_PER_MATCH = 8;
 
-/** The expiry of a message, which may have been replaced by then. */
+/**
+ * A heap entry for the expiry of a retained message. The message may have been replaced by the time the entry
+ * is due.
+ */
 interface Expiring extends Due {
-  /** The message's position. */
+  /** The stream position of the retained message. */
   readonly number: number;
   readonly topicId: number;
 }
 
-/** When more than one message in this many matches, filtering all in order is cheaper than sorting the matches. */
+/**
+ * If more than one in this many retained messages match a query, scanning all of them in order is cheaper
+ * than sorting the matches.
+ */
 const SORTED_SHARE = 8;
 
-/** No user is at its fair share below this part of a ceiling. */
+/**
+ * The fraction of the limits on retained messages from which expired ones are deleted eagerly. Below it, no
+ * user can have reached its quota.
+ */
 const CROWDED_SHARE = 0.8;
-/** Bounds the pause of one envelope. */
+/**
+ * The maximum number of expired retained messages deleted per log entry, which bounds how long the entry
+ * blocks the event loop.
+ */
 const EXPIRED_PER_ENVELOPE_MAX = 4_096;
 
 export interface RetainedCeiling {
@@ -41,7 +54,10 @@ export class RetainedMessages {
   readonly #ceiling: () => RetainedCeiling;
   readonly #onGone: (message: StoredMessage) => void;
   readonly #holdings: Holdings;
-  /** By topic id. A new message is always inserted last, so iteration is in position order. */
+  /**
+   * The retained messages, keyed by topic id. A new message is always inserted last, so iteration is in
+   * position order.
+   */
   readonly #byTopic = new Map<number, RetainedMessage>();
   /** The topics that have a retained message. */
   readonly #topics = new TopicTree();
@@ -52,7 +68,10 @@ export class RetainedMessages {
   readonly #changed = new Set<number>();
   readonly #watchers = new Set<(message: StoredMessage) => void>();
 
-  /** `ceiling` is a function because it depends on the behaviour. `onGone` is called for each replaced or deleted message. */
+  /**
+   * `ceiling` returns the limits, which depend on the cluster version. `onGone` is called for each replaced
+   * or deleted message.
+   */
   constructor(ceiling: () => RetainedCeiling, onGone: (message: StoredMessage) => void, holdings: Holdings) {
     this.#holdings = holdings;
     this.#ceiling = ceiling;
@@ -63,33 +82,39 @@ export class RetainedMessages {
     return this.#ceiling();
   }
 
-  /** Also true if the message that would have expired was replaced. */
+  /**
+   * Returns whether any retained message may have expired. It is also true if that message has since been
+   * replaced.
+   */
   mayHaveExpired(nowMs: number): boolean {
     const dueMs = this.#expiring.nextMs();
     return dueMs !== 0 && dueMs <= nowMs;
   }
 
-  /** Includes expired messages. */
+  /** The number of retained messages, including expired ones that are not deleted yet. */
   get count(): number {
     return this.#byTopic.size;
   }
 
-  /** Bytes of payloads and properties. */
+  /** The total size of the payloads and properties of all retained messages. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of all retained messages, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#memoryBytes + this.#topics.memoryBytes;
   }
 
-  /** The part of `memoryBytes` that lies outside the heap. */
+  /** The part of `memoryBytes` that is allocated outside the V8 heap. */
   get outsideBytes(): number {
     return this.#outsideBytes;
   }
 
-  /** About the most that retaining the message adds to `chargedBytesOf`. `topicId` is missing for a topic that does not exist yet. */
+  /**
+   * Returns an approximate upper bound on the memory that retaining a message adds, as `chargedBytesOf`
+   * counts it. `topicId` is `undefined` if the topic does not exist yet.
+   */
   growthBy(topicId: number | undefined, name: string, message: Sized): number {
     if (message.payload.byteLength === 0) return 0;
     const present = topicId === undefined ? undefined : this.#byTopic.get(topicId);
@@ -101,7 +126,10 @@ export class RetainedMessages {
     );
   }
 
-  /** The payload and properties of the topic's message, expired or not; 0 for none. */
+  /**
+   * Returns the size of the payload and properties of a topic's retained message, even if it has expired, or
+   * 0 if there is none.
+   */
   bytesOf(topicId: number): number {
     const sized = this.#byTopic.get(topicId)?.sized;
     return sized === undefined ? 0 : sized.payload.byteLength + sized.properties.byteLength;
@@ -113,8 +141,8 @@ export class RetainedMessages {
   }
 
   /**
-   * Deletes expired messages, earliest expiry first, until the new one fits; returns whether it does. `nowMs` is the log's time, so
-   * every node deletes the same messages.
+   * Deletes expired messages, earliest expiry first, until the new message fits within the limits. Returns
+   * whether it fits. `nowMs` must be log time, so that every node deletes the same messages.
    */
   makeRoom(
     topicId: number | undefined,
@@ -125,7 +153,10 @@ export class RetainedMessages {
     return true;
   }
 
-  /** `makeRoom` for several messages, which add at most `more`. */
+  /**
+   * Deletes expired messages until the additional messages and bytes in `more` fit within the limits. Returns
+   * whether they fit.
+   */
   makeRoomFor(more: RetainedCeiling, nowMs: number): boolean {
     const { messages, bytes } = this.#ceiling();
     while (this.count + more.messages > messages || this.#bytes + more.bytes > bytes)
@@ -133,7 +164,9 @@ export class RetainedMessages {
     return true;
   }
 
-  /** Deletes expired messages near a ceiling, so that fair shares are judged by the live ones. */
+  /**
+   * Deletes expired messages when usage is near a limit, so that user quotas count only unexpired messages.
+   */
   expire(nowMs: number): void {
     if (!this.mayHaveExpired(nowMs)) return;
     const { messages, bytes } = this.#ceiling();
@@ -141,7 +174,10 @@ export class RetainedMessages {
     for (let i = 0; i < EXPIRED_PER_ENVELOPE_MAX; i += 1) if (!this.#deleteExpired(nowMs)) return;
   }
 
-  /** A replacement that is no larger than the present message always fits. */
+  /**
+   * Returns whether retaining a message stays within the limits. A replacement that is no larger than the
+   * current message always does.
+   */
   #fits(topicId: number | undefined, message: Pick<StoredMessage, "payload" | "properties">): boolean {
     if (message.payload.byteLength === 0) return true;
     const bytes = bodyBytes(message);
@@ -156,8 +192,8 @@ export class RetainedMessages {
   }
 
   /**
-   * Takes the place of the topic's retained message; an empty payload deletes it. Payload and properties are copied. `publisher` is the number of
-   * the client that published it, or 0.
+   * Replaces a topic's retained message, or deletes it if the payload is empty. The payload and properties
+   * are copied. `publisher` is the publishing client's number (`clientNumberOf`), or 0.
    */
   set(message: StoredMessage, publisher: number, user: string): void {
     const { id } = message.topic;
@@ -170,7 +206,10 @@ export class RetainedMessages {
     this.#changed.add(id);
   }
 
-  /** Gives each message that expires the expiry that `expiryOf` returns, which may be neither later nor 0. */
+  /**
+   * Sets the expiry of each expiring message to the result of `expiryOf`, which must not be 0 or later than
+   * the current expiry.
+   */
   changeExpiries(expiryOf: (message: StoredMessage) => number): void {
     for (const [topicId, message] of this.#byTopic) {
       const expiresAtMs = message.expiresAtMs && expiryOf(message);
@@ -195,7 +234,10 @@ export class RetainedMessages {
     return message !== undefined && isAlive(message, nowMs) ? message.plain() : undefined;
   }
 
-  /** The unexpired messages that match one of the filters, in position order. Their payloads are getters, so a long list copies none. */
+  /**
+   * Returns the unexpired retained messages that match any of the filters, in position order. Their payloads
+   * are getters, so building a long list copies none.
+   */
   matching(filters: readonly string[], nowMs: number): StoredMessage[] {
     const ids = this.#idsMatching(filters);
     const isMost = ids.size > this.#byTopic.size / SORTED_SHARE;
@@ -205,7 +247,11 @@ export class RetainedMessages {
     return found.filter((message) => isAlive(message, nowMs));
   }
 
-  /** Each of 50,000 filters such as `+/+/x` walks the whole tree. Once that shows, each topic is tried on the remaining filters instead. */
+  /**
+   * Returns the ids of the topics with a retained message that match any of the filters. A filter such as
+   * `+/+/x` traverses the whole tree, and there may be 50,000 of them. Once that gets too costly, each topic
+   * is matched against the remaining filters instead.
+   */
   #idsMatching(filters: readonly string[]): Set<number> {
     const ids = new Set<number>();
     const remaining = new TopicTrie<true>();
@@ -226,7 +272,7 @@ export class RetainedMessages {
     return () => void this.#watchers.delete(onGone);
   }
 
-  /** About how many records `writeChanges` has to write. */
+  /** The approximate number of records that `writeChanges` has to write. */
   get changedCount(): number {
     return this.#changed.size;
   }
@@ -245,7 +291,7 @@ export class RetainedMessages {
     for (const message of this.#byTopic.values()) writeRetained(out, message);
   }
 
-  /** Messages must be loaded in position order. */
+  /** Registers a retained message that was loaded from storage. Messages must be loaded in position order. */
   load(message: RetainedMessage): void {
     this.#topics.add(message.topic);
     this.#add(message);
@@ -288,7 +334,10 @@ export class RetainedMessages {
     for (const message of this.#byTopic.values()) if (message.expiresAtMs !== 0) yield expiringOf(message);
   }
 
-  /** Leaves the name in the tree, where a replacement needs it. */
+  /**
+   * Removes and returns a topic's retained message. The topic stays in the tree, because a replacement may
+   * follow.
+   */
   #drop(topicId: number): RetainedMessage | undefined {
     const present = this.#byTopic.get(topicId);
     if (present === undefined) return undefined;

@@ -1,4 +1,7 @@
-/** Says against which limit a topic counts, so that the cluster's own topics cannot lock out devices. */
+/**
+ * Determines which limit a topic counts against, so that system topics cannot use up the topics available to
+ * devices.
+ */
 import {
   ALARMS_PREFIX,
   CLIENTS_PREFIX,
@@ -6,12 +9,15 @@ import {
   isPinsTopic,
 } from "../../base/topic-names/topic-name.js";
 
-/** Each pool may have `--max-topics` topics. "systemTopics" are those under `$clients/` and `$pins/`. */
+/**
+ * A category of topics with its own `--max-topics` limit. "systemTopics" are those under `$clients/` and
+ * `$pins/`.
+ */
 export type TopicPool = "topics" | "systemTopics";
 
 /**
- * Returns `null` for the topics of alarms and dead letters, which must never be refused. The memory that
- * alarm rules reserve and the limit of consumers bound their number instead.
+ * Returns the limit that a topic counts against, or `null` for alarm and dead-letter topics, which must never
+ * be rejected. Their number is bounded by the memory that alarm rules reserve and by the limit on consumers.
  */
 export function topicPoolOf(name: string): TopicPool | null {
   if (!name.startsWith("$")) return "topics";

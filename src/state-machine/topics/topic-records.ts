@@ -1,13 +1,16 @@
 /**
- * Topics as records. Version 1 had no properties and no publishers; it is still read.
+ * Encodes and decodes the state records of topics (t), retained messages (r), idempotency keys (i, u) and
+ * removed empty topics (e). Format version 1, which had no properties and no publishers, can still be read.
  *
- *     t/<id>     flags name createdAtMs nextOffset newestPosition [ageMs] [bytes] [user]
- *     r/<id>     qos position offset timestampMs expiresAtMs contentType payload properties publisher [user]   of topic <id>
- *     i/<number> topicId key digest count firstPosition firstOffset timestampMs [user]
- *     u/<group>/<number>   the same, of a user's key since behaviour 8
- *     e/<number> nextOffset newestPosition name   of a topic that ended; 0 for all that are forgotten
+ *     t/<id>               flags name createdAtMs nextOffset newestPosition [ageMs] [bytes] [user]
+ *     r/<topic id>         qos position offset timestampMs expiresAtMs contentType payload properties
+ *                          publisher [user]
+ *     i/<number>           topicId key digest count firstPosition firstOffset timestampMs [user]
+ *     u/<group>/<number>   the same fields, for a key that has a user (since cluster version 8)
+ *     e/<number>           nextOffset newestPosition name   (e/0 summarizes all forgotten topics)
  *
- * The publisher of a retained message is a client (`clientNumberOf`). Earlier builds stored the number of its session, which matches no client.
+ * The `publisher` of a retained message is a client number (`clientNumberOf`). Earlier builds stored the
+ * session number, which matches no client.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
@@ -24,7 +27,7 @@ import {
 } from "../records/records.js";
 import { NO_PROPERTIES, type Retention } from "./commands.js";
 
-/** A topic without its id, which is in the key. */
+/** The stored fields of a topic. Its id is in the record key. */
 export interface TopicRecord {
   readonly name: string;
   readonly createdAtMs: number;
@@ -35,10 +38,10 @@ export interface TopicRecord {
   readonly user: string;
 }
 
-/** Most topics have no settings and share this. */
+/** The empty retention settings, shared by all topics that have none. */
 export const NO_RETENTION: Retention = Object.freeze({});
 
-/** Without the fields that are not set, so that equal settings are equal objects. */
+/** Builds retention settings that omit unset fields, so that equal settings are deeply equal. */
 export function retentionOf(ageMs: number | undefined, bytes: number | undefined): Retention {
   if (ageMs === undefined) return bytes === undefined ? NO_RETENTION : Object.freeze({ bytes });
   return Object.freeze(bytes === undefined ? { ageMs } : { ageMs, bytes });
@@ -85,7 +88,7 @@ export function decodeTopic(value: Uint8Array): TopicRecord {
   return { name, createdAtMs, retention, nextOffset, newestPosition, isNamed, user };
 }
 
-/** A retained message without its topic, whose id is in the key. */
+/** The stored fields of a retained message. Its topic's id is in the record key. */
 export type RetainedRecord = Omit<StoredMessage, "topic" | "retain"> & { readonly user: string };
 
 export function encodeRetained(writer: ByteWriter, message: RetainedRecord): void {
@@ -102,7 +105,9 @@ export function encodeRetained(writer: ByteWriter, message: RetainedRecord): voi
   if (message.user !== "") writer.text(message.user);
 }
 
-/** The payload and the properties are views of `value`. */
+/**
+ * Decodes the record of a retained message. The payload and properties are views into `value`, not copies.
+ */
 export function decodeRetained(value: Uint8Array): RetainedRecord {
   const reader = openUsersRecord(value);
   const qos = reader.byte();
@@ -123,34 +128,47 @@ export function decodeRetained(value: Uint8Array): RetainedRecord {
   return message;
 }
 
-/** Most messages have no properties and share one constant. */
+/**
+ * Returns the shared `NO_PROPERTIES` constant in place of an empty buffer, because most messages have no
+ * properties.
+ */
 function propertiesOf(blob: Uint8Array): Uint8Array {
   return blob.byteLength === 0 ? NO_PROPERTIES : blob;
 }
 
-/** An idempotency key and the first answer that it got. */
+/** An idempotency key and the result of the first request that used it. */
 export interface IdempotencyRecord {
   readonly topicId: number;
   readonly key: string;
   readonly digest: string;
   readonly count: number;
-  /** A delayed publish has no position yet: this is its due time. */
+  /**
+   * The stream position of the first published message. A delayed publish has no position yet, and stores its
+   * due time here.
+   */
   readonly firstPosition: number;
   readonly firstOffset: number;
-  /** The answer's time, which is also when the key began to age. */
+  /** The log time of the original request, from which the key's lifetime is counted. */
   readonly timestampMs: number;
   readonly user: string;
-  /** `Published.places` of a transaction with several writes, joined by commas. With one write, `firstOffset` has its place. */
+  /**
+   * The offset or due time of each write in a transaction (`Published.places`), joined by commas. With only
+   * one write, `firstOffset` holds the value instead.
+   */
   readonly places: string | undefined;
 }
 
 const RECORD_VERSION_PLACES = 8;
-/** Part of the format. With a group for each user, a checkpoint of a large fleet would rewrite a page for each key. */
+/**
+ * The number of hash buckets into which idempotency key records are grouped by user. It is part of the stored
+ * format. With one group per user, a checkpoint for a large fleet would rewrite one LMDB page per key.
+ */
 const USER_GROUPS = 256;
 
 /**
- * A full table forgets the oldest keys of one user. If their records lay among those of other users, LMDB's pages would be thinned
- * instead of freed, and the file would grow by half.
+ * Returns the record key for an idempotency key. Records are grouped by user, because a full table evicts the
+ * oldest keys of one user. If those were interleaved with other users' keys, LMDB pages would become sparse
+ * instead of free, and the file would grow by half.
  */
 export function idempotencyRecordKey(
   entry: Readonly<{ number: number; isGrouped: boolean; user: string }>,
@@ -193,9 +211,9 @@ export function decodeIdempotency(value: Uint8Array): IdempotencyRecord {
 
 export interface PastTopic {
   readonly name: string;
-  /** Offset that its next message would have had. */
+  /** The offset that the removed topic's next message would have had. */
   readonly nextOffset: number;
-  /** Position of its newest message. */
+  /** The stream position of the removed topic's last message. */
   readonly newestPosition: number;
 }
 
@@ -213,7 +231,7 @@ export function decodePast(value: Uint8Array): PastTopic {
   return past;
 }
 
-/** The last field of a record that counts to a user. */
+/** Reads the charged user from the end of a record, or returns "" if the record's format version has none. */
 function readUser(reader: ByteReader, value: Uint8Array): string {
   if (value[0] !== RECORD_VERSION_USERS) return "";
   const user = reader.sharedText();

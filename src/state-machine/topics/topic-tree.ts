@@ -1,16 +1,17 @@
 /**
- * Topics by the levels of their names, so that a filter visits only its matches. Otherwise each subscription to one device would
- * scan all retained messages. The tree branches only as far as two names share their levels: a branch costs four times a leaf.
+ * Indexes topics by the levels of their names, so that a filter visits only its matches. Otherwise each
+ * subscription to one device would scan all retained messages. Branches exist only for levels that several
+ * names share, because a branch uses four times the memory of a leaf.
  */
 import { filterMatches } from "../../base/topic-names/topic-name.js";
 import type { TopicRef } from "../effects.js";
 import { COSTS } from "../footprint.js";
 
-/** Holds two topics or more, unless it is the root. */
+/** An inner node of the topic tree. Except for the root, it has at least two topics at or below it. */
 class Branch {
-  /** The topic whose name ends here. */
+  /** The topic whose name ends at this node, if any. */
   here: TopicRef | null = null;
-  /** By level. A topic stands for all its remaining levels. */
+  /** The children, keyed by the next topic level. A subtree with only one topic is stored as that topic. */
   readonly children = new Map<string, Branch | TopicRef>();
 }
 
@@ -18,12 +19,12 @@ export class TopicTree {
   readonly #root = new Branch();
   #bytes = 0;
 
-  /** See footprint.ts. */
+  /** The estimated memory use of the tree, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#bytes;
   }
 
-  /** Takes the place of a topic of the same name. */
+  /** Adds a topic, replacing any topic with the same name. */
   add(topic: TopicRef): void {
     let branch = this.#root;
     for (const [depth, level] of topic.name.split("/").entries()) {
@@ -48,7 +49,10 @@ export class TopicTree {
     this.#remove(this.#root, name, name.split("/"), 0);
   }
 
-  /** Puts the ids of topics that a valid filter matches (MQTT 3.1.1, 4.7) into `found`. Returns the number of places that it looked at. */
+  /**
+   * Adds the ids of the topics that match a valid filter (MQTT 3.1.1, 4.7) to `found`. Returns the number of
+   * tree nodes visited.
+   */
   find(filter: string, found: Set<number>): number {
     const search: Search = { filter, levels: filter.split("/"), found, steps: 0 };
     collect(this.#root, search, 0);
@@ -76,7 +80,7 @@ export class TopicTree {
   }
 }
 
-/** A branch that holds the topic, whose levels from `depth` on are below it. */
+/** Returns a new branch at `depth` that contains only the given topic. */
 function forkAbove(topic: TopicRef, depth: number): Branch {
   const fork = new Branch();
   const level = topic.name.split("/")[depth];
@@ -107,7 +111,7 @@ function collect(slot: Branch | TopicRef, search: Search, depth: number): void {
     return;
   }
   const level = levels[depth];
-  // "sport/#" matches "sport" too (4.7.1.2).
+  // A `#` also matches its parent level: "sport/#" matches "sport" (MQTT 3.1.1, 4.7.1.2).
   if ((level === undefined || level === "#") && slot.here !== null) found.add(slot.here.id);
   if (level === undefined) return;
   if (level !== "#" && level !== "+") {
@@ -116,7 +120,7 @@ function collect(slot: Branch | TopicRef, search: Search, depth: number): void {
     return;
   }
   for (const [name, child] of slot.children) {
-    // MQTT-4.7.2-1.
+    // A wildcard in the first level does not match topics that start with `$` (MQTT-4.7.2-1).
     if (depth === 0 && name.startsWith("$")) continue;
     if (level === "#") collectAll(child, search);
     else collect(child, search, depth + 1);

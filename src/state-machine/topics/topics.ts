@@ -1,6 +1,6 @@
 /**
- * The topics by name, by id, and in name order for listing. Ids are never reused, so the messages of a deleted topic cannot reappear
- * under a new topic of the same name.
+ * The topics by name, by id, and in name order for listing. Ids are never reused, so the messages of a
+ * deleted topic cannot reappear under a new topic of the same name.
  */
 
 import { firstIndex, firstIndexFrom } from "../../../common/search.js";
@@ -15,18 +15,21 @@ import type { Retention } from "./commands.js";
 import { type TopicPool, topicPoolOf } from "./topic-pool.js";
 import { decodeTopic, encodeTopic, type TopicRecord } from "./topic-records.js";
 
-/** The read-only view of a topic, valid between two envelopes. */
+/** A read-only view of a topic. It is valid only until the next log entry is applied. */
 export interface Topic extends TopicRef, RuledTopic {
-  /** The same frozen object in every message and effect of this topic. */
+  /** The topic's id and name, as one frozen object that all its messages and effects share. */
   readonly ref: TopicRef;
   readonly createdAtMs: number;
-  /** The topic's own settings, which come before a rule and the node's default. */
+  /** The topic's own retention limits, which take precedence over retention rules and the node's default. */
   readonly retention: Retention;
   /** Offset that the next message gets. */
   readonly nextOffset: number;
   /** Position of the newest message ever appended, 0 for none. */
   readonly newestPosition: number;
-  /** Made or changed by name, not by a publish: it stays until it is deleted. Known of topics since behaviour 2. */
+  /**
+   * Whether the topic was created or configured explicitly, rather than by a publish. Such a topic stays
+   * until it is deleted. This is recorded from cluster version 2.
+   */
   readonly isNamed: boolean;
 }
 
@@ -36,9 +39,9 @@ export interface TopicState extends Topic, AlarmedTopic {
   nextOffset: number;
   newestPosition: number;
   isNamed: boolean;
-  /** The user that made it; see holdings.ts. */
+  /** The user who created the topic and is charged for it. See holdings.ts. */
   readonly user: string;
-  /** Already listed for the next checkpoint. */
+  /** Whether the topic's record is already queued for the next checkpoint. */
   changed: boolean;
 }
 
@@ -52,12 +55,18 @@ export class Topics {
   readonly #changed: TopicState[] = [];
   readonly #deleted: number[] = [];
   readonly #holdings: Holdings;
-  /** The missing topics that wills and delayed publishes will make. Each counts to the first user that named it. */
+  /**
+   * The topics that do not exist yet but that pending will messages and delayed publishes will create. Each
+   * is charged to the first user who named it.
+   */
   readonly #expected = new Map<string, { readonly user: string; count: number }>();
 
   readonly #onName: (name: string, user: string, sign: 1 | -1) => void;
 
-  /** `onName` hears of each name that comes to or goes from `names`. */
+  /**
+   * `onName` is called whenever an existing or expected topic is added (`sign` is 1) or removed (`sign` is
+   * -1).
+   */
   constructor(holdings: Holdings, onName: (name: string, user: string, sign: 1 | -1) => void) {
     this.#onName = onName;
     this.#holdings = holdings;
@@ -67,23 +76,29 @@ export class Topics {
     return this.#expected.size;
   }
 
-  /** Of the topics that exist or are expected. */
+  /**
+   * Yields the names of all existing topics, and of those that pending will messages and delayed publishes
+   * will create.
+   */
   *names(): Iterable<string> {
     yield* this.#byName.keys();
     yield* this.#expected.keys();
   }
 
-  /** The user to whom one of `names` counts. */
+  /** Returns the user who is charged for an existing or reserved topic. */
   userOf(name: string): string | undefined {
     return (this.#byName.get(name) ?? this.#expected.get(name))?.user;
   }
 
-  /** Whether the topic neither exists nor is expected. */
+  /** Returns whether a topic neither exists nor is reserved by a pending will message or delayed publish. */
   isNew(name: string): boolean {
     return !this.#byName.has(name) && !this.#expected.has(name);
   }
 
-  /** Counts a will or a delayed publish in or out. Nothing can refuse its topic once it is due, so that takes its room now. */
+  /**
+   * Reserves (`sign` is 1) or releases (`sign` is -1) the topic of a will message or delayed publish. The
+   * topic counts against the limits now, because it cannot be rejected once the message is due.
+   */
   expect(name: string, user: string, sign: 1 | -1): void {
     const expected = this.#expected.get(name);
     if (expected !== undefined) {
@@ -100,12 +115,12 @@ export class Topics {
     return this.#byName.size;
   }
 
-  /** The number of existing topics in a pool. */
+  /** Returns the number of existing topics in a category: ordinary topics or system topics. */
   countIn(pool: TopicPool): number {
     return this.#counts[pool];
   }
 
-  /** See footprint.ts. */
+  /** The estimated memory use of all topics, in bytes. See footprint.ts. */
   get memoryBytes(): number {
     return this.#memoryBytes;
   }
@@ -137,12 +152,15 @@ export class Topics {
     return this.#list.page(prefix, after, limit);
   }
 
-  /** See `TopicList.inOrder`. */
+  /**
+   * Returns all topics in name order, or `null` if more than `newMax` new topics had to be sorted and another
+   * call is needed. See `TopicList.inOrder`.
+   */
   inOrder(newMax: number): readonly Topic[] | null {
     return this.#list.inOrder(newMax);
   }
 
-  /** The name must be valid and free. */
+  /** Creates a topic with a new id. The name must be valid and unused. */
   create(
     name: string,
     fields: Pick<TopicState, "user" | "retention" | "createdAtMs" | "nextOffset" | "isNamed">,
@@ -163,14 +181,17 @@ export class Topics {
     this.#deleted.push(topic.id);
   }
 
-  /** The topic changed: the next checkpoint writes it, once however often it changes until then. */
+  /**
+   * Marks a topic as changed, so that the next checkpoint writes it once, however often it changes until
+   * then.
+   */
   touch(topic: TopicState): void {
     if (topic.changed) return;
     topic.changed = true;
     this.#changed.push(topic);
   }
 
-  /** About how many records `writeChanges` has to write. */
+  /** The approximate number of records that `writeChanges` has to write. */
   get changedCount(): number {
     return this.#deleted.length + this.#changed.length;
   }
@@ -187,7 +208,7 @@ export class Topics {
     for (const topic of this.#byId.values()) writeTopic(out, topic);
   }
 
-  /** Takes a record that `writeChanges` wrote. Throws `FatalError` `store_corrupt`. */
+  /** Loads a topic record that `writeChanges` wrote. Throws `FatalError` `store_corrupt`. */
   load(record: StateRecord): void {
     const topic = topicState(numberOf("t", record.key), decodeTopic(record.value));
     if (this.#byName.has(topic.name)) throw corrupt(`two topics of one name, ${topic.id} among them`);
@@ -248,11 +269,17 @@ function topicState(id: number, fields: TopicRecord): TopicState {
   };
 }
 
-/** Topics in name order. Changes are merged in when a page is requested, so a burst of new topics costs one merge. */
+/**
+ * Topics in name order. Changes are merged in when a page is requested, so a burst of new topics costs one
+ * merge.
+ */
 export class TopicList {
   #sorted: Topic[] = [];
   readonly #added = new Set<Topic>();
-  /** Only topics from `#sorted`. They leave it when they are a quarter, or deleting would free no memory until the next listing. */
+  /**
+   * The deleted topics that are still in `#sorted`. They are purged once they make up a quarter of it, since
+   * deleting would otherwise free no memory until the next listing.
+   */
   readonly #removed = new Set<Topic>();
 
   add(topic: Topic): void {
@@ -265,7 +292,9 @@ export class TopicList {
     if (this.#removed.size > this.#sorted.length / 4) this.#dropRemoved();
   }
 
-  /** At most `limit` topics whose name starts with `prefix` and is greater than `after`, by UTF-16 code units. */
+  /**
+   * At most `limit` topics whose name starts with `prefix` and is greater than `after`, by UTF-16 code units.
+   */
   page(prefix: string, after: string | null, limit: number): readonly Topic[] {
     this.#settle();
     const sorted = this.#sorted;
@@ -281,8 +310,9 @@ export class TopicList {
   }
 
   /**
-   * All topics. The array never changes, and is the same one until a topic is created or deleted. A call sorts in at most `newMax`
-   * new topics and returns `null` if more are left, so that the caller can let other work go on in between.
+   * Returns all topics in name order, as an immutable array that is reused until a topic is created or
+   * deleted. Each call merges in at most `newMax` new topics and returns `null` if more remain, so that the
+   * caller can yield to other work between calls.
    */
   inOrder(newMax: number): readonly Topic[] | null {
     this.#settle(newMax);
@@ -306,7 +336,10 @@ export class TopicList {
   }
 }
 
-/** Two lists in name order, with no name in both, as one. Most names of a long `left` are not compared, only copied. */
+/**
+ * Merges two disjoint lists that are sorted by name. If `left` is long, most of its topics are copied without
+ * being compared.
+ */
 function merge(left: Topic[], right: Topic[]): Topic[] {
   if (left.length === 0) return right;
   const merged = new Array<Topic>(left.length + right.length);

@@ -1,10 +1,11 @@
 /**
- * The bytes of a transaction, after its code.
+ * The binary encoding of the transaction command. These fields follow the command code:
  *
  *     transaction   clientId hasKey [key digest] conditions writes done
  *     condition     0 job | 1 topic isNegated hasVersions [(position tag)...]
  *     job           tag consumer job lease
- *     write         a delay with its code | a publish with its code and its topic, then expiry patchedBytesMax
+ *     write         a delay with its code | a publish with its code and its topic, then expiry
+ *                   patchedBytesMax
  *                   expiry is 0 for none, else the seconds plus 1
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";

@@ -1,25 +1,34 @@
-/** The command of transactions, conditional publishes and patches. Since behaviour 7. */
+/**
+ * Defines the transaction command, which also implements conditional publishes and JSON merge patches. Added
+ * in cluster version 7.
+ */
 import type { DelayCommand } from "../delays/commands.js";
 import type { PublishCommand } from "../topics/commands.js";
 
-/** The event id of a retained message. A position comes again after a restore, but never under the same tag. */
+/**
+ * The version of a retained message, which is its event id. A position can be reused after a restore, but
+ * never with the same tag.
+ */
 export interface Version {
   readonly position: number;
   readonly tag: string;
 }
 
-/** As `If-Match` and, when negated, `If-None-Match` (RFC 9110, 13.1). */
+/**
+ * A precondition on the version of a topic's retained message. It works like `If-Match` or, when negated,
+ * `If-None-Match` (RFC 9110, 13.1).
+ */
 export interface VersionCondition {
   readonly topic: string;
-  /** `null` stands for any version. */
+  /** The versions that match, or `null` to match any existing retained message. */
   readonly versions: readonly Version[] | null;
   readonly isNegated: boolean;
 }
 
-/** The lease that a receipt names. */
+/** Identifies a worker's lease on a consumer job, as encoded in the job's receipt. */
 export interface HeldJob {
   readonly tag: string;
-  /** Its number. */
+  /** The number that identifies the consumer. */
   readonly consumer: number;
   readonly job: number;
   readonly lease: number;
@@ -28,29 +37,47 @@ export interface HeldJob {
 export type Condition = VersionCondition | HeldJob;
 
 export interface ImmediateWrite extends PublishCommand {
-  /** Counted from the log's time, in place of `expiresAtMs`, so that no node's clock can shorten a lock. `null` for none. */
+  /**
+   * The message expiry interval, or `null` for none. It overrides `expiresAtMs` and is counted from log time,
+   * so that a node's wrong clock cannot shorten a lock that relies on the expiry.
+   */
   readonly expirySeconds: number | null;
-  /** Unless it is 0, the payload is a merge patch for the retained message, and the result may have so many bytes. */
+  /**
+   * The maximum size of the patched message if the payload is a JSON merge patch for the retained message, or
+   * 0 for an ordinary publish.
+   */
   readonly patchedBytesMax: number;
 }
 
-/** A write has no idempotency key of its own. A patch, or the publish of an MQTT session, is its transaction's only write. */
+/**
+ * An immediate or delayed publish within a transaction. It has no idempotency key of its own. A patch, or a
+ * publish from an MQTT session, must be its transaction's only write.
+ */
 export type Write = ImmediateWrite | DelayCommand;
 
-/** Takes effect whole or not at all. Its result is `Published`, for the messages that are not delayed. */
+/**
+ * Applies several writes atomically if all conditions hold. The result is `Published`, and covers the
+ * messages that are not delayed.
+ */
 export interface TransactionCommand {
   readonly kind: "transaction";
   readonly conditions: readonly Condition[];
   readonly writes: readonly Write[];
-  /** These jobs must be held too, and are finished. */
+  /** The consumer jobs to acknowledge as done. The transaction fails unless their leases are still valid. */
   readonly done: readonly HeldJob[];
-  /** The key is led by its scope and a line feed: a topic's name, or nothing. */
+  /**
+   * The transaction's idempotency key. It is prefixed with its scope, which is a topic name or empty, and a
+   * line feed.
+   */
   readonly idempotency: PublishCommand["idempotency"];
-  /** For grants with `%c`; "" over HTTP. */
+  /** The MQTT client id, for grants that contain `%c`, or "" over HTTP. */
   readonly clientId: string;
 }
 
-/** By name, because a spread that adds fields takes as long as the rest of a publish. */
+/**
+ * Builds a transaction's write from a publish. It copies the fields by name, because an object spread that
+ * adds fields takes as long as the rest of a publish.
+ */
 export function immediateWrite(
   { kind, topic, messages, autoCreate, publisher, epoch, receipt }: PublishCommand,
   expirySeconds: number | null,

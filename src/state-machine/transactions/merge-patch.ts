@@ -1,19 +1,26 @@
 /**
- * JSON Merge Patch (RFC 7396) on the text itself. `JSON.parse` would round large numbers, reorder fields whose names are numbers, and
- * need up to fifty times the text's memory on every node. The limits here decide results, so only a new behaviour may change them.
+ * Implements JSON Merge Patch (RFC 7396) directly on the text. `JSON.parse` would round large numbers,
+ * reorder fields with numeric names, and need up to 50 times the text's memory on every node. The limits here
+ * affect replicated results, so changing one requires a new cluster version.
  */
 
 const DEPTH_MAX = 128;
 const PATCH_FIELDS_MAX = 20_000;
 
-/** The message follows "the patch" or "the retained message". */
+/**
+ * An error for invalid JSON. Its message completes a sentence that starts with "the patch" or "the retained
+ * message".
+ */
 export class JsonFault extends Error {}
 
-/** An object's fields by their decoded names, or the text of any other value. */
+/**
+ * A parsed merge patch. An object is a map from decoded field names to fields, and any other value is its
+ * JSON text.
+ */
 export type Patch = string | ReadonlyMap<string, PatchField>;
 
 interface PatchField {
-  /** With its quotes, as it was written. */
+  /** The field name as written in the patch, including its quotes. */
   readonly name: string;
   readonly value: Patch;
 }
@@ -26,7 +33,7 @@ const SPACE = 0x20;
 
 const decoder = new TextDecoder("utf-8", { fatal: true });
 
-/** Walks a text and checks it against RFC 8259. Every method throws `JsonFault`. */
+/** Scans JSON text and validates it against RFC 8259. Its methods throw `JsonFault` for invalid input. */
 class JsonReader {
   readonly text: string;
   at = 0;
@@ -40,7 +47,7 @@ class JsonReader {
     }
   }
 
-  /** The next character after white space. */
+  /** Skips whitespace and returns the next character without consuming it. */
   peek(): string | undefined {
     for (; ; this.at += 1) {
       const next = this.text[this.at];
@@ -48,7 +55,7 @@ class JsonReader {
     }
   }
 
-  /** Passes over a value, and returns where it began. */
+  /** Skips one JSON value, and returns the index at which it began. */
   skip(): number {
     const next = this.peek();
     const start = this.at;
@@ -59,7 +66,9 @@ class JsonReader {
     return start;
   }
 
-  /** Walks the object that `peek` has found. `read` has to pass over the field's value. */
+  /**
+   * Calls `read` for each field of the object at the current position. `read` must consume the field's value.
+   */
   fields(read: (name: string, start: number) => void): void {
     this.#items("}", () => {
       if (this.peek() !== '"') this.#fail();
@@ -120,7 +129,7 @@ function decodedName(name: string): string {
   return name.includes("\\") ? JSON.parse(name) : name.slice(1, -1);
 }
 
-/** Throws `JsonFault`. */
+/** Parses a JSON merge patch. Throws `JsonFault` if it is invalid or exceeds the limits. */
 export function readPatch(bytes: Uint8Array): Patch {
   const reader = new JsonReader(bytes);
   let count = 0;
@@ -140,7 +149,10 @@ export function readPatch(bytes: Uint8Array): Patch {
   return patch;
 }
 
-/** The patched document, or the patch without its removals if there is no document. Throws `JsonFault` about the document. */
+/**
+ * Applies a merge patch and returns the resulting JSON text. Without a document, the result is the patch
+ * minus its `null` fields. Throws `JsonFault` if the document is invalid.
+ */
 export function mergePatch(document: Uint8Array | undefined, patch: Patch): string {
   const reader = document === undefined ? null : new JsonReader(document);
   const result = merged(reader, patch);
@@ -148,7 +160,7 @@ export function mergePatch(document: Uint8Array | undefined, patch: Patch): stri
   return result;
 }
 
-/** Passes over the reader's next value, which is the target. */
+/** Consumes the reader's next JSON value, and returns its text with the patch applied. */
 function merged(reader: JsonReader | null, patch: Patch): string {
   if (typeof patch === "string") {
     reader?.skip();
@@ -164,7 +176,10 @@ function merged(reader: JsonReader | null, patch: Patch): string {
   return `{${fields.join(",")}}`;
 }
 
-/** Neighbours that the patch leaves alone are one item, so that a large document does not become a million strings. */
+/**
+ * Returns the texts of an object's fields after patching. Consecutive unchanged fields are returned as one
+ * string, so that a large document does not become a million strings.
+ */
 function mergedFields(reader: JsonReader, patch: Exclude<Patch, string>, found: Set<PatchField>): string[] {
   const fields: string[] = [];
   let keptFrom: number | null = null;
@@ -177,7 +192,8 @@ function mergedFields(reader: JsonReader, patch: Exclude<Patch, string>, found: 
       fields.push(reader.text.slice(keptFrom, reader.at));
       return;
     }
-    // Parsers disagree about which of them counts, and patching each would multiply the patch.
+    // Reject a duplicate of a patched field. Parsers disagree about which duplicate counts, and patching each
+    // would multiply the size of the patch.
     if (found.has(field))
       throw new JsonFault(`repeats the name of a patched field at character ${start + 1}`);
     found.add(field);

@@ -1,4 +1,7 @@
-/** Sessions with their subscriptions and wills, and the nodes that serve them. */
+/**
+ * Declares the sessions feature: MQTT sessions, their subscriptions and will messages, and the nodes that
+ * serve them.
+ */
 import { limits } from "../../../base/limits/limits.js";
 import {
   ACCESS_SINCE,
@@ -36,14 +39,14 @@ import { settleDue } from "./session-lifecycle.js";
 import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
 
 interface SessionQueries {
-  /** A session is valid until the next turn of the event loop. */
+  /** Read access to all sessions. A returned session is valid only until the next turn of the event loop. */
   readonly sessions: Pick<
     State["sessions"],
     "size" | "connected" | "subscriptions" | "willBytes" | "awayOf"
   > & {
     byNumber(number: number): Session | undefined;
     byClientId(clientId: string): Session | undefined;
-    /** At most `limit` sessions whose number comes after `after`, in the order of their numbers. */
+    /** Returns up to `limit` sessions with a number above `after`, in ascending order. */
     page(after: number, limit: number): readonly Session[];
   };
   readonly wills: Readonly<State["wills"]>;

@@ -1,4 +1,4 @@
-/** What connections and subscriptions will store. */
+/** Estimates, for admission control, the resources that connections and subscriptions need. */
 import { OPEN_LOGIN } from "../../../base/access/model.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { bodyBytes } from "../../effects.js";
@@ -16,13 +16,20 @@ import { areSameTerms } from "../subscription.js";
 import { publishOf } from "./session-lifecycle.js";
 import { keyOf } from "./subscription-commands.js";
 
-/** Each repeated SUBSCRIBE may begin a pass over retained messages. They pile up only for a client that acknowledges nothing. */
+/**
+ * The memory that a session's unfinished deliveries of retained messages may use before admission control
+ * counts it. Each repeated SUBSCRIBE may start such a delivery, but they accumulate only if the client
+ * acknowledges nothing.
+ */
 const FEW_PASSES_BYTES = 16 * 1024;
 
 export const OPEN_SESSION_GROWTH: GrowthRules<OpenSessionCommand> = { disk: () => "takes", check: checkOpen };
 export const SUBSCRIBE_GROWTH: GrowthRules<SubscribeCommand> = { disk: () => "takes", check: checkSubscribe };
 
-/** The topic of a will is no write: it is not made yet, and a client gets in even when the node has its most topics. */
+/**
+ * Adds the resources that a new connection needs. The will message's topic is not listed as a write: it is
+ * not created yet, and a client may connect even when the node is at its topic limit.
+ */
 function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): void {
   const { clientId, will, login } = command;
   const { sessions, sessionsMax, willBytesMax } = state;
@@ -38,7 +45,8 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
     { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
     { pool: "willBytes", more, used: sessions.willBytes, max: willBytesMax },
   );
-  // A device that returns with its will must reach its backlog.
+  // Give a resumed persistent session the higher quota, so that a device that reconnects with its will
+  // message can still reach its backlog.
   for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isKept === true });
 }
 
@@ -60,18 +68,25 @@ function memoryOfOpen(
   if (isNewlyKept) return { kind: "lasting", bytes };
   if (will === null || isHarmless(state, will))
     return bytes === 0 ? null : { kind: "session", bytes, leavesNothing: true };
-  // A client that came and went with ever new wills would otherwise fill the allowance for connections with topics.
+  // Count a will message for a new topic as permanent growth. A client that kept reconnecting with new will
+  // topics could otherwise fill the memory reserved for connections with topics.
   const leavesTopic = !known?.isKept && state.topics.byName(will.topic) === undefined;
   const more = bytes - freedBytes(state, known?.will ?? null);
   return more > 0 ? { kind: leavesTopic ? "lasting" : "session", bytes: more } : null;
 }
 
-/** Its body counts twice; see `chargedBytesOf`. */
+/**
+ * Returns the bytes that a will message counts against the memory limit. Its body is counted twice; see
+ * `chargedBytesOf`.
+ */
 function chargedWillBytes(will: Will | null): number {
   return willCost(will) + willBytesOf(will);
 }
 
-/** The will of the connection that is taken over gives back only what it does not leave as a topic and a retained message. */
+/**
+ * Returns the memory freed when a takeover publishes the previous connection's will message. The topic and
+ * retained message that it creates stay, so they are subtracted.
+ */
 function freedBytes(state: State, will: Will | null): number {
   if (will === null) return 0;
   const left = new Needs();
@@ -79,7 +94,10 @@ function freedBytes(state: State, will: Will | null): number {
   return Math.max(0, chargedWillBytes(will) - (left.memory?.bytes ?? 0));
 }
 
-/** A short will for a topic that exists, which at most replaces its retained message. */
+/**
+ * Returns whether a will message leaves the state about the same size: it is short, its topic exists, and it
+ * at most replaces a retained message.
+ */
 function isHarmless({ topics, retained, timeMs }: State, will: Will): boolean {
   const topic = topics.byName(will.topic);
   if (topic === undefined || bodyBytes(will) > JITTER_BYTES) return false;
@@ -91,12 +109,14 @@ function checkSubscribe(state: State, command: SubscribeCommand, needs: Needs): 
   if (session === undefined) return;
   needs.user = session.login.user;
   const rights = state.access.rightsOf(session.login, session.clientId);
-  // A filter of one character is stored with each of the user's grants that it covers.
+  // Measure the filters after restricting them to the user's permissions, because even a one-character filter
+  // is stored with each grant that it covers.
   const asked = command.subscriptions.map((options) => rights.narrow(options));
   const standing = new Map(
     session.subscriptions.filter((it) => it.stands).map((it) => [keyOf(it.filter, it.share), it]),
   );
-  // Many clients repeat their filters at each connection. One with other terms is kept beside the earlier one for a while.
+  // Count only new and changed subscriptions, because many clients resubscribe on every connection. A
+  // subscription with changed options is stored alongside the old one for a while.
   const added = asked.filter(({ filter, share }) => !standing.has(keyOf(filter, share)));
   const changed = asked.filter((options) => {
     const present = standing.get(keyOf(options.filter, options.share));

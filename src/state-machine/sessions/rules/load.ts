@@ -14,7 +14,10 @@ import {
 } from "../session-records.js";
 import { willBytesOf } from "../sessions.js";
 
-/** Collects sessions until their progress and their nodes have been read too. */
+/**
+ * Loads sessions from state records. They are buffered until their progress and node records have been read
+ * too.
+ */
 export class SessionLoader implements Loader {
   readonly #state: State;
   readonly #loading: Loading;
@@ -54,7 +57,7 @@ export class SessionLoader implements Loader {
   #takeSession(loaded: LoadedSession): void {
     const { clientId, subscriptions, will } = loaded.session;
     this.#sessions.push(loaded);
-    // The body of a will lies outside the heap, and counts once the session is loaded.
+    // Exclude the will message's body, which is outside the heap and is counted once the session is loaded.
     this.#loading.waits(
       sessionCost(clientId) + subscriptionsCost(subscriptions) + willCost(will) - willBytesOf(will),
     );

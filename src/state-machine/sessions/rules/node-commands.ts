@@ -1,4 +1,7 @@
-/** Commands that nodes propose on their own: starts and deaths of nodes, and the admission of edges. */
+/**
+ * Applies the commands that nodes submit on their own behalf: node startup, node failure and edge
+ * registration.
+ */
 import type { Envelope } from "../../command.js";
 import { type CommandResult, DONE, type EffectList, isEdge } from "../../effects.js";
 import type { State } from "../../state.js";
@@ -20,7 +23,10 @@ export function applyNodeUp(
   return DONE;
 }
 
-/** The node's connections are lost. A node that is alive hears of it and closes them. */
+/**
+ * Declares a node dead and treats its connections as lost. If the node is in fact alive, it closes them when
+ * it applies this command.
+ */
 export function applyNodeDown(state: State, command: NodeDownCommand, effects: EffectList): CommandResult {
   const node = state.nodes.get(command.node);
   if (node?.owner.incarnation !== command.incarnation) return DONE;
@@ -41,7 +47,10 @@ function hasPulls({ consumers }: State, node: string): boolean {
   return [...consumers.all()].some(({ pulls }) => pulls.some(({ owner }) => owner.node === node));
 }
 
-/** An edge has no disk on which to count its starts, so its incarnation is a number that the state has never given out. */
+/**
+ * Registers an edge node. An edge has no disk on which to count its startups, so the state machine assigns it
+ * a unique number as its incarnation.
+ */
 export function applyAdmitEdge(state: State, { name }: AdmitEdgeCommand): CommandResult {
   if (!isEdge(name)) return { kind: "failed", code: "invalid_request", detail: "that is no name of an edge" };
   if (state.nodes.get(name) !== undefined) return DONE;
@@ -51,7 +60,10 @@ export function applyAdmitEdge(state: State, { name }: AdmitEdgeCommand): Comman
   return DONE;
 }
 
-/** The node of a connecting client, registered here if its `node-up` command has not been applied. */
+/**
+ * Returns the state of the node that a client is connecting to. Registers the node if its `node-up` command
+ * has not been applied.
+ */
 export function nodeOf(state: State, node: string, incarnation: number, effects: EffectList): NodeState {
   const known = state.nodes.get(node);
   if (known?.owner.incarnation === incarnation) return known;
@@ -59,7 +71,7 @@ export function nodeOf(state: State, node: string, incarnation: number, effects:
   return state.nodes.start(node, incarnation, "");
 }
 
-/** The node has started again, so the connections of its last process are gone. */
+/** Closes the connections and presences of a node's previous process, after the node has restarted. */
 function endProcess(state: State, node: NodeState, effects: EffectList): void {
   const sessions = sessionsOf(node);
   for (const session of sessions) state.presences.noteClient(session, "node_down");
@@ -68,7 +80,10 @@ function endProcess(state: State, node: NodeState, effects: EffectList): void {
   state.alarms.beginGrace();
 }
 
-/** Sorted by session number, because the order of connecting is not part of the state. */
+/**
+ * Returns a node's connected sessions. They are sorted by number for determinism, because the order in which
+ * they connected is not stored.
+ */
 function sessionsOf(node: NodeState): readonly SessionState[] {
   return [...node.sessions].sort((a, b) => a.number - b.number);
 }

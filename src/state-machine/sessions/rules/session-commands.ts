@@ -1,4 +1,4 @@
-/** The commands of sessions: opening, closing, the takeover of a client id, and the progress that clients acknowledge. */
+/** Applies the session commands: connect, disconnect, takeover of a client id, and delivery progress. */
 import { type Login, OPEN_LOGIN } from "../../../base/access/model.js";
 import {
   ADMISSION_SINCE,
@@ -44,10 +44,16 @@ const TOO_MANY_WILLS: CommandResult = Object.freeze({
   detail:
     "the will of this client's last connection has to come first, and too many wills are being published; connect again",
 });
-/** Two nodes date arrivals with clocks that differ by less than this, and no client gives up a CONNECT so soon. */
+/**
+ * The tolerance for comparing the arrival times of CONNECT packets. The clocks of two nodes differ by less
+ * than this, and no client abandons a CONNECT this quickly.
+ */
 const ARRIVAL_SLACK_MS = 500;
 
-/** One live connection a client id (MQTT-3.1.4-3), Session Present (MQTT-3.2.2-2, 3.2.2-3), Clean Start (MQTT-3.1.2-4 to 3.1.2-6). */
+/**
+ * Opens or resumes a session for a new connection. It implements one connection per client id (MQTT-3.1.4-3),
+ * Session Present (MQTT-3.2.2-2, 3.2.2-3) and Clean Start (MQTT-3.1.2-4 to 3.1.2-6).
+ */
 export function applyOpen(
   state: State,
   command: OpenSessionCommand,
@@ -55,13 +61,15 @@ export function applyOpen(
   envelope: Envelope,
 ): CommandResult {
   const { clientId, login = OPEN_LOGIN, arrivedMs = state.timeMs } = command;
-  // Comes first, because a new incarnation ends the node's earlier connections and perhaps this session.
+  // Register the node before looking up the session, because a new incarnation closes the node's earlier
+  // connections and may end this session.
   const node = nodeOf(state, envelope.origin, envelope.incarnation, effects);
   const known = state.sessions.byClientId(clientId);
   if (!state.access.admits(login))
     return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
   if (known !== undefined && !mayTake(state, known, login, command.cleanStart)) return FOREIGN_SESSION;
-  // It waited at its node while the cluster restarted with an earlier time, so its arrival cannot be compared with others.
+  // Reject a CONNECT whose arrival time is in the future. It waited at its node while the cluster restarted
+  // with an earlier time, so it cannot be ordered against other connections.
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
   const isSameClock = isSameOwner(known?.owner ?? null, node.owner);
@@ -71,7 +79,8 @@ export function applyOpen(
   const owesWill = (known?.will ?? null) !== null || state.delays.wills.has(willKeyOf(clientId));
   if (owesWill && effects.willBytes >= DUE_BYTES_PER_ENVELOPE_MAX && state.behaviour >= ADMISSION_SINCE)
     return TOO_MANY_WILLS;
-  // A login never inherits the subscriptions and messages of another user.
+  // Force a clean start if the session belongs to another user, so that a client never inherits that user's
+  // subscriptions and messages.
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));
   const present = known === undefined ? undefined : takeOver(state, known, cleanStart, effects);
   publishWaitingWill(state, clientId, effects);
@@ -96,9 +105,10 @@ export function applyOpen(
 }
 
 /**
- * The latest arrival at another node that a CONNECT may take over. A node's clock may be ahead of the others by as much as the log lags
- * behind the true time, and by any amount if it was read under another leader. The node's last entry is before the arrival by every
- * clock. It gets no slack, because a downtime that the log's time has missed may follow right after it.
+ * Returns the latest arrival time of a connection on another node that this CONNECT may take over. The
+ * receiving node's clock may be ahead of the others by as much as log time lags real time, or by any amount
+ * if the leader has changed since. `seenMs`, the time of the node's last entry, precedes the arrival on every
+ * clock. No tolerance is added to it, because uncounted downtime may follow directly after it.
  */
 function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
@@ -107,7 +117,11 @@ function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }:
   return Math.max(Math.min(seenMs, arrivedMs) + slackMs, arrivedMs - aheadMs + ARRIVAL_SLACK_MS);
 }
 
-/** Or the "offline" of a client would follow the "online" of its next connection. The node has found room for the CONNECT. */
+/**
+ * Publishes a client's deferred will message when the client reconnects. Otherwise its "offline" message
+ * would follow the new connection's "online". The node already checked the capacity when it admitted the
+ * CONNECT.
+ */
 function publishWaitingWill(state: State, clientId: string, effects: EffectList): void {
   const waiting = state.delays.wills.get(willKeyOf(clientId));
   if (waiting === undefined) return;
@@ -119,7 +133,11 @@ function isOfAnother(known: SessionState, login: Login): boolean {
   return known.login.user !== "" && known.login.user !== login.user;
 }
 
-/** Otherwise any user could lock devices out for ever by leaving kept sessions under their client ids. */
+/**
+ * Returns whether a client may replace another user's session: that user is blocked or removed, or the client
+ * id equals the client's own user name. Without this, any user could lock devices out forever by leaving
+ * persistent sessions under their client ids.
+ */
 function mayEvict(state: State, known: SessionState, login: Login): boolean {
   if (state.behaviour < REVOCATIONS_SINCE) return false;
   const isBlockedOrGone = state.access.subjectsOf(known.login).length === 0;
@@ -128,9 +146,11 @@ function mayEvict(state: State, known: SessionState, login: Login): boolean {
 
 function mayTake(state: State, known: SessionState, login: Login, cleanStart: boolean): boolean {
   if (known.login.user !== "") return !isOfAnother(known, login) || mayEvict(state, known, login);
-  // A visitor's session is not protected, or any visitor could occupy the client id of a device.
+  // Anyone may take over an anonymous client's session. Otherwise an anonymous client could block a device's
+  // client id.
   if (known.login.by !== "open" || known.subscriptions.length === 0) return true;
-  // The backlog from before the first user waits for a login that may read it.
+  // The session was created before access control was turned on. Keep its backlog for a client that may read
+  // it.
   const rights = state.access.rightsOf(login, known.clientId);
   if (login.user === "") return known.subscriptions.every(({ filter }) => rights.mayRead(filter));
   return cleanStart || known.subscriptions.some(({ filter }) => rights.within(filter)?.length !== 0);
@@ -144,7 +164,10 @@ function exceedsLimits(state: State, command: OpenSessionCommand, known: Session
   return added > present && sessions.willBytes - present + added > state.willBytesMax;
 }
 
-/** Ends the session's earlier connection. Returns the session if it can be resumed, `undefined` if it has ended. */
+/**
+ * Ends the session's earlier connection. Returns the session if it can be resumed, `undefined` if it has
+ * ended.
+ */
 function takeOver(
   state: State,
   known: SessionState,
@@ -191,7 +214,10 @@ export function applyDisplace(
   return DONE;
 }
 
-/** Skips entries of an earlier epoch. The session need not be connected: an acknowledgement stays valid after a disconnect. */
+/**
+ * Applies delivery progress reports, and skips those from a replaced connection. The session need not be
+ * connected, because an acknowledgement stays valid after a disconnect.
+ */
 export function applyProgress(state: State, command: ProgressCommand): CommandResult {
   for (const entry of command.entries) {
     const session = state.sessions.byNumber(entry.session);
@@ -218,7 +244,10 @@ function takeLive(state: State, session: SessionState, entry: SessionProgress): 
   forgetPassed(state, session);
 }
 
-/** Returns whether the source is one of the session's passes. */
+/**
+ * Applies a progress report to one of the session's deliveries of retained messages. Returns false if the
+ * report is for another source.
+ */
 function takePass(state: State, session: SessionState, entry: SessionProgress): boolean {
   const pass = session.passes.find(({ source }) => source === entry.source);
   if (pass === undefined) return false;
@@ -228,7 +257,7 @@ function takePass(state: State, session: SessionState, entry: SessionProgress): 
   return true;
 }
 
-/** PUBREL: the packet identifier stands for another message from now on (MQTT 5.0, 4.3.3). */
+/** Handles a PUBREL, which frees the packet identifier for another message (MQTT 5.0, 4.3.3). */
 export function applyRelease(state: State, command: ReleaseCommand): CommandResult {
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;

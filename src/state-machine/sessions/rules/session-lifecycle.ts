@@ -1,4 +1,7 @@
-/** The end of connections and sessions, for every cause: wills, expiry, and the effects that tell the owning node. */
+/**
+ * Ends connections and sessions, whatever the cause. It handles will messages and session expiry, and
+ * notifies the node that has the connection.
+ */
 import { ADMISSION_SINCE, DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
 import { encodeBody } from "../../delays/delay-records.js";
 import { willKeyOf } from "../../delays/delays.js";
@@ -9,10 +12,16 @@ import { applyPublish, type Publishing } from "../../topics/rules/publish.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../commands.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../session-state.js";
 
-/** Bounds the pause of one envelope; further sessions that are due wait for the next. */
+/**
+ * The maximum number of session timers handled per log entry, which bounds how long the entry blocks the
+ * event loop. The rest wait for the next entry.
+ */
 const DUE_PER_ENVELOPE_MAX = 4_096;
 
-/** The reasons under `$clients/` are the codes of the log's lines about departures. */
+/**
+ * The disconnect reasons published under `$clients/`. They match the codes in the log lines about
+ * disconnects.
+ */
 const DEPARTURES: Readonly<Record<DisplacedReason, string>> = {
   taken_over: "taken_over",
   administrative: "kicked",
@@ -20,13 +29,16 @@ const DEPARTURES: Readonly<Record<DisplacedReason, string>> = {
   revoked: "not_authorized",
 };
 
-/** The session's connection ends, and perhaps the session with it (MQTT 5.0, 3.1.2.11.2). */
+/** Ends a session's connection, and also the session if its expiry interval is 0 (MQTT 5.0, 3.1.2.11.2). */
 export function endConnection(state: State, session: SessionState, effects: EffectList): void {
   detach(state, session);
   afterConnection(state, session, effects);
 }
 
-/** Ends several connections. All are detached first, so that a share assigns none of their wills to one of them. */
+/**
+ * Ends several connections. All are detached first, so that a shared subscription does not assign one
+ * connection's will message to another that is also closing.
+ */
 export function loseConnections(state: State, sessions: readonly SessionState[], effects: EffectList): void {
   for (const session of sessions) {
     session.sentThrough = state.head;
@@ -49,8 +61,8 @@ function afterConnection(state: State, session: SessionState, effects: EffectLis
 }
 
 /**
- * The connection is replaced by another of the same session, which goes on. Its will is published, unless it was to wait
- * (MQTT-3.1.3-9).
+ * Ends a connection because a new one resumes the same session. The old will message is published unless it
+ * has a Will Delay Interval (MQTT-3.1.3-9).
  */
 export function replaceConnection(state: State, session: SessionState, effects: EffectList): void {
   session.sentThrough = state.head;
@@ -58,7 +70,7 @@ export function replaceConnection(state: State, session: SessionState, effects: 
   if (session.will?.delaySeconds === 0) publishWill(state, session, effects);
 }
 
-/** Tells the owning node to close the session's connection, if there is one. */
+/** Emits an effect that makes the owning node close the session's connection, if there is one. */
 export function displace(
   state: State,
   session: SessionState,
@@ -73,7 +85,7 @@ export function displace(
   effects.displaced({ session: number, epoch, clientId, owner, reason });
 }
 
-/** The session is over: its will is published if that was still to come (MQTT 5.0, 3.1.2.5). */
+/** Deletes a session, and publishes its will message if that is still pending (MQTT 5.0, 3.1.2.5). */
 export function endSession(state: State, session: SessionState, effects: EffectList): void {
   detach(state, session);
   state.shares.offline(session, true);
@@ -91,7 +103,10 @@ export function settleDue(state: State, effects: EffectList): void {
   }
 }
 
-/** Publishes the session's will or ends the session, if either is due. Returns whether the session still exists. */
+/**
+ * Publishes the session's will or ends the session, if either is due. Returns whether the session still
+ * exists.
+ */
 export function settle(state: State, session: SessionState, effects: EffectList): boolean {
   const { timeMs } = state;
   if (session.endsAtMs !== 0 && session.endsAtMs <= timeMs) {
@@ -119,8 +134,8 @@ function detach(state: State, session: SessionState): void {
 }
 
 /**
- * Publishes the session's will, if it has one, and takes it out of the session (MQTT-3.1.2-8, MQTT-3.1.2-10). One that cannot be
- * published, or that its user may no longer write, is dropped and counted.
+ * Publishes the session's will message, if any, and removes it from the session (MQTT-3.1.2-8,
+ * MQTT-3.1.2-10). If the publish fails or is no longer authorized, the message is dropped and counted.
  */
 function publishWill(state: State, session: SessionState, effects: EffectList): void {
   const { will } = session;
@@ -143,7 +158,11 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
   state.endedConnections.willPublished(session, will.topic);
 }
 
-/** One small command, such as the start of a node, can make every will due. None overtakes another that waits. */
+/**
+ * Returns whether a will message must be deferred: the disks are full, this log entry has reached its limit
+ * on will bytes, or earlier wills are waiting and must not be overtaken. The limit exists because one small
+ * command, such as a node's startup, can make every will due.
+ */
 function mustWait({ behaviour, delays }: State, { lacksRoom, willBytes }: EffectList): boolean {
   return (
     behaviour >= ADMISSION_SINCE &&
@@ -151,7 +170,10 @@ function mustWait({ behaviour, delays }: State, { lacksRoom, willBytes }: Effect
   );
 }
 
-/** The will becomes a delayed publish that is due, so its session can end. It passes the quota, since it only changes its place in memory. */
+/**
+ * Converts a will message into a delayed publish that is already due, so that its session can end. The quota
+ * is not checked, since the message is already in memory.
+ */
 function delayWill({ delays, timeMs }: State, { login, clientId, number }: SessionState, will: Will): void {
   const { topic, messages, autoCreate, publisher } = publishOf(will, number, timeMs);
   const body = {
@@ -162,11 +184,14 @@ function delayWill({ delays, timeMs }: State, { login, clientId, number }: Sessi
     expirySeconds: will.expirySeconds || null,
     messages,
   };
-  // A due time of 0 would mean never.
+  // Use at least 1, because a due time of 0 means "never".
   delays.put({ dueMs: Math.max(1, timeMs), topic, key: willKeyOf(clientId), body: encodeBody(body) }, body);
 }
 
-/** The will of a connection with a stolen password must not outlive that password. */
+/**
+ * Returns whether the session's credentials have been revoked. A will message that was set with a stolen
+ * password must not be published after the password changes.
+ */
 function hasLoginEnded({ access, behaviour }: State, { login }: SessionState): boolean {
   return behaviour >= REVOCATIONS_SINCE && login.user !== "" && !access.admits(login);
 }

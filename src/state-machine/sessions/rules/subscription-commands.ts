@@ -1,6 +1,6 @@
 /**
- * Subscribing and unsubscribing. A subscription covers a range of positions, so a replaced or removed one is kept for earlier
- * messages until the session's cursor has passed them.
+ * Applies the subscribe and unsubscribe commands. A subscription covers a range of stream positions, so a
+ * replaced or removed subscription is kept for earlier messages until the session's cursor has passed them.
  */
 
 import { areSameParts } from "../../../base/access/filters.js";
@@ -18,12 +18,14 @@ import { areSameTerms, StoredSubscription, termsOf } from "../subscription.js";
 
 type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"][number];
 
-/** Adds or replaces each subscription (MQTT-3.8.4-3). A refusal does not affect the others (MQTT-3.8.4-6). */
+/**
+ * Adds or replaces each subscription (MQTT-3.8.4-3). Rejecting one does not affect the others (MQTT-3.8.4-6).
+ */
 export function applySubscribe(state: State, command: SubscribeCommand): CommandResult {
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   const { pastAfter } = command;
-  // Stored messages are delivered through the in-flight table.
+  // Replaying history requires the session's in-flight table, which records each such delivery.
   if (pastAfter !== undefined && (state.behaviour < PAST_SINCE || session.inflight === null))
     return UPGRADE_PENDING;
   const change = new SubscriptionChange(state, session, pastAfter);
@@ -33,7 +35,10 @@ export function applySubscribe(state: State, command: SubscribeCommand): Command
   return { kind: "subscribed", subscriptions };
 }
 
-/** Nothing that comes after this command matches the filters any more (MQTT-3.10.4-1 to 3.10.4-3). */
+/**
+ * Removes subscriptions, so that no message published after this command matches them (MQTT-3.10.4-1 to
+ * 3.10.4-3).
+ */
 export function applyUnsubscribe(
   state: State,
   command: UnsubscribeCommand,
@@ -54,7 +59,10 @@ export function applyUnsubscribe(
   return { kind: "unsubscribed", existed };
 }
 
-/** From the head on the session's subscriptions match the topics that its login may read now. Returns whether one of them lost any. */
+/**
+ * Adjusts a session's subscriptions so that, for new messages, they match only the topics that the client may
+ * read now. Returns whether any subscription lost access to a topic.
+ */
 export function fitToRights(state: State, session: SessionState): boolean {
   if (session.subscriptions.length + session.memberships.length === 0) return false;
   const rights = state.access.rightsOf(session.login, session.clientId);
@@ -77,7 +85,7 @@ function fits({ filter, share, within }: StoredSubscription, rights: Rights): bo
     : (within === undefined) === rights.mayRead(filter);
 }
 
-/** Forgets subscriptions that the session's cursor has passed. */
+/** Drops a session's ended subscriptions once all messages that they match have been delivered. */
 export function forgetPassed(state: State, session: SessionState): void {
   const { through } = session.live;
   const isPassed = ({ end }: StoredSubscription): boolean => end !== 0 && end <= through;
@@ -89,32 +97,51 @@ export function forgetPassed(state: State, session: SessionState): void {
   state.sessions.touch(session, CHANGED_SESSION);
 }
 
-/** Changes to the subscriptions of one session by one command. */
+/** Collects and applies the changes that one command makes to a session's subscriptions. */
 class SubscriptionChange {
   readonly #state: State;
   readonly #session: SessionState;
   readonly #head: number;
   readonly #pastAfter: number | undefined;
   readonly #records: StoredSubscription[];
-  /** They leave `#records` together at the end: one by one, a gateway's UNSUBSCRIBE would take seconds. */
+  /**
+   * The subscriptions to remove from `#records` in one step at the end. Removing them one by one would take
+   * seconds for a gateway's large UNSUBSCRIBE.
+   */
   readonly #dropped = new Set<StoredSubscription>();
-  /** No record before this one is unowed. */
+  /**
+   * The index in `#records` at which to resume searching for an ended QoS 0 subscription. There is none
+   * before it.
+   */
   #unowedFrom = 0;
   readonly #standing = new Map<string, StoredSubscription>();
   readonly #stoodBefore: number;
-  /** Ended subscriptions with QoS 0. No delivery is owed for them, so they can be dropped. */
+  /**
+   * The number of ended QoS 0 subscriptions. They guarantee no delivery, so they can be dropped when space is
+   * needed.
+   */
   #unowed = 0;
   #isChanged = false;
-  /** Bytes of narrowed filters in all records and passes. */
+  /**
+   * The total size of the session's permission-restricted filters (`within`), in its subscriptions and its
+   * deliveries of retained messages.
+   */
   #narrowedBytes: number;
   /** This command's subscriptions that ask for retained or stored messages, by filter. */
   readonly #asking = new Map<string, SubscriptionOptions>();
-  /** Subscriptions of earlier commands that still wait for their pass. A pass that has lost all of them counts as one. */
+  /**
+   * The number of earlier subscriptions that are still waiting for their retained or stored messages. A
+   * delivery with no subscriptions left counts as one.
+   */
   readonly #waiting: number;
-  /** Their filters; made when first needed. */
+  /**
+   * The filters that are still waiting for their retained or stored messages. The set is built on first use.
+   */
   #waitingFor: Set<string> | null = null;
   readonly #max: number;
-  /** The limit on current and ended subscriptions together; at the limit, ended ones with QoS 0 are dropped. */
+  /**
+   * The limit on current and ended subscriptions together; at the limit, ended ones with QoS 0 are dropped.
+   */
   readonly #recordsMax: number;
 
   constructor(state: State, session: SessionState, pastAfter?: number) {
@@ -163,7 +190,11 @@ class SubscriptionChange {
     return true;
   }
 
-  /** Earlier messages keep their filters, so that a resumed session gives out the same packet identifiers. Without room it only loses parts. */
+  /**
+   * Restricts a subscription to the client's current permissions. Earlier messages keep the old filters, so
+   * that a resumed session derives the same packet identifiers. If the session is at its limits, the
+   * subscription is changed in place and can only lose topics.
+   */
   narrow(present: StoredSubscription, rights: Rights): void {
     const options = rights.narrow({ ...present.terms, filter: present.filter });
     this.#isChanged = true;
@@ -175,7 +206,10 @@ class SubscriptionChange {
       );
   }
 
-  /** Leaves the share, or joins it again. The subscription stays, narrowed to nothing: a client whose session is present does not ask again. */
+  /**
+   * Suspends or resumes a shared subscription after a permission change. A suspended subscription stays
+   * stored and matches nothing, because a client that resumes its session does not subscribe again.
+   */
   toggleShare(present: StoredSubscription): void {
     const { filter, share, terms } = present;
     this.#isChanged = true;
@@ -193,7 +227,8 @@ class SubscriptionChange {
     if (!this.#isChanged) return;
     const isFirst = session.subscriptions.length === 0 && live.received.length === 0;
     if (isFirst && session.isKept) {
-      // Nothing matched so far, so that nothing can be missed up to here.
+      // Move the cursor to the newest message. The session had no subscriptions, so it cannot miss anything
+      // before that.
       live.take({ through: this.#head, received: [], done: [] });
       sessions.touch(session, CHANGED_PROGRESS);
     }
@@ -211,7 +246,8 @@ class SubscriptionChange {
     if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isKept) return "invalid_request";
-    // An unfinished pass for the same filter delivers its remaining messages anyway.
+    // A resubscription can be accepted at the limit if the filter's retained messages are already being
+    // delivered.
     const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
     if (!this.#mayAsk && this.#asksForPass(options, present !== undefined) && !isServed())
       return "too_many_subscriptions";
@@ -220,7 +256,7 @@ class SubscriptionChange {
     return grows && !this.#hasPlace ? "too_many_subscriptions" : null;
   }
 
-  /** Whether another subscription may wait for retained messages. */
+  /** Whether the session is below its limit on subscriptions that are waiting for retained messages. */
   get #mayAsk(): boolean {
     return this.#waiting + this.#asking.size < this.#max;
   }
@@ -232,7 +268,10 @@ class SubscriptionChange {
     return this.#waitingFor.has(filter);
   }
 
-  /** Reserves bytes for the parts of a narrowed filter; false when they do not fit. */
+  /**
+   * Reserves space for a subscription's permission-restricted filters (`within`). Returns false if they
+   * exceed the session's limit.
+   */
   #takeNarrowed(options: SubscriptionOptions): boolean {
     const bytes = narrowedBytes([options]);
     if (bytes > 0 && this.#narrowedBytes + bytes > limits.narrowedBytesMax) return false;
@@ -263,7 +302,9 @@ class SubscriptionChange {
     this.#isChanged = true;
   }
 
-  /** Earlier messages are still delivered under the earlier options. */
+  /**
+   * Replaces a subscription's options. Messages published earlier are still delivered with the old options.
+   */
   #replace(present: StoredSubscription, options: SubscriptionOptions): void {
     this.#isChanged = true;
     if (areSameTerms(present, options)) {
@@ -305,7 +346,8 @@ class SubscriptionChange {
     const { filter, share, retainHandling } = options;
     if (!this.#session.isKept || share !== "") return false;
     if (this.#pastAfter !== undefined) {
-      // Libraries repeat their SUBSCRIBE after each reconnect, and the session has had these messages.
+      // Do not replay history for an existing subscription. Client libraries resubscribe after each
+      // reconnect, and the session has already received these messages.
       if (existed) return false;
       if (this.#pastAfter < this.#head) return true;
     }

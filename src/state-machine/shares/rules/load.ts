@@ -12,7 +12,7 @@ import {
   SHARE_PREFIX,
 } from "../shared-records.js";
 
-/** The messages that one member holds in one share. */
+/** The stored unacknowledged messages of one session in one shared subscription. */
 interface Held extends MemberRecord {
   readonly session: number;
 }
@@ -22,7 +22,10 @@ interface Chunk {
   readonly items: Waiting[];
 }
 
-/** Collects shares until the sessions, which hold the memberships, are loaded. */
+/**
+ * Loads shared subscriptions from state records. They are buffered until the sessions, which store the
+ * memberships, are loaded.
+ */
 export class SharedLoader implements Loader {
   readonly #state: State;
   readonly #groups: SharedGroup[] = [];
@@ -71,7 +74,8 @@ export class SharedLoader implements Loader {
     const { sessions, shares } = this.#state;
     for (const session of sessions.all()) {
       for (const subscription of session.subscriptions) {
-        // A narrowed subscription is out of its share until the right returns.
+        // Skip a shared subscription that is suspended for lack of permission (`within` is set). It rejoins
+        // when the permission is granted again.
         if (subscription.share === "" || subscription.within !== undefined) continue;
         if (!shares.loadSubscription(session, subscription)) {
           throw corrupt(`session ${session.number} is in share ${subscription.source}, which does not fit`);

@@ -8,7 +8,10 @@ import type { State } from "../../state.js";
 import type { CountDowntimeCommand } from "../commands.js";
 import { shortened } from "../missed-downtime.js";
 
-/** What becomes due by this takes effect with the next entry. */
+/**
+ * Shortens the expiries and delays that were running during an outage. Anything that becomes due as a result
+ * is processed with the next log entry.
+ */
 export function applyCountDowntime(state: State, downtime: CountDowntimeCommand): CommandResult {
   if (state.behaviour < MAJORITY_TIME_SINCE) return UPGRADE_PENDING;
   const { stoppedMs } = downtime;

@@ -1,4 +1,7 @@
-/** The stream as a whole. Besides the calendar and the missed downtime, its state is in the first record, which the machine itself writes and loads. */
+/**
+ * Declares the feature for stream-wide commands. Apart from the calendar and missed downtime, its state is in
+ * the metadata record, which `Machine` itself writes and loads.
+ */
 
 import {
   CORRECTIONS_SINCE,
@@ -45,7 +48,8 @@ export const STREAM = {
       apply: () => DONE,
     },
     "adopt-behaviour": {
-      // The leader proposes the first of these without that check, once every member can read it.
+      // The leader bypasses this version check for the first upgrade, once every member can decode the
+      // command.
       since: () => FIRST_BEHAVIOUR + 1,
       codec: ADOPT_CODEC,
       right: isAdmin,

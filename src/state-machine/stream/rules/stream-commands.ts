@@ -1,4 +1,4 @@
-/** Adopting the next behaviour, correcting the dates, and the stream's tag. */
+/** Applies the commands that raise the cluster version, correct the date and set the stream tag. */
 import { CORRECTIONS_SINCE, DEADLINES_SINCE, NEWEST_BEHAVIOUR, unknownBehaviour } from "../../behaviour.js";
 import { pausePushes } from "../../consumers/rules/consumer-changes.js";
 import { followDates } from "../../delays/rules/follow-dates.js";
@@ -7,7 +7,10 @@ import { FORMER_TAGS_MAX } from "../../records/records.js";
 import type { State } from "../../state.js";
 import type { AdoptBehaviourCommand, CorrectDatesCommand, GenesisCommand } from "../commands.js";
 
-/** Throws `FatalError` `command_version` for an unknown behaviour, under which this node would diverge from its peers. */
+/**
+ * Raises the cluster version. Throws `FatalError` `command_version` if this node does not support the
+ * version, because its state would diverge from its peers.
+ */
 export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): CommandResult {
   if (behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("command_version", behaviour);
   if (behaviour > state.behaviour) state.behaviour = behaviour;
@@ -26,8 +29,9 @@ export function applyCorrectDates(state: State, { offsetMs }: CorrectDatesComman
 const STREAM_TAG = /^[a-z0-9]{4}$/;
 
 /**
- * Sets or renews the tag in the stream's event ids. A node that starts from an older copy of its directory gives positions out again,
- * so it needs a new tag. Former tags are kept, so that their ids still tell where a reader resumes.
+ * Sets or replaces the tag in the stream's event ids. A node that starts from an older copy of its data
+ * directory reuses positions, so it needs a new tag. Former tags are kept, so that a reader can still resume
+ * from an old event id.
  */
 export function applyGenesis(
   state: State,
@@ -38,14 +42,18 @@ export function applyGenesis(
   }
   if (state.streamTag !== renews) return DONE;
   if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
-  // After a restore, the grace of a presence counts from the start of the new cluster.
+  // Release all presences after a restore, so that their grace periods count from the startup of the new
+  // cluster.
   else if (state.behaviour >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   retireTag(state, through);
   state.streamTag = streamTag;
   return DONE;
 }
 
-/** Ends the present tag at a position, and leaves the stream without one. */
+/**
+ * Moves the current stream tag to `formerTags`, valid up to position `through`, and leaves the stream without
+ * a tag.
+ */
 export function retireTag(state: State, through = state.head): void {
   if (state.streamTag === "") return;
   const former = [...state.formerTags, { tag: state.streamTag, through }];

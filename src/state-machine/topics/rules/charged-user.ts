@@ -1,4 +1,6 @@
-/** The user to whom the topic, the retained message or the idempotency key of a command counts. */
+/**
+ * Determines which user is charged for the topic, retained message or idempotency key that a command creates.
+ */
 import type { Actor } from "../../access/commands.js";
 import { FAIR_SHARES_SINCE } from "../../behaviour.js";
 import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
@@ -7,11 +9,14 @@ import type { State } from "../../state.js";
 export interface Charged {
   readonly actor?: Actor;
   readonly publisher?: number;
-  /** For a publish that the machine makes in a user's name. */
+  /** The user to charge when the state machine itself publishes on a user's behalf. */
   readonly onBehalfOf?: string;
 }
 
-/** "" before behaviour 7, whose records have no place for a user. */
+/**
+ * Returns the user to charge for a command. It is always "" before cluster version 7, whose records cannot
+ * store a user.
+ */
 export function chargedUser(state: State, { onBehalfOf, actor, publisher = 0 }: Charged): string {
   if (state.behaviour < FAIR_SHARES_SINCE) return "";
   const user = onBehalfOf ?? actor?.login?.user ?? userOfPublisher(state, publisher);

@@ -1,4 +1,4 @@
-/** Topics with their retained messages and idempotency keys, and publishing to them. */
+/** Declares the topics feature: topics, publishing, retained messages and idempotency keys. */
 import { limits } from "../../../base/limits/limits.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
 import { ENDING_TOPICS_SINCE, FAIR_SHARES_SINCE, FIRST_BEHAVIOUR } from "../../behaviour.js";
@@ -24,18 +24,24 @@ interface TopicQueries {
     byName(name: string): Topic | undefined;
     byId(id: number): Topic | undefined;
   };
-  /** `count` and `bytes` include expired messages. */
+  /** Read access to the retained messages. `count` and `bytes` include expired messages. */
   readonly retained: Pick<State["retained"], "count" | "bytes" | "matching" | "watch">;
   readonly idempotency: { readonly size: number };
-  /** No ended topic whose name is forgotten had a message above `forgottenThrough`. */
+  /**
+   * Information about removed empty topics. `forgottenThrough` is the highest message position of those whose
+   * names are no longer remembered.
+   */
   readonly pastTopics: { readonly forgottenThrough: number };
-  /** `undefined` when the topic has no retained message, or it is expired at `nowMs`. */
+  /** Returns a topic's retained message, or `undefined` if there is none or it has expired at `nowMs`. */
   retainedOf(topic: string, nowMs: number): StoredMessage | undefined;
-  /** Whether a publish to the topic with this idempotency key would be a repeat. */
+  /** Returns whether a publish to the topic with this idempotency key would be a duplicate. */
   knowsKey(topic: string, key: string): boolean;
-  /** Whether a topic ends when none of its messages is kept any more. */
+  /** Returns whether a topic is removed automatically once retention has deleted all its messages. */
   mayEnd(topic: Topic): boolean;
-  /** The highest position of an ended topic that one of the filters matches; 0 for none. A wildcard finds only the latest of them. */
+  /**
+   * Returns the highest message position among the removed empty topics that match any of the filters, or 0
+   * if none matches. A wildcard filter finds only recently removed topics.
+   */
   pastThrough(filters: readonly string[]): number;
 }
 

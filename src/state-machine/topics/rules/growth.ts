@@ -1,4 +1,4 @@
-/** What publishes and new topics will store. */
+/** Estimates, for admission control, the resources that publishes and new topics need. */
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { COSTS, keyCost, newTopicCost } from "../../footprint.js";
@@ -9,7 +9,7 @@ import { topicPoolOf } from "../topic-pool.js";
 import type { Topic } from "../topics.js";
 
 export const PUBLISH_GROWTH: GrowthRules<PublishCommand> = {
-  // An empty retained message deletes the stored one (MQTT 5.0, 3.3.1.3).
+  // Allow an empty retained message on a full disk, because it deletes the stored one (MQTT 5.0, 3.3.1.3).
   disk: ({ messages }) =>
     messages.some(({ retain, payload }) => !retain || payload.byteLength > 0) ? "takes" : "none",
   check: checkPublish,
@@ -20,7 +20,10 @@ export const CREATE_TOPIC_GROWTH: GrowthRules<CreateTopicCommand> = {
   check: (state, { topic }, needs) => checkWrite(state, { topic, autoCreate: true, messages: [] }, needs),
 };
 
-/** Only the last retained message of a command can become the topic's retained message. */
+/**
+ * Returns the last message with the retain flag, the only one in a batch that can become the topic's retained
+ * message.
+ */
 export function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMessage | undefined {
   for (let i = messages.length - 1; i >= 0; i -= 1) {
     const message = messages[i];
@@ -29,7 +32,9 @@ export function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMess
   return undefined;
 }
 
-/** Every publish asks, and the usual one costs a look-up. */
+/**
+ * Adds the resources that a publish needs. It runs for every publish, so the common case costs only a lookup.
+ */
 export function checkPublish(state: State, command: PublishCommand, needs: Needs): void {
   const { idempotency } = command;
   if (isReceived(state, command, needs)) return;
@@ -41,7 +46,9 @@ export function checkPublish(state: State, command: PublishCommand, needs: Needs
   checkWrite(state, command, needs);
 }
 
-/** Whether the command's receipt shows a repeat. */
+/**
+ * Returns whether a QoS 2 publish is a duplicate, because its session already holds the packet identifier.
+ */
 export function isReceived(
   { sessions }: State,
   { publisher, receipt }: Pick<PublishCommand, "publisher" | "receipt">,
@@ -52,13 +59,13 @@ export function isReceived(
   return sessions.byNumber(publisher)?.incoming.has(receipt.packetId) === true;
 }
 
-/** For an idempotency key that is new. */
+/** Adds the memory that a new idempotency key needs. */
 export function checkKey({ idempotency }: State, key: Parameters<typeof keyCost>[0], needs: Needs): void {
   needs.mayBeRepeat = true;
   if (!idempotency.isFull) needs.grow("passing", keyCost(key));
 }
 
-/** For messages that are published at once. */
+/** Adds the resources needed to publish messages to one topic without a delay. */
 export function checkWrite(state: State, write: TopicWrite, needs: Needs): void {
   const { topic: name, messages } = write;
   needs.writes.push(write);
@@ -72,7 +79,8 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   const retained = lastRetained(messages);
   if (retained === undefined) return;
   const bytes = state.retained.growthBy(topic?.id, name, retained);
-  // A large body counts twice; see `chargedBytesOf`.
+  // Double the tolerance if the body grows only slightly, because `bytes` counts a large body twice. See
+  // `chargedBytesOf`.
   const isLonger = bodyBytes(retained) - state.retained.bytesOf(topic?.id ?? 0) > JITTER_BYTES;
   needs.grow(bytes > (isLonger ? 1 : 2) * JITTER_BYTES ? "lasting" : "passing", bytes);
   demandRetained(state, topic, retained, needs);
@@ -102,7 +110,8 @@ function demandRetained(
   message: OutgoingMessage,
   needs: Needs,
 ): void {
-  // Expired messages give their room back only with the next entry, so they must not keep this one out.
+  // Skip the quota check if retained messages have expired. Their space is freed only by the next log entry,
+  // so they must not block this publish.
   if (message.payload.byteLength === 0 || retained.mayHaveExpired(timeMs)) return;
   const presentBytes = retained.bytesOf(topic?.id ?? 0);
   if (presentBytes === 0)

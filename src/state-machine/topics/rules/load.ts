@@ -52,7 +52,7 @@ function loadRetained(state: State, messages: RetainedMessage[], loading: Loadin
     if (message.position >= state.nextPosition) throw corrupt("a retained message is newer than the state");
     message.topic = topic.ref;
     state.retained.load(message);
-    // Only now is the tree of names built.
+    // Check the memory again, because the topic tree is built only in this step.
     loading.checkMemory();
   }
 }

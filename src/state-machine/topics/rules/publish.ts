@@ -1,4 +1,7 @@
-/** Applies a publish atomically. All checks come before the first visible change, so either every message is appended or none. */
+/**
+ * Applies a publish atomically. All checks come before the first visible change, so either every message is
+ * appended or none.
+ */
 
 import { assertInvariant } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -27,7 +30,7 @@ import { checkPublish, lastRetained } from "./growth.js";
 import { refusalOfBudgets, refusalOfRoom } from "./room.js";
 import { createTopic, endTopic } from "./topic-commands.js";
 
-/** About what a message takes on disk beside its body. */
+/** The approximate disk overhead of one stored message, in addition to its body. */
 const RECORD_BYTES = 16;
 
 export type Publishing = PublishCommand &
@@ -43,12 +46,18 @@ export function applyPublish(state: State, command: Publishing, effects: EffectL
     : withReceipt(state, command, effects, publish);
 }
 
-/** Such a publish is kept in order by its epoch, however late it comes. */
+/**
+ * Returns whether a publish comes from an MQTT session. Its connection's epoch then keeps it in order,
+ * however late it arrives.
+ */
 export function isOfSession({ publisher }: Pick<PublishCommand, "publisher">): boolean {
   return publisher !== 0;
 }
 
-/** Keeps a client's publishes in order across its connections. False for one that comes too late; see ended-connections.ts. */
+/**
+ * Keeps a client's publishes in order across reconnects. Returns false if a publish from an earlier
+ * connection arrives too late to be applied. See ended-connections.ts.
+ */
 export function takesTurn(
   { sessions, endedConnections }: State,
   command: Omit<PublishCommand, "kind">,
@@ -64,7 +73,10 @@ export function takesTurn(
   return true;
 }
 
-/** Runs `apply` unless the command's receipt shows a repeat, and keeps the receipt if it succeeds. */
+/**
+ * Deduplicates a QoS 2 publish. It runs `apply` unless the session already holds the packet identifier, and
+ * stores the identifier if `apply` succeeds.
+ */
 export function withReceipt<Received extends Pick<PublishCommand, "publisher" | "receipt">>(
   state: State,
   command: Received,
@@ -101,18 +113,22 @@ function publish(state: State, command: Publishing, effects: EffectList): Comman
     const first = state.idempotency.find(topic.id, idempotency.key, state.timeMs);
     if (first !== undefined) return repeated(name, first, idempotency.digest);
   }
-  // The usual publish adds nothing that has a ceiling.
+  // Skip the limit checks in the common case, which creates neither a topic nor a retained message.
   if (topic !== undefined && lastRetained(messages) === undefined)
     return storePublish(state, command, effects, topic);
   const refusal = refusalOfRoom(state, needsOf(state, command));
   if (refusal !== null) return refusal;
-  // Any user may store pins, so earlier versions must not take space from other topics.
+  // Re-create a user's `$pins/` topic to discard its earlier messages. Any user may write pins, so old
+  // versions must not take space from other topics.
   if (topic !== undefined && isPinsTopic(name) && state.behaviour >= LATEST_PINS_SINCE)
     endTopic(state, topic, effects);
   return storePublish(state, command, effects);
 }
 
-/** For a publish that `refusalOfRoom` has passed. */
+/**
+ * Appends a publish's messages, creating the topic if needed. The caller must already have checked the limits
+ * with `refusalOfRoom`.
+ */
 export function storePublish(
   state: State,
   command: Publishing,
@@ -135,7 +151,10 @@ export function storePublish(
   return published;
 }
 
-/** The answer to a key that was seen before. */
+/**
+ * Returns the original result for a repeated idempotency key, or `idempotency_conflict` if the request
+ * differs.
+ */
 export function repeated(topic: string, first: IdempotencyRecord, digest: string): CommandResult {
   if (first.digest !== digest) return { kind: "failed", code: "idempotency_conflict" };
   const { count, firstPosition, firstOffset, timestampMs } = first;
@@ -192,7 +211,10 @@ function append(
 }
 
 export interface Inheriting extends OutgoingMessage {
-  /** The expiry is that of a stored message, and so has been stretched already. */
+  /**
+   * Whether `expiresAtMs` was copied from a stored message, so that `State.stretched` must not adjust it
+   * again.
+   */
   readonly inheritsExpiry?: boolean;
 }
 
@@ -200,7 +222,10 @@ function expiryOf(state: State, { expiresAtMs, inheritsExpiry }: Inheriting): nu
   return inheritsExpiry ? expiresAtMs : state.timeMs + state.stretched(expiresAtMs - state.timeMs);
 }
 
-/** The client number of a session; 0 when there is no such session. A bridge keeps its own number. */
+/**
+ * Converts a session number to its client's number (`clientNumberOf`), or to 0 if the session does not exist.
+ * A bridge's publisher id is returned unchanged.
+ */
 function clientOf(state: State, session: number): number {
   if (session > BRIDGE_PUBLISHERS) return session;
   const clientId = state.sessions.byNumber(session)?.clientId;

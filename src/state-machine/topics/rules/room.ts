@@ -1,6 +1,6 @@
 /**
- * Judges what a command will store against the ceilings and budgets that all nodes share. Whatever passes here is stored by functions
- * that cannot refuse, so a command of many writes never applies in part.
+ * Checks a command's writes against the cluster-wide limits and retention budgets. The functions that store
+ * the writes afterwards cannot fail, so a command with many writes is never applied in part.
  */
 import { ERROR_CODES } from "../../../base/errors.js";
 import { isPinsTopic } from "../../../base/topic-names/topic-name.js";
@@ -14,13 +14,19 @@ import { isValidName, topicsFit } from "./topic-commands.js";
 
 const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_full" });
 
-/** Changes nothing, so a node may ask before it submits. */
+/**
+ * Returns an error if any write goes to a full retention budget, and otherwise `null`. It changes no state,
+ * so a node may call it before submitting the command.
+ */
 export function refusalOfBudgets(state: State, needs: Needs): Failed | null {
   for (const write of needs.writes) if (exceedsBudget(state, write)) return named(BUDGET_FULL, write, needs);
   return null;
 }
 
-/** Only for the machine: it deletes expired retained messages that are in the way. */
+/**
+ * Returns an error if the writes are invalid or exceed a limit, and otherwise `null`. Call it only while
+ * applying a command, because it deletes expired retained messages to free space.
+ */
 export function refusalOfRoom(state: State, needs: Needs): Failed | null {
   const { topics } = state;
   let missing: Set<string> | null = null;
@@ -28,7 +34,7 @@ export function refusalOfRoom(state: State, needs: Needs): Failed | null {
     const isMissing = topics.byName(write.topic) === undefined;
     const ofTopic = isMissing ? refusalOfNewTopic(state, write) : null;
     const ofDelay = write.delay?.refusal ?? null;
-    // The order of the two is that of earlier releases.
+    // Keep the precedence of the topic error and the delay error the same as in earlier releases.
     const refusal =
       (needs.hasParts ? (ofTopic ?? ofDelay) : (ofDelay ?? ofTopic)) ??
       (exceedsBudget(state, write) ? BUDGET_FULL : null);
@@ -52,7 +58,10 @@ function refusalOfNewTopic(state: State, { topic, autoCreate }: TopicWrite): Fai
   return topicsFit(state, [topic]) ? null : { kind: "failed", code: "too_many_topics" };
 }
 
-/** Here and below, the room that one write frees does not count for another, so their order does not matter. */
+/**
+ * Returns whether a command's delayed publishes fit within the quota. As in `retainedFit`, space that one
+ * write frees is not credited to another, so the order of the writes does not matter.
+ */
 function delaysFit({ delays }: State, { writes }: Needs): boolean {
   let count = 0;
   let bytes = 0;
@@ -64,7 +73,8 @@ function delaysFit({ delays }: State, { writes }: Needs): boolean {
     bytes += Math.max(0, delay.bodyBytes - (replaced?.bodyBytes ?? 0));
     onlyReplaces &&= replaced !== undefined;
   }
-  // Wills that wait for room count only with their bytes, so that a fleet's outage keeps no delay out.
+  // Count deferred will messages only by their bytes, so that a mass disconnect of devices does not block new
+  // delayed publishes.
   return count + bytes === 0 || delays.hasRoom(count - delays.wills.size, bytes, onlyReplaces);
 }
 
@@ -74,7 +84,7 @@ function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: 
     const message = delay === undefined ? lastRetained(messages) : undefined;
     if (message === undefined || message.payload.byteLength === 0) continue;
     const id = topics.byName(topic)?.id;
-    // A lone write takes the room of the expired message that it replaces.
+    // Outside a transaction, the write can reuse the space of an expired message that it replaces.
     if (!hasParts) return retained.makeRoom(id, message, timeMs);
     const presentBytes = id !== undefined && retained.has(id, timeMs) ? retained.bytesOf(id) : 0;
     if (presentBytes === 0) more.messages += 1;

@@ -1,4 +1,7 @@
-/** Creating, changing, deleting and ending topics. A deletion also removes the retained message and the idempotency keys. */
+/**
+ * Applies the commands that create, update and delete topics, and that remove empty ones. Deleting a topic
+ * also removes its retained message and idempotency keys.
+ */
 
 import { bridgeOf, isTopicName } from "../../../base/topic-names/topic-name.js";
 import {
@@ -29,7 +32,10 @@ const BAD_RETENTION: CommandResult = Object.freeze({
   detail: "a retention of 0 is not possible; leave it out for the node's default",
 });
 
-/** Before behaviour 6, every name under `$` is refused. */
+/**
+ * Returns whether a command may create a topic with this name. Before cluster version 6, every name that
+ * starts with `$` is rejected.
+ */
 export function isValidName(state: State, name: string): boolean {
   return isTopicName(name) && (state.behaviour >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);
 }
@@ -71,7 +77,10 @@ export function applyCreate(
   return DONE;
 }
 
-/** The name must be valid and free. */
+/**
+ * Creates a topic, continuing the offsets of any removed empty topic with the same name. The name must be
+ * valid and unused.
+ */
 export function createTopic(state: State, name: string, retention: Retention, user = ""): TopicState {
   const nextOffset = state.pastTopics.firstOffsetOf(name);
   return state.topics.create(name, {
@@ -83,7 +92,10 @@ export function createTopic(state: State, name: string, retention: Retention, us
   });
 }
 
-/** A topic that was requested by name never ends by itself, even if a publish created it. */
+/**
+ * Marks a topic as explicitly created or configured. It is then never removed automatically, even if a
+ * publish originally created it.
+ */
 function markNamed(state: State, topic: TopicState): void {
   if (topic.isNamed || state.behaviour < ENDING_TOPICS_SINCE) return;
   topic.isNamed = true;
@@ -123,8 +135,9 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
 }
 
 /**
- * Whether a topic may end once its messages are gone: it was not requested by name and has no settings, retained message or
- * idempotency key. A topic that never had a message was created by name, or by a subscription under the first release.
+ * Returns whether a topic may be removed automatically once its messages are gone. It must be auto-created,
+ * and have no settings, retained message or idempotency key. A topic that never had a message stays, because
+ * it was created explicitly or by a subscription in the first release.
  */
 export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
   if (state.behaviour < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
@@ -133,8 +146,8 @@ export function mayEnd(state: State, { id, isNamed, retention, newestPosition }:
 }
 
 /**
- * Ends empty topics, so that names used once take no lasting room. Retention is not replicated, so the leader vouches that no
- * message is left; the other conditions are checked here.
+ * Removes empty topics, so that names that are used only once do not accumulate. Retention is not replicated,
+ * so the leader must have confirmed that no message is left. The other conditions are checked here.
  */
 export function applyEndTopics(state: State, command: EndTopicsCommand, effects: EffectList): CommandResult {
   for (const { id, newestPosition } of command.topics) {
@@ -145,7 +158,9 @@ export function applyEndTopics(state: State, command: EndTopicsCommand, effects:
   return DONE;
 }
 
-/** Removes a topic with its messages. Unlike after a deletion, its subscribers stay and its offsets continue. */
+/**
+ * Removes a topic with its messages. Unlike after a deletion, its subscribers stay and its offsets continue.
+ */
 export function endTopic(state: State, topic: TopicState, effects: EffectList): void {
   state.retained.delete(topic.id);
   state.shares.forgetTopic(topic.id);

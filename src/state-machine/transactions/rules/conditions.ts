@@ -1,10 +1,10 @@
-/** Judges the conditions of a transaction, by the replicated state and the log's time alone. */
+/** Evaluates the conditions of a transaction, using only the replicated state and log time. */
 import type { CommandResult, StoredMessage } from "../../effects.js";
 import { tagAt } from "../../records/records.js";
 import type { State } from "../../state.js";
 import type { HeldJob, TransactionCommand, VersionCondition } from "../commands.js";
 
-/** The refusal for the first condition or receipt that does not hold; `null` if all do. */
+/** Returns the error for a transaction's first failed condition or lost lease, or `null` if all hold. */
 export function firstUnmet(state: State, { conditions, done }: TransactionCommand): CommandResult | null {
   for (const [index, condition] of [...conditions, ...done].entries()) {
     if ("topic" in condition) {
@@ -17,7 +17,10 @@ export function firstUnmet(state: State, { conditions, done }: TransactionComman
   return null;
 }
 
-/** An expired message is absent, whether or not its room has been taken back. */
+/**
+ * Returns a topic's retained message. An expired message counts as absent, whether or not it has been deleted
+ * yet.
+ */
 export function retainedOf({ topics, retained, timeMs }: State, name: string): StoredMessage | undefined {
   const topic = topics.byName(name);
   return topic && retained.get(topic.id, timeMs);

@@ -1,4 +1,4 @@
-/** Transactions, conditional publishes and patches. They keep no state of their own. */
+/** Declares the feature for transactions, conditional publishes and patches. It has no state of its own. */
 import type { Login } from "../../../base/access/model.js";
 import { TRANSACTIONS_SINCE } from "../../behaviour.js";
 import { isWorker } from "../../consumers/rules/feature.js";
@@ -30,7 +30,10 @@ export const TRANSACTIONS = {
   memoryBytes: () => 0,
 } satisfies Feature<TransactionCommand>;
 
-/** The answer to a condition or a patch tells of the retained message, so both need the right to read. */
+/**
+ * Returns whether a client is authorized for every part of a transaction. Conditions and patches need read
+ * permission, because their results reveal information about the retained message.
+ */
 function mayTransact(
   state: State,
   login: Login,

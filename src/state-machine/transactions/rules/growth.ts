@@ -1,4 +1,4 @@
-/** What a transaction will store: the sum of what its writes would store alone. */
+/** Estimates, for admission control, the resources that a transaction needs, as the sum over its writes. */
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import type { Actor } from "../../access/commands.js";
 import { checkDelay } from "../../delays/rules/growth.js";
@@ -21,7 +21,10 @@ import { type ImmediateWrite, isPatch, type TransactionCommand, type Write } fro
 
 export type Acted = TransactionCommand & { readonly actor?: Actor };
 
-/** See `IdempotencyRecord.places`. */
+/**
+ * The most memory that one write's offset or due time adds to a transaction's stored result. See
+ * `IdempotencyRecord.places`.
+ */
 const PLACE_BYTES_MAX = 16;
 
 export const TRANSACTION_GROWTH: GrowthRules<TransactionCommand> = {
@@ -32,12 +35,18 @@ export const TRANSACTION_GROWTH: GrowthRules<TransactionCommand> = {
   check: checkTransaction,
 };
 
-/** Such a write answers a request. It is not stored, and so takes no room and no position. */
+/**
+ * Returns whether a write is a reply to a request. A reply is not stored, so it needs no space and gets no
+ * stream position.
+ */
 export function isReply(write: Write): boolean {
   return write.kind === "publish" && !isPatch(write) && isReplyTopic(write.topic);
 }
 
-/** The record of the command's Idempotency-Key, if that was seen before. */
+/**
+ * Returns the stored result for the transaction's idempotency key, or `undefined` if the key is absent or
+ * new.
+ */
 export function firstAnswerTo(
   state: State,
   { idempotency }: TransactionCommand,
@@ -65,7 +74,7 @@ function checkTransaction(state: State, command: Acted, needs: Needs): void {
   );
 }
 
-/** The writes must not be replies. */
+/** Adds the resources that a transaction's writes need. `writes` must not contain replies. */
 export function checkWrites(
   state: State,
   writes: readonly Write[],
@@ -89,7 +98,10 @@ export function checkWrites(
   }
 }
 
-/** A patch makes a retained message longer by its own length at most, but the whole result is stored as a message. */
+/**
+ * Adds the resources that a merge patch needs. The retained message grows by at most the patch's length, but
+ * the whole result is written to disk as a new message.
+ */
 function checkPatch(state: State, write: ImmediateWrite, needs: Needs): void {
   const { topics, retained, timeMs } = state;
   const topic = topics.byName(write.topic);
@@ -102,7 +114,7 @@ function checkPatch(state: State, write: ImmediateWrite, needs: Needs): void {
   for (const message of write.messages) {
     const more = bodyBytes(message);
     needs.causedBytes += retained.bytesOf(topic.id);
-    // A large body counts twice; see `chargedBytesOf`.
+    // Count the growth twice, as for any large message body. See `chargedBytesOf`.
     needs.grow(more > JITTER_BYTES ? "lasting" : "passing", 2 * more + textCost(message.contentType));
     demandRetainedBytes(retained, more, true, needs);
   }

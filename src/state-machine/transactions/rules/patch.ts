@@ -1,4 +1,4 @@
-/** Turns a merge patch into the message with the whole result. */
+/** Applies a JSON merge patch to a retained message, producing the complete message to publish. */
 import { fairRoom, GROWTH_SHARE } from "../../../base/limits/limits.js";
 import { ADMISSION_SINCE } from "../../behaviour.js";
 import type { EffectList, Failed } from "../../effects.js";
@@ -9,9 +9,16 @@ import type { ImmediateWrite } from "../commands.js";
 import { JsonFault, mergePatch, type Patch, readPatch } from "../merge-patch.js";
 import { retainedOf } from "./conditions.js";
 
-/** A patch of ten bytes may copy a megabyte, so the size of an envelope bounds neither its pause nor its memory. */
+/**
+ * The limit on the bytes of retained messages that patches may copy per log entry. A ten-byte patch can copy
+ * a megabyte, so an entry's size bounds neither its processing time nor its memory use.
+ */
 const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
-/** What the users of an envelope share, so that one alone still gets the above. Each small user may pass it, up to twice the above. */
+/**
+ * The total patch allowance per log entry from which user quotas are computed. It is sized so that a single
+ * user still gets `PATCHED_BYTES_PER_ENVELOPE_MAX`. Users with little usage may exceed it, up to twice that
+ * constant in total.
+ */
 const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_SHARE.ofRest;
 
 const TOO_MANY: Failed = Object.freeze({
@@ -36,7 +43,10 @@ function takeCopy({ behaviour }: State, effects: EffectList, user: string, bytes
   return true;
 }
 
-/** The result keeps the expiry of the retained message, or a patch would make a lock last for ever. */
+/**
+ * Returns the topic's retained message with a merge patch applied, or an error. The result inherits the old
+ * expiry, because patching an expiring lock would otherwise make it permanent.
+ */
 export function patched(
   state: State,
   { topic, expirySeconds, patchedBytesMax }: ImmediateWrite,

@@ -1,4 +1,7 @@
-/** Applies a transaction: first its idempotency key, then its conditions, then the room for its writes, and only then any change. */
+/**
+ * Applies a transaction. It checks the idempotency key, the conditions and the limits, in that order, before
+ * it changes anything.
+ */
 
 import { ADMISSION_SINCE, TRANSACTIONS_SINCE } from "../../behaviour.js";
 import type { Envelope } from "../../command.js";
@@ -40,7 +43,8 @@ export function applyTransaction(
 function transact(state: State, command: Acted, effects: EffectList, envelope: Envelope): CommandResult {
   const { writes, idempotency } = command;
   const topic = writes[0]?.topic ?? "";
-  // A repeat would fail its own condition, since the first try has changed the version.
+  // Check the idempotency key before the conditions. A retry would fail its own condition, since the first
+  // attempt changed the version.
   const first = firstAnswerTo(state, command);
   if (first !== undefined) {
     const result = repeated(topic, first, idempotency?.digest ?? "");
@@ -87,7 +91,10 @@ function transact(state: State, command: Acted, effects: EffectList, envelope: E
   return result;
 }
 
-/** Returns the write's place: its due time or its first offset. The transaction has dealt with its epoch and its receipt. */
+/**
+ * Stores one write of a transaction, and returns its first offset or, if it is delayed, its due time. The
+ * caller has already checked the connection's epoch and QoS 2 packet identifier.
+ */
 function store(state: State, command: Acted, write: Write, effects: EffectList): number {
   const { actor } = command;
   if (write.kind === "delay")
@@ -118,7 +125,7 @@ function reply(
   return 0;
 }
 
-/** The write with its messages as they are stored: patched, and with their expiry. */
+/** Returns a write with its messages in their final form, with any patch applied and the expiry computed. */
 function resolve(state: State, write: Write, effects: EffectList, user: string): Write | Failed {
   if (write.kind === "delay" || (!isPatch(write) && write.expirySeconds === null)) return write;
   const { expirySeconds } = write;
