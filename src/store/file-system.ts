@@ -88,7 +88,7 @@ export async function fileSystemWarnings(directory: string): Promise<readonly st
     if (!(await syncsFile(file))) throw lacks("cannot sync files, so no write would be durable");
     if (!(await opensLmdb(scratch))) {
       if (await isFull(directory))
-        throw new FatalError("disk_full", `the disk of ${directory} is full: make room and start again`);
+        throw new FatalError("disk_full", `the disk of ${directory} is full: free some space and restart`);
       throw lacks("cannot hold the state store, which needs shared memory maps (mmap) and file locks");
     }
     const warnings: string[] = [];

@@ -507,7 +507,7 @@ export class SegmentStore implements MessageStore {
     try {
       await stageReplacement(this.#options.disk, this.#options.dir, files, { read, link });
     } catch (error) {
-      throw diskError(error, "taking over a snapshot");
+      throw diskError(error, "installing a snapshot");
     }
   }
 

@@ -112,7 +112,7 @@ async function readPiece(handle: BlockFile, block: BlockEntry): Promise<OpenPiec
 }
 
 function endsEarly(handle: BlockFile, end: number): Error {
-  return corrupt(handle.path, `the segment ends at byte ${end}, its index goes on`);
+  return corrupt(handle.path, `the segment ends at byte ${end}, but its index lists more data`);
 }
 
 function doesNotCheck(handle: BlockFile, { offset }: BlockEntry): Error {

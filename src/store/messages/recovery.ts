@@ -194,7 +194,7 @@ export class Recovery {
         ? basePosition === previous.lastPosition
         : basePosition >= previous.lastPosition;
     if (!follows)
-      throw corrupt(this.#catalog.path(number, "seg"), "it does not go on where the one before it ends");
+      throw corrupt(this.#catalog.path(number, "seg"), "it does not start where the previous segment ends");
   }
 
   /** Opens a segment that must exist, and runs `work` on it. Closes the file only if that fails. */

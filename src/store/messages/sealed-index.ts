@@ -292,7 +292,7 @@ export class SealedIndex implements SegmentIndex {
   #damaged(): Error {
     return corrupt(
       this.#path,
-      "the index is damaged (remove this index file and start the node, which makes it again)",
+      "the index is damaged (remove this index file and start the node, which rebuilds it)",
     );
   }
 

@@ -52,7 +52,7 @@ export function diskError(error: unknown, doing: string): FatalError {
   if (error instanceof FatalError) return error;
   const cause = asError(error);
   return isDiskFull(cause)
-    ? new FatalError("disk_full", `the disk is full while ${doing}: make room and start again`, { cause })
+    ? new FatalError("disk_full", `the disk is full while ${doing}: free some space and restart`, { cause })
     : new FatalError("disk_failed", `the disk failed while ${doing}: ${cause.message}`, { cause });
 }
 

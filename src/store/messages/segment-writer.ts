@@ -155,7 +155,7 @@ export class SegmentWriter {
   /** Writes all messages appended so far, then runs `work` while further writes are paused. */
   exclusive<T>(work: () => Promise<T>): Promise<T> {
     const target = this.#recent.lastPosition;
-    return this.#turn("letting go of messages", async () => {
+    return this.#turn("removing messages", async () => {
       await this.#writeThrough(target);
       return work();
     });

@@ -227,7 +227,7 @@ function damageAt(tree: LmdbTree, number: number, place: Place): string | null {
   // layout.
   const kind = page.readUInt16LE(KIND_AT);
   if (!isPage(tree, page, number) || (kind !== BRANCH && kind !== LEAF)) {
-    return `page ${number} is not what it was`;
+    return `page ${number} is damaged`;
   }
   const lower = page.readUInt16LE(LOWER_AT);
   const upper = page.readUInt16LE(UPPER_AT);
@@ -342,7 +342,7 @@ function sizeOf(page: Buffer, node: number): number {
 function damageOfBig(tree: LmdbTree, reference: Buffer, size: number): string | null {
   const { file, pageBytes, pages, onValue } = tree;
   const number = Number(wordAt(reference, 0));
-  const damage = `page ${number} is not what it was`;
+  const damage = `page ${number} is damaged`;
   if (!pages.has(number)) return damage;
   const head = Buffer.alloc(HEADER_BYTES);
   readSync(file, head, 0, HEADER_BYTES, number * pageBytes);

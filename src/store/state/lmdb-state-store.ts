@@ -425,7 +425,7 @@ async function failure(error: unknown, what: string, path: string): Promise<Fata
   const cause = asError(error);
   const text = `${what} ${path}: ${cause.message}`;
   if (await isFull(path)) {
-    return new FatalError("disk_full", `${text}; the disk is full: make room and start again`, { cause });
+    return new FatalError("disk_full", `${text}; the disk is full: free some space and restart`, { cause });
   }
   if (/MDB_(INVALID|CORRUPTED|PAGE_NOTFOUND|VERSION_MISMATCH)/.test(cause.message))
     return corrupt(path, cause.message);
