@@ -97,7 +97,7 @@ describe("damage", () => {
     [
       "a sealed segment is cut between two writes",
       "store_corrupt",
-      /000003\.seg: it does not go on/,
+      /000003\.seg: it does not start where/,
       (disk) => {
         const file = disk.file(path(2, "seg"));
         file.bytes = file.bytes.subarray(0, file.bytes.lastIndexOf("JGRP"));
