@@ -39,7 +39,10 @@ export interface LogClockOptions {
   readonly leads: () => boolean;
   /** Returns whether the cluster version supports correcting the offset between log time and the date. */
   readonly hasCalendar: () => boolean;
-  /** Returns how far the date was set back by earlier corrections (see `Calendar.setBackMs`). */
+  /**
+   * Returns how far the last correction set the date back, or 0 once the date has caught up (see
+   * `Calendar.setBackMs`).
+   */
   readonly setBackMs: () => number;
   /** Called when the wall clock jumps. `jumpMs` is positive for a jump forward. */
   readonly onJump: (jumpMs: number) => void;

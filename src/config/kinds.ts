@@ -1,6 +1,7 @@
 /**
- * The kinds of value that a setting can have: how each is checked (zod), written in help and formatted as a default. Every schema accepts text
- * (flags, variables) and YAML's own types (numbers, booleans, lists).
+ * The value types of settings. Each defines a zod schema, its description in help, and how a default is
+ * formatted. Every schema accepts strings (from flags and environment variables) and YAML's numbers, booleans
+ * and lists.
  */
 import * as z from "zod";
 import { ConfigError } from "../base/errors.js";
@@ -18,15 +19,18 @@ import {
   readDuration,
 } from "./units.js";
 
-/** One kind of value. */
+/** The value type of a setting or flag: how it is validated, described and formatted. */
 export interface Kind<Value> {
-  /** Stands for the value in help: `BYTES`; "" for a switch. */
+  /** The placeholder for the value in help text, such as `BYTES`. It is "" for a switch. */
   readonly placeholder: string;
-  /** Completes the sentence "must be ...". */
+  /** A description of the valid values, which completes the error message "must be ...". */
   readonly expected: string;
   readonly schema: z.ZodType<Value>;
   format(value: Value): string;
-  /** For a valid value that is probably not what was meant: completes a sentence about it, "is read as ...". */
+  /**
+   * Returns a warning if the value is valid but probably a mistake. The text follows the value in a sentence:
+   * "is read as ...".
+   */
   readonly warning?: (written: string) => string | undefined;
 }
 
@@ -48,14 +52,14 @@ function ranged(
   return { placeholder, expected, schema, format };
 }
 
-/** A whole number from `least` to `most`. */
+/** Returns the setting type for an integer from `least` to `most`. */
 export function count(least: number, most: number, placeholder = "N"): Kind<number> {
   const read = (text: string): number | undefined =>
     /^\d{1,15}$/.test(text.trim()) ? Number(text) : undefined;
   return ranged(placeholder, `a whole number from ${least} to ${most}`, [least, most], read, String);
 }
 
-/** A whole number from 0 to `most`, or the word. */
+/** Returns the setting type for an integer from 0 to `most`, or the keyword `word`. */
 export function countOr<Word extends string>(
   word: Word,
   most: number,
@@ -69,17 +73,23 @@ export function countOr<Word extends string>(
   return { placeholder: `${placeholder}|${word}`, expected, schema, format: String };
 }
 
-/** A size of at least `least` bytes and at most `most`. */
+/** Returns the setting type for a size from `least` to `most` bytes. */
 export function bytes(least: number, most = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatBytes(most)}`;
   const expected = `a size (bytes, or with KiB, MiB, GiB), ${formatBytes(least)} ${upTo}`;
   return ranged("BYTES", expected, [least, most], parseBytes, formatBytes);
 }
 
-/** The longest timer, in whole days: Node fires a timer of more than 2^31 - 1 ms at once. */
+/**
+ * The longest timer duration, rounded down to whole days. Node fires a timer of more than 2^31 - 1 ms
+ * immediately.
+ */
 export const TIMER_MS_MAX = 24 * DAY_MS;
 
-/** A time from `leastMs` to `mostMs`. Pass `TIMER_MS_MAX` for a value that sets a timer. */
+/**
+ * Returns the setting type for a duration from `leastMs` to `mostMs`. Pass `TIMER_MS_MAX` as the maximum if
+ * the value sets a timer.
+ */
 export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = mostMs === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatDurationMs(mostMs)}`;
   const expected = `a time with a unit (ms, s, m, h, d, w, y), ${formatDurationMs(leastMs)} ${upTo}`;
@@ -87,7 +97,10 @@ export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Kin
   return { ...ranged("TIME", expected, [leastMs, mostMs], read, formatDurationMs), warning };
 }
 
-/** `read` counts in `unitMs`. Only `warningOf` knows where the value was written, so it asks `warning` separately. */
+/**
+ * Returns a duration parser whose `read` gives multiples of `unitMs`. `warning` is a separate function,
+ * because only its caller, `warningOf`, knows where the value was given.
+ */
 function timeReader(
   rule: DurationRule,
   unitMs: number,
@@ -105,7 +118,10 @@ function timeReader(
 const ON = /^(true|yes|on|1)$/i;
 const OFF = /^(false|no|off|0)$/i;
 
-/** The boolean that a word stands for. Any other value is returned unchanged, and fails its check later. */
+/**
+ * Converts words such as "yes" or "off" to a boolean. Any other value is returned unchanged, and fails
+ * validation later.
+ */
 export function switchOf(raw: unknown): unknown {
   if (typeof raw !== "string" && typeof raw !== "number") return raw;
   const word = String(raw).trim();
@@ -118,14 +134,17 @@ export function opposite(raw: unknown): unknown {
   return typeof value === "boolean" ? !value : raw;
 }
 
-/** On or off. */
+/** Returns the setting type for a boolean switch. */
 export function toggle(): Kind<boolean> {
   const expected = "true or false";
   const schema = z.preprocess(switchOf, z.boolean(must(expected)));
   return { placeholder: "", expected, schema, format: String };
 }
 
-/** One of a few words, in any case. `synonyms` are in lower case. */
+/**
+ * Returns the setting type for one of `words`, matched case-insensitively. The keys of `synonyms` must be in
+ * lower case.
+ */
 export function oneOf<const Word extends string>(
   words: readonly Word[],
   synonyms: Readonly<Record<string, NoInfer<Word>>> = {},
@@ -142,7 +161,7 @@ export function oneOf<const Word extends string>(
   return { placeholder: words.join("|"), expected, schema, format: String };
 }
 
-/** A number's digits as the text that identifies a node. */
+/** Returns the setting type for a node id: a positive integer, stored as a string. */
 export function nodeNumber(): Kind<string> {
   const expected = "a positive whole number of at most 15 digits";
   const schema = z.preprocess(
@@ -152,7 +171,10 @@ export function nodeNumber(): Kind<string> {
   return { placeholder: "N", expected, schema, format: String };
 }
 
-/** A path, of a directory unless `placeholder` says otherwise. */
+/**
+ * Returns the setting type for a file system path. Help shows it as a directory unless `placeholder` is
+ * given.
+ */
 export function path(placeholder = "DIR"): Kind<string> {
   const expected = "a path";
   const schema = z
@@ -163,7 +185,7 @@ export function path(placeholder = "DIR"): Kind<string> {
   return { placeholder, expected, schema, format: String, warning: warningOfPath };
 }
 
-/** An address or a host name to listen on; `[::1]` is taken as `::1`. */
+/** Returns the setting type for an IP address or host name to listen on. `[::1]` is accepted as `::1`. */
 export function listenAddress(): Kind<string> {
   const expected = "an IP address or a host name, without a port";
   const schema = z.preprocess(
@@ -173,9 +195,15 @@ export function listenAddress(): Kind<string> {
   return { placeholder: "ADDRESS", expected, schema, format: String };
 }
 
-/** Origins that have no host: any, and that of pages from files and of sandboxes (WHATWG HTML, 7.1.1). */
+/**
+ * The origin values that have no host: the wildcard, and "null", which local files and sandboxed pages send
+ * (WHATWG HTML, 7.1.1).
+ */
 const HOSTLESS_ORIGINS: ReadonlySet<string> = new Set(["*", "null"]);
-/** Scheme, host and port, the slash that address bars put behind them, and a `*` for the port: URLs have none. */
+/**
+ * Matches an origin (scheme, host and port) with an optional trailing slash, as copied from an address bar. A
+ * wildcard port (`:*`) is captured separately, because `URL` cannot parse it.
+ */
 const ORIGIN = /^([a-z][a-z0-9+.-]*:\/\/[^/?#@\s]+?)(:\*)?\/?$/i;
 
 /** Normalises an origin to the form that browsers send: lower case, without the default port. */
@@ -184,7 +212,7 @@ function originIn(text: string): string | undefined {
   const [, place = "", anyPort = ""] = ORIGIN.exec(text) ?? [];
   if (!URL.canParse(place)) return undefined;
   const { protocol, host, origin } = new URL(place);
-  // At most one `*` in the host.
+  // Require a host with at most one `*` wildcard.
   if (host === "" || host.split("*").length > 2) return undefined;
   // `URL` gives app schemes (`capacitor:`, `chrome-extension:`) an opaque origin, but the apps send scheme and host.
   return (origin === "null" ? `${protocol}//${host.toLowerCase()}` : origin) + anyPort;
@@ -197,7 +225,10 @@ function splitAtCommas(text: string): string[] {
     .filter((part) => part !== "");
 }
 
-/** A comma-separated text or a list; each item is checked separately. */
+/**
+ * Returns the setting type for a list, given as comma-separated text or as an array. Each item is validated
+ * separately.
+ */
 function listOf(
   placeholder: string,
   expected: string,
@@ -213,7 +244,7 @@ function listOf(
   return { placeholder, expected, schema, format };
 }
 
-/** Origins of web pages and apps (scheme, host and port, nothing after). */
+/** Returns the setting type for a list of CORS origins: scheme, host and port, without a path. */
 export function origins(): Kind<readonly string[]> {
   const expected =
     "origins such as https://example.org, https://*.example.org or capacitor://localhost separated by commas, or *";
@@ -221,7 +252,7 @@ export function origins(): Kind<readonly string[]> {
   return listOf("ORIGINS", expected, isOrigin, (text) => originIn(text) ?? text);
 }
 
-/** Names for the `Host` header. */
+/** Returns the setting type for a list of host names that are allowed in the `Host` header. */
 export function hostNames(): Kind<readonly string[]> {
   const isGood = (name: string): boolean => name === "*" || isHost(name);
   return listOf("NAMES", "host names without ports separated by commas, or *", isGood);
@@ -231,7 +262,10 @@ export function networks(): Kind<readonly string[]> {
   return listOf("ADDRESSES", "IP addresses or networks such as 10.0.0.0/24 separated by commas", isNetwork);
 }
 
-/** Networks, and words for classes of them. The word `none` stands for the empty list. */
+/**
+ * Returns the setting type for a list of IP networks and address classes such as `private`. The keyword
+ * `none` stands for the empty list.
+ */
 export function networksOrClasses(): Kind<readonly string[]> {
   const words: readonly string[] = [...ADDRESS_CLASSES, "none"];
   const expected = `${ADDRESS_CLASSES.join(", ")}, IP addresses or networks such as 10.0.0.0/24 separated by commas, or none`;
@@ -239,25 +273,31 @@ export function networksOrClasses(): Kind<readonly string[]> {
   return listOf("NETWORKS", expected, isGood, (text) => text.toLowerCase());
 }
 
-/** MQTT topic filters. None may be missing behind a comma: YAML takes the end of `secret/#, #` for a comment. */
+/**
+ * Returns the setting type for a list of MQTT topic filters. A trailing comma is rejected, because it
+ * suggests that YAML has read the last filter of `secret/#, #` as a comment.
+ */
 export function topicFilters(): Kind<readonly string[]> {
   const kind = listOf("FILTERS", "topic filters separated by commas", isTopicFilter);
   const isWhole = (raw: unknown): boolean => typeof raw !== "string" || !/,\s*$/.test(raw);
   return { ...kind, schema: z.unknown().refine(isWhole, must(kind.expected)).pipe(kind.schema) };
 }
 
-/** Allows `null` as the default. A user cannot write that value. */
+/** Wraps a setting type so that its default can be `null`. Users cannot give `null` as a value. */
 export function optional<Value>(kind: Kind<Value>): Kind<Value | null> {
   return { ...kind, format: (value) => (value === null ? "none" : kind.format(value)) };
 }
 
-/** Any text but the empty one. */
+/** Returns the setting type for a non-empty string. */
 export function text(placeholder: string): Kind<string> {
   const expected = "some text";
   return { placeholder, expected, schema: z.string(must(expected)).min(1, must(expected)), format: String };
 }
 
-/** Text that fits in a header. */
+/**
+ * Returns the setting type for a non-empty string without control characters, which can be sent in an HTTP
+ * header.
+ */
 export function printable(placeholder: string): Kind<string> {
   const expected = "text without control characters";
   const schema = z.string(must(expected)).min(1, must(expected)).refine(isPrintable, must(expected));
@@ -270,14 +310,17 @@ export function httpUrls(): Kind<readonly string[]> {
   return listOf("URLS", expected, (url) => schema.safeParse(url).success);
 }
 
-/** Where a node's HTTP edge is. */
+/** Returns the setting type for an http:// or https:// URL. */
 export function httpUrl(): Kind<string> {
   const expected = "a URL that begins with http:// or https://";
   const schema = z.url({ protocol: /^https?$/, ...must(expected) });
   return { placeholder: "URL", expected, schema, format: String };
 }
 
-/** A time in whole seconds, at least one; a plain number counts seconds. */
+/**
+ * Returns the setting type for a duration in whole seconds, at least one. A number without a unit means
+ * seconds.
+ */
 export function seconds(most = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${most}s`;
   const expected = `a time in whole seconds with a unit (s, m, h, d, w, y), 1s ${upTo}`;
@@ -285,7 +328,10 @@ export function seconds(most = Number.MAX_SAFE_INTEGER): Kind<number> {
   return { ...ranged("TIME", expected, [1, most], read, (value) => `${value}s`), warning };
 }
 
-/** A time in seconds, which may be 0 or have a fraction; a plain number counts seconds. The node checks its range. */
+/**
+ * Returns the flag type for a duration in seconds, which may be 0 or fractional. A number without a unit
+ * means seconds. The range is validated by the node that receives it.
+ */
 export function time(expected = "a time such as 0, 90s or 1h"): Kind<number> {
   const { read, warning } = timeReader({ plain: "s" }, 1_000);
   const schema = z.preprocess((written) => read(String(written)), z.number(must(expected)));
@@ -307,10 +353,10 @@ export function times(): Kind<readonly number[]> {
   };
 }
 
-/** Longer values are cut in error messages. */
+/** The length at which a value is truncated in error messages. */
 const SHOWN_LENGTH_MAX = 80;
 
-/** A value for an error message: one line, quoted and cut. */
+/** Formats a value for an error message: as single-line JSON, truncated if it is long. */
 export function shown(value: unknown): string {
   const text = JSON.stringify(value) ?? String(value);
   return text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}...` : text;
@@ -324,13 +370,13 @@ export function checkValue<Value>(kind: Kind<Value>, raw: unknown, place: string
   throw new ConfigError(`${place}: ${reason}, not ${shown(raw)}`);
 }
 
-/** One line for a valid value that is probably not what was meant. */
+/** Returns a one-line warning if the value is valid but probably a mistake, and otherwise `undefined`. */
 export function warningOf(kind: Kind<unknown>, raw: unknown, place: string): string | undefined {
   const warning = kind.warning?.(String(raw));
   return warning && `${place}: ${shown(raw)} ${warning}`;
 }
 
-/** Where peers dial a node. */
+/** Returns the setting type for the `host:port` at which others connect to a node. */
 export function peerAddress(): Kind<string> {
   const expected = "host:port with a port from 1 to 65535, IPv6 in brackets";
   const error = { error: `must be ${expected}` };
@@ -338,7 +384,10 @@ export function peerAddress(): Kind<string> {
   return { placeholder: "HOST:PORT", expected, schema, format: String };
 }
 
-/** `1=host:port,2=host:port`; in a file also a list of such, or a mapping of numbers to addresses. */
+/**
+ * Returns the setting type for the initial cluster members: `1=host:port,2=host:port`. A configuration file
+ * may also give a list of such entries, or a map from node ids to addresses.
+ */
 export function founders(): Kind<readonly Founder[]> {
   const expected = "ID=HOST:PORT separated by commas, every number and every address once";
   const error = { error: `must be ${expected}` };
@@ -360,7 +409,10 @@ export function founders(): Kind<readonly Founder[]> {
   };
 }
 
-/** Converts any of the three notations to entries. Other input is returned unchanged, and fails its check later. */
+/**
+ * Converts the string, list or map notation of `--initial-cluster` to `{ id, peer }` entries. Other input is
+ * returned unchanged, and fails validation later.
+ */
 function entriesOf(raw: unknown): unknown {
   if (typeof raw === "string") return raw.split(",").map((part) => entryOf(part.trim()));
   if (Array.isArray(raw))

@@ -1,6 +1,12 @@
-/** The word that was probably meant: a synonym, a longer name, or the nearest by edit distance. Pure. */
+/**
+ * Produces "did you mean" suggestions for unknown commands and flags, from synonyms, longer names and edit
+ * distance.
+ */
 
-/** Insertions, deletions, replacements and swaps of neighbours between two short words (optimal string alignment). */
+/**
+ * Returns the edit distance between two short words, counting insertions, deletions, substitutions and
+ * adjacent swaps (optimal string alignment).
+ */
 function distance(from: string, to: string): number {
   let older: number[] = [];
   let previous = Array.from({ length: to.length + 1 }, (_, column) => column);
@@ -24,10 +30,13 @@ function distance(from: string, to: string): number {
   return previous[to.length] ?? 0;
 }
 
-/** A longer word is no typing mistake, and comparing it would only cost time. */
+/**
+ * The longest input to look for a suggestion for. A longer one is not a typo, and comparing it would waste
+ * time.
+ */
 const WORD_LENGTH_MAX = 64;
 
-/** A shorter prefix is too ambiguous to suggest a word for. */
+/** The shortest input that is completed as a prefix of a known word. A shorter one is too ambiguous. */
 const BEGINNING_LENGTH_MIN = 3;
 
 /** The nearest of `words` if `word` could be a typo of it; otherwise the first that begins with `word`. */
@@ -48,7 +57,7 @@ export function nearestWord(word: string, words: readonly string[]): string | un
 
 const REMOVING: readonly string[] = ["rm", "remove", "delete", "del", "drop", "kick", "leave"];
 
-/** Commands and flags, and the words that other brokers and tools have for them. */
+/** Maps Jangada's commands and flags to the names that other brokers and tools use for them. */
 const SYNONYMS: ReadonlyMap<string, readonly string[]> = new Map(
   Object.entries({
     serve: ["start", "run", "up", "broker"],
@@ -91,14 +100,15 @@ const SYNONYMS: ReadonlyMap<string, readonly string[]> = new Map(
   }),
 );
 
-/** A longer list is no help. */
+/** The maximum number of suggestions for a partial name. More would not help the user. */
 const SUGGESTIONS_MAX = 3;
 
 function meantWords(word: string, words: readonly string[]): readonly string[] {
   if (words.includes(word)) return [word];
   const synonyms = words.filter((known) => SYNONYMS.get(known)?.includes(word));
   if (synonyms.length > 0) return synonyms;
-  // `retention` for `retention-age`, `JANGADA_PORT` for `JANGADA_MQTT_PORT`.
+  // Look for longer names that contain every part of the input, so that `retention` suggests `retention-age`
+  // and `JANGADA_PORT` suggests `JANGADA_MQTT_PORT`.
   const parts = word.split(/[-_]/);
   const longer = words.filter(
     (known) => !known.startsWith("no-") && parts.every((part) => known.split(/[-_]/).includes(part)),
@@ -108,7 +118,10 @@ function meantWords(word: string, words: readonly string[]): readonly string[] {
   return nearest === undefined ? [] : [nearest];
 }
 
-/** `"; did you mean --mqtt-port?"`, or nothing. `prefix` stands before each word that is suggested. */
+/**
+ * Returns an error message suffix such as `"; did you mean --mqtt-port?"`, or "" if there is no suggestion.
+ * `prefix` is prepended to each suggested word.
+ */
 export function suggestion(word: string, words: readonly string[], prefix = ""): string {
   const meant = meantWords(word, words).map((known) => prefix + known);
   return meant.length === 0 ? "" : `; did you mean ${meant.join(" or ")}?`;

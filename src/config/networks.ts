@@ -1,9 +1,13 @@
-/** IP addresses and networks as settings have them: `10.0.0.7`, `10.0.0.0/24`, `fd00::/8`. Pure. */
+/**
+ * Parses and matches the IP addresses and CIDR networks in settings: `10.0.0.7`, `10.0.0.0/24`, `fd00::/8`.
+ */
 import { BlockList, isIP } from "node:net";
 
 type Family = "ipv4" | "ipv6";
 
-/** Words that stand for many networks; src/protocols/dial/guard.ts says for which. */
+/**
+ * Keywords that stand for whole classes of IP addresses. src/protocols/dial/guard.ts defines their ranges.
+ */
 export const ADDRESS_CLASSES = ["public", "private", "loopback"] as const;
 export type AddressClass = (typeof ADDRESS_CLASSES)[number];
 
@@ -22,7 +26,10 @@ export function isNetwork(text: string): boolean {
   return subnetOf(text) !== null;
 }
 
-/** Gives the test whether an address is in one of the networks. `::ffff:10.0.0.7` counts as `10.0.0.7`. */
+/**
+ * Returns a predicate for whether an IP address is in one of the networks. `::ffff:10.0.0.7` counts as
+ * `10.0.0.7`.
+ */
 export function inNetworks(networks: readonly string[]): (address: string) => boolean {
   const list = new BlockList();
   for (const subnet of networks.map(subnetOf)) if (subnet !== null) list.addSubnet(...subnet);

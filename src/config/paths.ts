@@ -1,14 +1,20 @@
-/** Paths as people write them where no shell expands them: in a file, a variable or `--flag=VALUE`. */
+/**
+ * Handles paths that no shell has expanded, because they come from a file, an environment variable or
+ * `--flag=VALUE`.
+ */
 import { closeSync, openSync, readdirSync, readSync } from "node:fs";
 import { homedir } from "node:os";
 import { join, resolve } from "node:path";
 import { systemCode } from "../../common/errors.js";
 
 const HOME = /^~(?=$|[\\/])/;
-/** `~name`, `$HOME`, `${HOME}` and `%APPDATA%`. */
+/** Matches unexpanded shell syntax in a path: `~name`, `$HOME`, `${HOME}` and `%APPDATA%`. */
 const FOR_A_SHELL = /^~[^/]+|\$\{?[A-Za-z_]\w*\}?|%[A-Za-z_]\w*%/;
 
-/** Earlier releases took `~` for a folder's name. A node that left its data there must not start empty elsewhere. */
+/**
+ * Returns whether the literal path is a file or a non-empty directory. Earlier releases treated `~` as a
+ * directory name, and a node with data there must not start empty elsewhere.
+ */
 function isInUse(path: string): boolean {
   try {
     return readdirSync(path).length > 0;
@@ -17,12 +23,15 @@ function isInUse(path: string): boolean {
   }
 }
 
-/** A leading `~` is the home directory, unless the path as it is written names a file or a folder with content. */
+/**
+ * Expands a leading `~` to the home directory, unless the literal path is an existing file or a non-empty
+ * directory.
+ */
 export function withHome(path: string): string {
   return HOME.test(path) && !isInUse(path) ? join(homedir(), path.slice(1)) : path;
 }
 
-/** A warning for a path that a shell would have read differently. */
+/** Returns a warning if a shell would have expanded the path differently from how it is read here. */
 export function warningOfPath(path: string): string | undefined {
   if (HOME.test(path)) {
     if (!isInUse(path)) return undefined;
@@ -36,8 +45,8 @@ export function warningOfPath(path: string): string | undefined {
 }
 
 /**
- * The first `bytesMax + 1` bytes of a file, by which the caller tells that it is too large. A pipe or a device has no size
- * to ask for, and may never end. Throws the errors of `node:fs`.
+ * Reads up to `bytesMax + 1` bytes of a file, so that the caller can detect an oversized one. Checking the
+ * size would not work for a pipe or device, which may never end. Throws the errors of `node:fs`.
  */
 export function readUpTo(path: string, bytesMax: number): Buffer {
   const bytes = Buffer.alloc(bytesMax + 1);

@@ -1,4 +1,4 @@
-/** Parses `host:port`, and derives the addresses at which this node listens for peers and is dialled by them. Pure. */
+/** Parses `host:port` addresses, and derives this node's listen address and advertised address for peers. */
 import { isIP } from "node:net";
 import { isLoopback } from "./hosts.js";
 import type { ServeConfig } from "./serve-config.js";
@@ -12,14 +12,17 @@ export function isHost(host: string): boolean {
   return HOST_NAME.test(host) && host.length <= 253 && !/^[\d.]+$/.test(host);
 }
 
-/** A `host:port`, taken apart. */
+/** A parsed `host:port` address. */
 export interface HostAndPort {
-  /** IPv6 without brackets. */
+  /** A host name or IP address. IPv6 addresses have no brackets. */
   readonly host: string;
   readonly port: number;
 }
 
-/** Takes `10.0.0.1:7000`, `node-1:7000` or `[::1]:7000` apart; `undefined` when it is none of these, or the port is 0. */
+/**
+ * Parses an address such as `10.0.0.1:7000`, `node-1:7000` or `[::1]:7000`. Returns `undefined` if it is
+ * invalid or the port is 0.
+ */
 export function splitPeer(text: string): HostAndPort | undefined {
   const [, bracketed, plain, digits = ""] = /^(?:\[([^[\]]*)\]|([^[\]:]*)):(\d{1,5})$/.exec(text) ?? [];
   const host = bracketed ?? plain ?? "";
@@ -28,18 +31,20 @@ export function splitPeer(text: string): HostAndPort | undefined {
   return isGood && port >= 1 && port <= PORT_MAX ? { host, port } : undefined;
 }
 
-/** The reverse of `splitPeer`. */
+/** Formats a `host:port` address, with brackets around an IPv6 host. */
 export function joinPeer({ host, port }: HostAndPort): string {
   return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** Whether a `host:port` can be reached from this machine alone. */
+/** Returns whether a `host:port` address is a loopback address. */
 export function isLoopbackPeer(peer: string): boolean {
   const parts = splitPeer(peer);
   return parts !== undefined && isLoopback(parts.host);
 }
 
-/** A wildcard stands for every address of the machine, and cannot be dialled. */
+/**
+ * Returns whether `host` is a wildcard address, which listens on all interfaces but cannot be connected to.
+ */
 export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
 }
@@ -47,7 +52,7 @@ export function isWildcard(host: string): boolean {
 /** Where this node listens for its peers. */
 export interface PeerSettings {
   readonly host: string;
-  /** 0: a free one. */
+  /** The port to listen on, or 0 to pick a free port. */
   readonly port: number;
   /** The address that peers dial; `null` if it is the listening address. */
   readonly advertise: string | null;
@@ -60,8 +65,9 @@ export type PeerChoices = Pick<
 >;
 
 /**
- * `null` for a node without a peer listener. Missing values come from the node's own entry in `--initial-cluster`. For a host name the node
- * listens on all addresses, because the machine may not own the name's address (containers, NAT).
+ * Returns the settings of the peer listener, or `null` if the node has none. Missing values come from the
+ * node's own entry in `--initial-cluster`. If it advertises a host name, the node listens on all interfaces,
+ * because the name's address may not be local (containers, NAT).
  */
 export function peerSettings(choices: PeerChoices): PeerSettings | null {
   const { nodeId, initialCluster, peerHost, peerPort, peerAdvertise } = choices;

@@ -1,29 +1,35 @@
-/** Reads and checks the secret that the nodes of a cluster share, and the one for a login service. No message ever quotes them. */
+/**
+ * Reads and validates the cluster secret and the login service secret. Errors and warnings never include the
+ * secrets.
+ */
 
 import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
 import { systemCode } from "../../common/errors.js";
 import { ConfigError } from "../base/errors.js";
 import { markedEncoding } from "./encoding.js";
 
-/** A shorter secret could be found by brute force from one captured handshake. */
+/**
+ * The minimum length of the cluster secret. A shorter one could be brute-forced from one captured handshake.
+ */
 const SECRET_BYTES_MIN = 16;
-/** The file is read whole, and a larger one is probably the wrong file. */
+/** The maximum size of a secret file, which is read into memory. A larger file is probably the wrong file. */
 const SECRET_BYTES_MAX = 4_096;
 
-/** Permission bits of the group and of other users. */
+/** The file mode bits that give write access to the group and to other users. */
 const WRITABLE_BY_OTHERS = 0o022;
 const READABLE_BY_OTHERS = 0o044;
 const WORLD_READABLE = 0o004;
 
 export interface ClusterSecret {
   readonly bytes: Buffer;
-  /** One line for the log, or `null`. */
+  /** A one-line warning to log about the secret file, or `null` if there is none. */
   readonly warning: string | null;
 }
 
 /**
- * Reads `--cluster-secret-file`; one line end after the secret is no part of it. Throws `ConfigError` for a file that cannot be read,
- * that others may change, or whose secret is too short. That others may read it is a warning only: that is how containers are given secrets.
+ * Reads `--cluster-secret-file`, dropping one trailing line ending. Throws `ConfigError` if the file is
+ * unreadable or writable by others, or the secret is too short. A file that others can read causes only a
+ * warning, because containers commonly get secrets that way.
  */
 export function readClusterSecret(path: string): ClusterSecret {
   const file = { flag: "--cluster-secret-file", path };
@@ -69,7 +75,10 @@ function readProtectedFile(file: NamedFile): FileRead {
   );
 }
 
-/** Bytes that an editor does not show. They stay in the secret: without them a node would lose the peers that run with the same file. */
+/**
+ * Describes any bytes in the secret that an editor does not show, or returns `null`. They are not stripped,
+ * because the secret would then differ from that of peers already running with the same file.
+ */
 function hiddenPartOf(secret: Buffer): string | null {
   const encoding = markedEncoding(secret);
   if (encoding === "utf-8") return "begins with a byte-order mark";
@@ -78,7 +87,10 @@ function hiddenPartOf(secret: Buffer): string | null {
   return /^[ -~]*[!-~]\s+$/.test(text) ? "ends with a space, a CR or a blank line" : null;
 }
 
-/** Group access is fine if the node's user does not own the file, because the node then needs it: Kubernetes mounts secrets that way. */
+/**
+ * Returns whether other accounts can read a secret file. Group access is ignored if the node's user does not
+ * own the file, because the node then depends on it: Kubernetes mounts secrets that way.
+ */
 export function isReadableByOthers(mode: number, isOwn: boolean): boolean {
   return (mode & (isOwn ? READABLE_BY_OTHERS : WORLD_READABLE)) !== 0;
 }
@@ -99,11 +111,14 @@ function octal(mode: number): string {
 interface FileRead {
   readonly content: Buffer;
   readonly mode: number;
-  /** The file belongs to the user that the node runs as. */
+  /** Whether the file is owned by the user that the node runs as. */
   readonly isOwn: boolean;
 }
 
-/** The mode is that of the very file that is read. A pipe or a device is not waited for. */
+/**
+ * Reads a secret file's content and mode from the same file descriptor. Pipes and devices are rejected
+ * without blocking.
+ */
 function readRegularFile(named: NamedFile): FileRead {
   let file: number;
   try {

@@ -1,47 +1,66 @@
-/** The configuration of `jangada serve` as a value: made once from flags, variables, file and defaults, then frozen. */
+/**
+ * The type of the `jangada serve` configuration. It is built once from flags, environment variables, a file
+ * and defaults, and then frozen.
+ */
 import type { LogLevel } from "../base/runtime/logger.js";
 
-/** A founding voter and where its peers dial it (`host:port`). */
+/** An initial voting member of a new cluster: its node id and its peer address (`host:port`). */
 export interface Founder {
   readonly id: string;
   readonly peer: string;
 }
 
-/** The settings that a joining member takes from its cluster, unless it was given its own. */
+/**
+ * The retention settings that a joining member inherits from the cluster, unless they were set explicitly.
+ */
 export const RETENTION_KEYS = ["retentionAgeMs", "retentionBytes", "sessionBacklogBytes"] as const;
 export type RetentionKey = (typeof RETENTION_KEYS)[number];
 export type RetentionSettings = Readonly<Record<RetentionKey, number>>;
 
-/** Each required field is one row of settings.ts. */
+/** The validated configuration of a node. Each required field corresponds to one setting in settings.ts. */
 export interface ServeConfig {
-  /** A positive whole number in decimal digits. */
+  /** This node's id: a positive integer in decimal digits. */
   readonly nodeId: string;
-  /** This node is the only voter. True unless `initialCluster` or `joinUrl` is given. */
+  /** Whether this node is the only voter. True unless `initialCluster` or `joinUrl` is given. */
   readonly singleNode: boolean;
-  /** The founding voters by number; empty when this node founds alone or joins. Frozen. */
+  /**
+   * The initial voting members of a new cluster, as a frozen array. It is empty if this node starts alone or
+   * joins an existing cluster.
+   */
   readonly initialCluster: readonly Founder[];
-  /** A member's HTTP address: this node asks there to be let in. */
+  /** The HTTP URL of an existing member through which this node joins the cluster. */
   readonly joinUrl: string | null;
-  /** The HTTP addresses of the members, of which one feeds this edge; empty for a member. Frozen. */
+  /**
+   * The HTTP URLs of the members from which this edge can replicate, one at a time, as a frozen array. It is
+   * empty if this node is a member.
+   */
   readonly edgeOf: readonly string[];
-  /** The child processes that serve this node's clients; `workerCount` gives the number for `auto`. */
+  /**
+   * The number of child processes that serve this node's clients. `workerCount` resolves `auto` to a number.
+   */
   readonly workers: number | "auto";
-  /** With `joinUrl`: never votes. */
+  /** Whether the node joins as a learner, which never votes. Requires `joinUrl`. */
   readonly isLearner: boolean;
-  /** The inputs of `peerSettings` (peer-address.ts). */
+  /**
+   * The peer listener's host, port and advertised address as configured. `peerSettings` (peer-address.ts)
+   * fills in the defaults.
+   */
   readonly peerHost: string | null;
   readonly peerPort: number | null;
   readonly peerAdvertise: string | null;
   readonly electionTimeoutMs: number;
   /** The highest cluster version that this member lets the cluster adopt; `null` for no limit. */
   readonly clusterVersionMax: number | null;
-  /** Read by secret-file.ts. */
+  /** The path of the file with the cluster secret, which secret-file.ts reads. */
   readonly clusterSecretFile: string | null;
   readonly dataDir: string;
   readonly host: string;
   readonly mqttPort: number;
   readonly httpPort: number;
-  /** Paths, read by security/certificate-files.ts. Without `tlsCert` the TLS ports stay closed. */
+  /**
+   * The paths of the TLS files, which security/certificate-files.ts reads. Without `tlsCert`, the TLS ports
+   * stay closed.
+   */
   readonly tlsCert: string | null;
   readonly tlsKey: string | null;
   readonly tlsClientCa: string | null;
@@ -51,11 +70,17 @@ export interface ServeConfig {
   /** Addresses and networks whose connections may begin with a PROXY header. */
   readonly proxyProtocolFrom: readonly string[];
   readonly allowAnonymous: boolean;
-  /** The login service, and two paths that security/service/login-url.ts reads. */
+  /**
+   * The URL of the external login service. The next two fields are the paths of its secret and CA files,
+   * which security/service/login-url.ts reads.
+   */
   readonly loginUrl: string | null;
   readonly loginSecretFile: string | null;
   readonly loginCa: string | null;
-  /** These three also hold for `authenticate`. */
+  /**
+   * The timeout of the login service. Like the next two settings, it also applies to an embedded broker's
+   * `authenticate` callback.
+   */
   readonly loginTimeoutMs: number;
   readonly loginCacheMs: number;
   readonly loginConcurrency: number;
@@ -65,21 +90,33 @@ export interface ServeConfig {
   readonly logLevel: LogLevel;
   readonly payloadBytesMax: number;
   readonly connectionsMax: number;
-  /** Topic filters of one MQTT client. */
+  /** The maximum number of topic filters that one MQTT client may subscribe to. */
   readonly subscriptionsMax: number;
-  /** `null` for no limit. */
+  /** The maximum number of new connections per second on each MQTT port, or `null` for no limit. */
   readonly admissionsPerSecond: number | null;
-  /** `host:port` that MQTT clients elsewhere are told of (Server Reference, MQTT 5.0, 4.13.1); `null`: where the node listens. */
+  /**
+   * The `host:port` to which other nodes redirect MQTT clients (Server Reference, MQTT 5.0, 4.13.1), or
+   * `null` to use the listen address.
+   */
   readonly mqttAdvertise: string | null;
-  /** The longest that a session outlives its connection; 0xFFFFFFFF for ever. */
+  /**
+   * The maximum time for which an MQTT session is kept after its client disconnects. 0xFFFFFFFF means
+   * forever.
+   */
   readonly sessionExpirySecondsMax: number;
-  /** The longest keep-alive that a client may have; 5.0 clients are told (Server Keep Alive, 3.2.2.3.14). */
+  /**
+   * The maximum keep-alive interval of an MQTT client. MQTT 5.0 clients receive it as Server Keep Alive
+   * (3.2.2.3.14).
+   */
   readonly keepAliveSecondsMax: number;
-  /** Bytes that lagging sessions may keep from retention, beyond `retentionBytes`. */
+  /**
+   * The extra bytes of messages, beyond `retentionBytes`, that are kept for persistent sessions that are
+   * behind.
+   */
   readonly sessionBacklogBytes: number;
   /** MQTT subscriptions to exactly these filters are refused. */
   readonly denySubscribe: readonly string[];
-  /** The networks, and classes of them, that consumers may push to. */
+  /** The IP networks and address classes (such as `private`) to which consumers may push messages. */
   readonly pushNetworks: readonly string[];
   /** How often `$SYS` topics are published; 0 for never. */
   readonly sysIntervalMs: number;
@@ -94,11 +131,11 @@ export interface ServeConfig {
   /** Origins that browsers may call from (CORS); "*" for any. Empty: none. */
   readonly corsOrigins: readonly string[];
   /**
-   * Names that HTTP answers to besides addresses, `localhost` and the hosts of `corsOrigins`. "*" allows any, and is the default unless `host`
-   * is loopback.
+   * The names accepted in the HTTP `Host` header, in addition to IP addresses, `localhost` and the hosts of
+   * `corsOrigins`. "*" accepts any name, and is the default unless `host` is a loopback address.
    */
   readonly httpHosts: readonly string[];
 }
 
-/** The field of a setting. */
+/** The name of a `ServeConfig` field that users can set. */
 export type SettingKey = Exclude<keyof ServeConfig, "explicitRetention">;

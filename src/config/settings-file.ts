@@ -1,4 +1,7 @@
-/** The file of `--config` as names and values. An error says what kind of file it is instead, where that shows. */
+/**
+ * Parses the `--config` file into names and values. If the file is recognizably in another format, the error
+ * says which.
+ */
 import { isScalar, parseDocument } from "yaml";
 import { asError } from "../../common/errors.js";
 import { ConfigError } from "../base/errors.js";
@@ -6,10 +9,13 @@ import { pastedFault, yamlText } from "./encoding.js";
 import { shown } from "./kinds.js";
 import { formatBytes } from "./units.js";
 
-/** All settings with their comments take a few KiB. The parser needs several hundred times a file's size. */
+/**
+ * The maximum size of a configuration file. The YAML parser needs several hundred times the file's size in
+ * memory, and all settings with comments take only a few KiB.
+ */
 export const SETTINGS_FILE_BYTES_MAX = 128 * 1024;
 
-/** Options of mosquitto.conf(5), and what takes their place. */
+/** Maps options of mosquitto.conf(5) to the equivalent Jangada setting or command. */
 const OF_MOSQUITTO: Readonly<Record<string, string>> = {
   listener: "mqtt-port and host",
   port: "mqtt-port",
@@ -28,12 +34,15 @@ const OF_MOSQUITTO: Readonly<Record<string, string>> = {
   password_file: "jangada access import --passwords FILE",
   acl_file: "jangada access import --acl FILE",
 };
-/** Further options by which such a file shows. */
+/** Matches further options that identify a file as a mosquitto configuration. */
 const MOSQUITTO_ONLY = /^(persistence|pid_file|log_dest|include_dir|per_listener_settings|connection)$/;
 
 const FORM = 'must be a list of "name: value" lines';
 
-/** What a text is that is not a mapping of YAML. */
+/**
+ * Diagnoses a configuration file that is not a YAML mapping. Returns an explanation if it recognizes another
+ * format or a common mistake.
+ */
 function otherFormat(text: string): string | undefined {
   const lines = text.split("\n").map((line) => line.trim());
   const options = [...new Set(lines.flatMap((line) => /^([a-z_]+)[ \t]+[^\s:=]/.exec(line)?.[1] ?? []))];
@@ -55,7 +64,9 @@ function otherFormat(text: string): string | undefined {
   return fault === undefined ? pastedFault(text) : `${FORM}, but line ${line} ${fault}`;
 }
 
-/** Throws `ConfigError`. */
+/**
+ * Parses a YAML or JSON configuration file into name-value pairs. Throws `ConfigError` if it is malformed.
+ */
 export function settingsIn(bytes: Uint8Array, path: string): [name: string, value: unknown][] {
   const refusal = (reason: string): ConfigError => new ConfigError(`file ${shown(path)}: ${reason}`);
   if (bytes.length > SETTINGS_FILE_BYTES_MAX)
@@ -74,7 +85,7 @@ export function settingsIn(bytes: Uint8Array, path: string): [name: string, valu
   }
   let content: unknown;
   try {
-    // Resolves aliases; the library refuses an exponential expansion.
+    // `toJS` resolves YAML aliases, and throws if they would expand exponentially.
     content = document.toJS();
   } catch (cause) {
     throw notYaml(`${asError(cause).message.split("\n")[0]}; a value that begins with * needs quotes`);
@@ -89,5 +100,8 @@ export function settingsIn(bytes: Uint8Array, path: string): [name: string, valu
   });
 }
 
-/** A bare `~`, which is YAML's word for no value, and a shell's for the home directory. */
+/**
+ * The marker for a bare `~` in a configuration file. It means null in YAML, but the user may have meant the
+ * home directory.
+ */
 export const TILDE = Symbol("~");

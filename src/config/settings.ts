@@ -1,6 +1,6 @@
 /**
- * The one table of settings: flags, environment variables, file keys, checks, defaults, `--help` and docs/reference/configuration.md
- * all come from its rows.
+ * The table of all settings. Flags, environment variables, file keys, validation, defaults, `--help` and
+ * docs/reference/configuration.md are all derived from it.
  */
 import { limits } from "../base/limits/limits.js";
 import {
@@ -31,25 +31,31 @@ import { ADDRESS_CLASSES } from "./networks.js";
 import type { ServeConfig, SettingKey } from "./serve-config.js";
 import { DAY_MS } from "./units.js";
 
-/** Session Expiry Interval and Keep Alive as MQTT 5.0 has them (3.1.2.11.2, 3.1.2.10). */
+/** The maximum values of Session Expiry Interval and Keep Alive in MQTT 5.0 (3.1.2.11.2, 3.1.2.10). */
 const SESSION_NEVER_EXPIRES = 0xffff_ffff;
 const KEEP_ALIVE_SECONDS_MAX = 65_535;
 
-/** One row. The flag is `--` + name, the variable `JANGADA_` + name in capitals, the file key the name itself. */
+/**
+ * The definition of one setting. Its flag is `--` + name, its environment variable is `JANGADA_` + the name
+ * in upper case, and its key in a file is the name itself.
+ */
 export interface Setting<Value> {
   readonly name: string;
   readonly kind: Kind<Value>;
   readonly defaultValue: Value;
-  /** Plain sentences joined by semicolons: lower case, no full stop. */
+  /** The help text: sentences joined by semicolons, starting in lower case and without a final period. */
   readonly help: string;
 }
 
-/** A row for every field of the configuration. */
+/** The setting definition for every field of the configuration. */
 export type Settings = { readonly [Key in SettingKey]: Setting<ServeConfig[Key]> };
 
-/** A segment holds any batch at least twice over (limits.ts), and a header. */
+/** The minimum size of a segment file: twice the largest batch (see limits.ts), plus space for a header. */
 const SEGMENT_BYTES_MIN = 2 * limits.batchBytesMax + 1024 * 1024;
-/** Retention and compaction drop whole segments, so larger ones would be too coarse. */
+/**
+ * The maximum size of a segment file. Retention and compaction remove whole segments, so larger ones would be
+ * too coarse.
+ */
 const SEGMENT_BYTES_MAX = 1024 ** 3;
 const SNAPSHOT_LOG_BYTES_MIN = 1024 * 1024;
 const RETENTION_AGE_MS_MIN = 1_000;
@@ -57,7 +63,7 @@ const CONNECTIONS_MAX = 1_000_000;
 const WORKERS_MAX = 64;
 const PORT_MAX = 65_535;
 
-/** The node, its directory and its listeners. */
+/** The settings for the node's id, data directory and client listeners. */
 const identity = {
   nodeId: {
     name: "node-id",
@@ -115,7 +121,7 @@ const identity = {
   },
 } satisfies Partial<Settings>;
 
-/** TLS for clients, and balancers in front. */
+/** The settings for client TLS and for load balancers. */
 const transport = {
   tlsCert: {
     name: "tls-cert",
@@ -161,7 +167,7 @@ const transport = {
   },
 } satisfies Partial<Settings>;
 
-/** A service of the operator's own that decides who may log in. */
+/** The settings for the login service, an external HTTP service that authenticates clients. */
 const logins = {
   loginUrl: {
     name: "login-url",
@@ -201,7 +207,7 @@ const logins = {
   },
 } satisfies Partial<Settings>;
 
-/** The cluster that the node founds or joins, and its peer address. */
+/** The settings for creating or joining a cluster, and for the peer listener. */
 const cluster = {
   initialCluster: {
     name: "initial-cluster",
@@ -271,7 +277,7 @@ const cluster = {
   },
 } satisfies Partial<Settings>;
 
-/** Durability, logging, and what clients may do. */
+/** The settings for durability, logging and client limits. */
 const operation = {
   autoCreate: {
     name: "auto-create",
@@ -365,7 +371,7 @@ const operation = {
   },
 } satisfies Partial<Settings>;
 
-/** Retention, and the sizes of files. */
+/** The settings for retention and storage file sizes. */
 const storage = {
   retentionAgeMs: {
     name: "retention-age",
@@ -409,7 +415,7 @@ export const SETTINGS: Settings = {
   ...storage,
 };
 
-/** The same settings under the titles that help and documentation give them. */
+/** All settings, grouped under their section titles in the help and the manual. */
 export const SETTING_SECTIONS: Readonly<Record<string, Partial<Settings>>> = {
   "Node and addresses": identity,
   "TLS and load balancers": transport,
@@ -419,14 +425,20 @@ export const SETTING_SECTIONS: Readonly<Record<string, Partial<Settings>>> = {
   Storage: storage,
 };
 
-/** Names the file: a flag and a variable, and no key, since a file does not name another. */
+/**
+ * The setting that names the configuration file. It is available only as a flag and an environment variable,
+ * because one file cannot include another.
+ */
 export const CONFIG_FILE = {
   name: "config",
   placeholder: "FILE",
   help: "read settings from this YAML or JSON file",
 } as const;
 
-/** Variables that the client commands read; `serve` leaves them alone. */
+/**
+ * The environment variables of the CLI's client commands. `jangada serve` ignores them instead of rejecting
+ * them as unknown.
+ */
 export const CLIENT_VARIABLES: readonly string[] = [
   "JANGADA_URL",
   "JANGADA_MQTT_URL",
@@ -440,7 +452,7 @@ export const CLIENT_VARIABLES: readonly string[] = [
 
 const VARIABLE_PREFIX = "JANGADA_";
 
-/** `mqtt-port` is `JANGADA_MQTT_PORT`. */
+/** Returns the environment variable for a setting, for example `JANGADA_MQTT_PORT` for `mqtt-port`. */
 export function variableOf(name: string): string {
   return VARIABLE_PREFIX + name.toUpperCase().replaceAll("-", "_");
 }
@@ -450,13 +462,15 @@ export function isOurVariable(variable: string): boolean {
   return variable.startsWith(VARIABLE_PREFIX);
 }
 
-/** The setting that a name selects; `no-` before a switch negates it. */
+/**
+ * A name by which a setting can be given. A boolean setting also has a negated name with the prefix `no-`.
+ */
 export interface NamedSetting {
   readonly key: SettingKey;
   readonly name: string;
-  /** The name is `no-` + the setting's. */
+  /** Whether this is the `no-` form of the name, which inverts the value. */
   readonly negated: boolean;
-  /** Takes no value on the command line. */
+  /** Whether the flag is boolean, and so needs no value on the command line. */
   readonly isSwitch: boolean;
 }
 
@@ -471,7 +485,7 @@ function namedSettings(): Map<string, NamedSetting> {
   return byName;
 }
 
-/** The fields in the order of the table. */
+/** Returns the keys of all settings, in the order of `SETTINGS`. */
 export function settingKeys(): readonly SettingKey[] {
   return Object.keys(SETTINGS) as SettingKey[];
 }

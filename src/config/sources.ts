@@ -1,6 +1,6 @@
 /**
- * The sources of settings: flags, environment variables and the file. Each is read into a layer of checked values that remember where they
- * were written, for error messages.
+ * Reads settings from flags, environment variables and the configuration file. Each source becomes a layer of
+ * validated values, which records where each was given for use in error messages.
  */
 import { ConfigError } from "../base/errors.js";
 import { type CommandLine, type FlagShape, parseFlags } from "./flags.js";
@@ -21,10 +21,10 @@ import { settingsIn, TILDE } from "./settings-file.js";
 
 type Values = { -readonly [Key in SettingKey]?: ServeConfig[Key] };
 
-/** The settings that one source gives, checked one by one. */
+/** The validated settings from one source, such as flags, environment variables or the configuration file. */
 export class Layer {
   readonly values: Readonly<Values>;
-  /** For values that are valid but probably not what was meant. */
+  /** The warnings about values that are valid but probably a mistake, by setting. */
   readonly warnings = new Map<SettingKey, string | undefined>();
   readonly #values: Values = {};
   readonly #places = new Map<SettingKey, string>();
@@ -33,14 +33,19 @@ export class Layer {
     this.values = this.#values;
   }
 
-  /** Checks a value and keeps it; a later one of the same setting replaces it. Throws `ConfigError`. */
+  /**
+   * Validates and stores a setting's value, replacing any earlier one. Throws `ConfigError` if it is invalid.
+   */
   give({ key, negated }: NamedSetting, raw: unknown, place: string): void {
     this.#keep(key, negated ? opposite(raw) : raw, place);
     this.#places.set(key, place);
     this.warnings.set(key, warningOf(SETTINGS[key].kind, raw, place));
   }
 
-  /** `"flag --mqtt-port"`, or `undefined` when this source does not give the setting. */
+  /**
+   * Returns where the setting was given, such as `"flag --mqtt-port"`, or `undefined` if this source does not
+   * set it.
+   */
   placeOf(key: SettingKey): string | undefined {
     return this.#places.get(key);
   }
@@ -57,7 +62,7 @@ export interface FileChoice {
   readonly place: string;
 }
 
-/** A layer, and the file that its source names. */
+/** The settings from flags or environment variables, and the configuration file that they name, if any. */
 export interface LayerWithFile {
   readonly layer: Layer;
   readonly file: FileChoice | undefined;
@@ -69,7 +74,10 @@ export function splitServeFlags(argv: readonly string[]): CommandLine {
   return parseFlags(argv, shapes);
 }
 
-/** Settings from flags. Throws `ConfigError` for a bad value and for arguments, of which there are none. */
+/**
+ * Reads the settings from command-line flags. Throws `ConfigError` for an invalid value or any positional
+ * argument.
+ */
 export function layerOfFlags({ flags, positionals }: CommandLine): LayerWithFile {
   const layer = new Layer();
   let file: FileChoice | undefined;
@@ -89,16 +97,18 @@ const SERVICE_VARIABLE = /_SERVICE_(HOST|PORT)(_.*)?$|_PORT_\d+_(TCP|UDP|SCTP)(_
 const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//;
 
 /**
- * Kubernetes sets such variables in every container, with our prefix for a Service called `jangada`. For `jangada-mqtt` one even has the name
- * of a setting, and only its value tells them apart.
+ * Returns whether Kubernetes set this environment variable to describe a Service. A Service named `jangada`
+ * gives them our prefix. For `jangada-mqtt`, one even has a setting's name, and only its value distinguishes
+ * it.
  */
 function isOfService(variable: string, value: string): boolean {
   return SERVICE_VARIABLE.test(variable) || (variable.endsWith("_PORT") && SERVICE_ADDRESS.test(value));
 }
 
 /**
- * Settings from variables. An empty variable counts as not set (compose files make such). Throws `ConfigError` for a bad
- * value and for a `JANGADA_` variable that means nothing: a typing mistake must not pass for a default.
+ * Reads the settings from environment variables. An empty variable, which Compose files often produce, counts
+ * as unset. Throws `ConfigError` for an invalid value or an unknown `JANGADA_` variable, so that a typo does
+ * not silently leave the default in effect.
  */
 export function layerOfVariables(environment: Readonly<Record<string, string | undefined>>): LayerWithFile {
   const byVariable = new Map([...NAMED_SETTINGS.values()].map((named) => [variableOf(named.name), named]));
@@ -122,7 +132,9 @@ export function layerOfVariables(environment: Readonly<Record<string, string | u
   return { layer, file };
 }
 
-/** Settings from a YAML or JSON file. Throws `ConfigError`. */
+/**
+ * Reads the settings from a YAML or JSON file. Throws `ConfigError` for an unknown key or an invalid value.
+ */
 export function layerOfFile(bytes: Uint8Array, path: string): Layer {
   const layer = new Layer();
   for (const [key, value] of settingsIn(bytes, path)) {
@@ -144,7 +156,8 @@ export function layerOfFile(bytes: Uint8Array, path: string): Layer {
         `${place}: a bare ~ means "not set" in YAML, so the default is used; write ~/jangada for a folder in the home directory`,
       );
     if (isUnset) continue;
-    // A guessed code page could name another directory. Such bytes in a comment do no harm.
+    // Reject values with invalid UTF-8, because guessing the code page could select the wrong directory.
+    // Invalid bytes in comments are harmless.
     if ([value].flat().some((part) => typeof part === "string" && part.includes("\ufffd")))
       throw new ConfigError(
         `${place}: the value is not UTF-8 (a Windows code page?); save the file as UTF-8`,
@@ -155,7 +168,10 @@ export function layerOfFile(bytes: Uint8Array, path: string): Layer {
   return layer;
 }
 
-/** `auto-create` and `no-auto-create` side by side: order does not decide in variables and files, so neither counts. */
+/**
+ * Throws if a source sets the same setting twice, as with `auto-create` and `no-auto-create`. Environment
+ * variables and file keys have no order that could decide between them.
+ */
 function refuseTwice(layer: Layer, { key }: NamedSetting, place: string): void {
   const other = layer.placeOf(key);
   if (other !== undefined) throw new ConfigError(`${place}: the setting is also given by ${other}`);

@@ -1,4 +1,7 @@
-/** Sizes and times as people write them: `64MiB`, `1h30m`, or a plain number of the base unit. Pure. */
+/**
+ * Parses and formats human-readable sizes and durations, such as `64MiB`, `1h30m`, or a plain number in the
+ * base unit.
+ */
 
 type Units = ReadonlyMap<string, number>;
 
@@ -6,7 +9,10 @@ function unitsOf(rows: readonly (readonly [factor: number, names: string])[]): U
   return new Map(rows.flatMap(([factor, names]) => names.split(" ").map((name) => [name, factor] as const)));
 }
 
-/** A single letter counts 1024s, as for Docker, systemd and nginx. `Gi` is how Kubernetes writes it. */
+/**
+ * The size units and their factors. Single letters are powers of 1024, as in Docker, systemd and nginx. `Gi`
+ * is the Kubernetes notation.
+ */
 const BYTE_UNITS = unitsOf([
   [1, "b byte bytes"],
   [1024, "k ki kib"],
@@ -21,7 +27,10 @@ const BYTE_UNITS = unitsOf([
 
 export const DAY_MS = 86_400_000;
 
-/** A year is 365 days, as for Prometheus. There are no months: they differ in length, and `M` is a minute. */
+/**
+ * The duration units and their lengths in milliseconds. A year is 365 days, as in Prometheus. Months are
+ * unsupported because they vary in length, and `M` means minutes.
+ */
 const DURATION_UNITS = unitsOf([
   [1, "ms msec millisecond milliseconds"],
   [1_000, "s sec secs second seconds"],
@@ -35,7 +44,10 @@ const DURATION_UNITS = unitsOf([
 const NUMBER = /^\d+(?:\.\d+)?$/;
 const PARTS = /(\d+(?:\.\d+)?)\s*([a-z]+)\s*/giy;
 
-/** The units of several parts must get smaller: `1m1h` and `5m5m` are typing mistakes. */
+/**
+ * Parses a quantity such as `1h30m`, or returns `undefined` if it is invalid. The units must be in descending
+ * order, so typos such as `1m1h` and `5m5m` are rejected.
+ */
 function quantity(written: string, units: Units, baseUnit: number, partsMax: number): number | undefined {
   const text = written.trim();
   if (NUMBER.test(text)) return wholeNumber(Number(text) * baseUnit);
@@ -57,16 +69,19 @@ function wholeNumber(value: number): number | undefined {
   return Number.isSafeInteger(Math.round(value)) ? Math.round(value) : undefined;
 }
 
-/** Bytes from `10485760`, `10MiB` or `10M` (1024s) or `10MB` (1000s), in any case; `undefined` when it is none of these. */
+/**
+ * Parses a size such as `10485760`, `10MiB` or `10M` (powers of 1024), or `10MB` (powers of 1000), ignoring
+ * case. Returns `undefined` if it is invalid.
+ */
 export function parseBytes(text: string): number | undefined {
   return quantity(text, BYTE_UNITS, 1, 1);
 }
 
-/** Gets a sentence about something that is valid, but probably not what was meant. */
+/** A callback that receives a warning about input that is valid but probably a mistake. */
 export type Warn = (warning: string) => void;
 
 export interface DurationRule {
-  /** What a plain number counts. Left out, a unit is needed. */
+  /** The unit of a number that is written without one. If omitted, a unit is required. */
   readonly plain?: "ms" | "s";
   readonly mostMs?: number;
 }
@@ -74,9 +89,12 @@ export interface DurationRule {
 const MONTH_MS = 30 * DAY_MS;
 
 /**
- * Milliseconds from `1500ms`, `90s`, `1h30m`, `7d`, `1w`, `1y` or `30 days`; `undefined` for anything else, and above the
- * rule's limit. Every duration is read here, and no caller can leave out `onWarning`. That gets the end of a sentence ("is read
- * as ...") for a valid time that other programs read differently, and warns or throws.
+ * Parses a duration such as `1500ms`, `90s`, `1h30m`, `7d`, `1w`, `1y` or `30 days` into milliseconds.
+ * Returns `undefined` if it is invalid or exceeds the rule's limit.
+ *
+ * If other programs would read a valid duration differently, `onWarning` receives a phrase ("is read as ...")
+ * and should warn or throw. It is mandatory and all durations are parsed here, so no caller can miss a
+ * warning.
  */
 export function readDuration(written: string, rule: DurationRule, onWarning: Warn): number | undefined {
   const { plain, mostMs = Number.POSITIVE_INFINITY } = rule;
@@ -90,7 +108,10 @@ export function readDuration(written: string, rule: DurationRule, onWarning: War
   return ms;
 }
 
-/** For mosquitto and MQTT a plain number counts seconds. */
+/**
+ * Returns a warning for a unitless number that is read as milliseconds, because mosquitto and MQTT would read
+ * it as seconds.
+ */
 function warningOfNumber(text: string, mostMs: number): string | undefined {
   const number = Number(text);
   if (number === 0 || number * 1_000 > mostMs) return undefined;
@@ -98,9 +119,12 @@ function warningOfNumber(text: string, mostMs: number): string | undefined {
   return `is read as ${text} milliseconds${seconds}; write ${text}s if you mean seconds, or ${text}ms to keep it`;
 }
 
-/** For systemd and Grafana `6M` is six months. A setting that allows less than a month needs no warning. */
+/**
+ * Returns a warning for a duration such as `6M`, which is minutes here but months in systemd and Grafana.
+ * There is no warning if the setting's maximum is below a month.
+ */
 function warningOfMinutes(text: string, mostMs: number): string | undefined {
-  // Behind hours or days it is plainly minutes, as in `1H30M`.
+  // Match `M` only at the start or after years. After hours or days, as in `1H30M`, it clearly means minutes.
   const months = Number(/^(?:[\d.]+\s*[yY][a-zA-Z]*\s*)?([\d.]+)\s*M(?![A-Za-z])/.exec(text)?.[1]);
   if (!(months > 0 && MONTH_MS <= mostMs)) return undefined;
   const meant = months === 1 ? "a month" : `${months} months`;
@@ -121,7 +145,10 @@ const SIZES = [
   ["KiB", 1024],
 ] as const;
 
-/** The shortest exact way to write a size: `64MiB`; reads back as the same number. */
+/**
+ * Formats a size in the largest unit that represents it exactly, such as `64MiB`. The result parses back to
+ * the same number.
+ */
 export function formatBytes(bytes: number): string {
   return inLargestUnit(bytes, SIZES);
 }
@@ -136,7 +163,10 @@ export function approximateBytes(bytes: number): string {
   return bytes === 1 ? "1 byte" : `${bytes} bytes`;
 }
 
-/** The shortest exact way to write a time: `24h`; reads back as the same number. Days are written from two on. */
+/**
+ * Formats a duration in the largest unit that represents it exactly, such as `24h`. Days are used only for
+ * two or more. The result parses back to the same number.
+ */
 export function formatDurationMs(ms: number): string {
   if (ms >= 2 * DAY_MS && ms % DAY_MS === 0) return `${ms / DAY_MS}d`;
   return inLargestUnit(ms, [

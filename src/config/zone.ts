@@ -1,10 +1,13 @@
-/** Time zones, by this process's zone data. */
+/** Looks up time zones and their UTC offsets in the time zone data of this Node process. */
 import { JangadaError } from "../base/errors.js";
 
-/** Completes a sentence that ends in "is". */
+/** A description of valid time zone names, for messages of the form "zone is ...". */
 export const ZONE_RULE = "UTC or the IANA name of a time zone, such as Europe/Berlin";
 
-/** Node would also take abbreviations, and reads BST as Bangladesh. */
+/**
+ * Matches UTC, GMT and IANA zone names. Other abbreviations are excluded as ambiguous: Node would read BST as
+ * Bangladesh time.
+ */
 const ZONE_NAME = /^(?:UTC|GMT|[a-z]+\/[\w/+-]{1,60})$/i;
 
 export interface Zone {
@@ -12,10 +15,12 @@ export interface Zone {
   readonly offsets: Intl.DateTimeFormat;
 }
 
-/** By the name in lower case, so there are no more entries than zones. */
+/**
+ * The cache of time zones. It is keyed by lower-case name, so that different spellings cannot make it grow.
+ */
 const zones = new Map<string, Zone>();
 
-/** Throws `invalid_request`. */
+/** Returns the time zone with this name. Throws `invalid_request` if the name is invalid or unknown. */
 export function zoneNamed(name: string): Zone {
   if (!ZONE_NAME.test(name)) throw new JangadaError("invalid_request", `zone is ${ZONE_RULE}`);
   const known = zones.get(name.toLowerCase());
@@ -33,7 +38,7 @@ export function zoneNamed(name: string): Zone {
   }
 }
 
-/** The local time minus UTC. */
+/** Returns the zone's UTC offset (local time minus UTC) at the time `atMs`. */
 export function offsetMs({ offsets }: Zone, atMs: number): number {
   const [, sign, hours = 0, minutes = 0] = /GMT([+-])(\d+):(\d+)/.exec(offsets.format(atMs)) ?? [];
   return (sign === "-" ? -60_000 : 60_000) * (60 * Number(hours) + Number(minutes));

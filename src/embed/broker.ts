@@ -1,4 +1,7 @@
-/** The public types of `jangada/server`. They name no type of Node, so a project needs no further typings. */
+/**
+ * The public types of `jangada/server`. They reference no Node types, so projects need no additional type
+ * packages.
+ */
 /// <reference lib="esnext.disposable" preserve="true" />
 import type { Jangada } from "jangada";
 import type { Authenticate } from "../services/security/login-question.js";
@@ -6,44 +9,57 @@ import type { BrokerSettings } from "./settings.js";
 
 export interface BrokerOptions extends BrokerSettings {
   /**
-   * The broker's part of this process's memory, in bytes or as in "512MiB". A broker that has filled it refuses to grow. By default it is
-   * 1 GiB, or half of the container's memory if that is less.
+   * The broker's memory limit within this process, in bytes or as a string such as "512MiB". At the limit,
+   * the broker rejects requests that need more memory. The default is 1 GiB, or half of the container's
+   * memory if that is less.
    */
   readonly memory?: number | string | undefined;
-  /** Gets the log lines of `logLevel` and above, and the audit lines. Without a logger the broker writes nothing. */
+  /**
+   * The logger that receives log lines at `logLevel` and above, and audit events. Without a logger, the
+   * broker logs nothing.
+   */
   readonly logger?: BrokerLogger | undefined;
-  /** Decides logins. With it, every client has to log in. */
+  /** A callback that authenticates clients. If it is set, every client must authenticate. */
   readonly authenticate?: Authenticate | undefined;
-  /** Calls the start off, which may wait for other nodes without a limit. It has no effect on a broker that has started. */
+  /**
+   * A signal that cancels startup, which may otherwise wait indefinitely for other nodes. It has no effect
+   * once the broker has started.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
 type Level = "debug" | "info" | "warn" | "error";
 
-/** A logger that has `fatal`, as pino and Fastify's do, gets the facts first. Any other, such as `console` or winston, gets the text first. */
+/**
+ * A logger for the broker. If it has a `fatal` method, like pino and Fastify's logger, it is called with the
+ * fields first. Any other logger, such as `console` or winston, is called with the message first.
+ */
 export type BrokerLogger =
   | Readonly<Record<Level | "fatal", (facts: object, text: string) => unknown>>
   | Readonly<Record<Level, (text: string, facts: object) => unknown>>;
 
 export type Role = "leader" | "voter" | "learner" | "edge";
 
-/** Where a program on this machine reaches the broker. */
+/** The addresses at which programs on this machine can connect to the broker. */
 export interface Addresses {
   readonly nodeId: string;
-  /** HTTP, the dashboard and MQTT over WebSocket, as in "http://127.0.0.1:40321". */
+  /** The base URL for HTTP, the dashboard and MQTT over WebSocket, such as `http://127.0.0.1:40321`. */
   readonly url: string;
   readonly mqttUrl: string;
-  /** These two are `null` without `tlsCert`. */
+  /** The base URL for HTTPS. Like `mqttsUrl`, it is `null` unless `tlsCert` is set. */
   readonly httpsUrl: string | null;
   readonly mqttsUrl: string | null;
-  /** The `host:port` on which it listens for other nodes; `null` if it does not. */
+  /** The `host:port` on which the broker listens for other nodes, or `null` if it has no peer listener. */
   readonly peer: string | null;
 }
 
 export interface BrokerEvents {
-  /** The broker cannot go on, and has closed. Without a listener this becomes a warning of the process, and never an exception. */
+  /**
+   * Emitted when the broker has closed because of a fatal error. Without a listener, the error becomes a
+   * process warning, never an exception.
+   */
   error: [error: BrokerError];
-  /** The broker has closed, for whatever reason. */
+  /** Emitted when the broker has closed, for any reason. */
   close: [];
 }
 
@@ -53,15 +69,22 @@ type Listen<Self> = <Name extends keyof BrokerEvents>(
 ) => Self;
 
 export interface Broker extends Addresses, AsyncDisposable {
-  /** Logged in as an administrator. Its subscriptions end when the broker closes. */
+  /**
+   * A client for this broker, authenticated as an administrator. Its subscriptions end when the broker
+   * closes.
+   */
   readonly client: Jangada;
-  /** The absolute path of the data directory; `null` for an edge. */
+  /** The absolute path of the data directory, or `null` for an edge, which stores nothing. */
   readonly dataDir: string | null;
-  /** The broker's part in its cluster now. A broker that runs alone is its leader. Rejects with `closed`. */
+  /**
+   * Returns the broker's current role in its cluster. A standalone broker is the leader. Rejects with the
+   * code `closed` if the broker is closed.
+   */
   role(): Promise<Role>;
   /**
-   * Answers what is pending, disconnects all clients and removes a temporary folder. It may be called again. Rejects with
-   * `BrokerError` if the stop was not clean; the broker is closed then too.
+   * Shuts the broker down: completes pending requests, disconnects all clients and removes a temporary data
+   * directory. It is safe to call repeatedly. Rejects with `BrokerError` if the shutdown was not clean, but
+   * the broker is closed either way.
    */
   close(): Promise<void>;
   readonly on: Listen<this>;
@@ -69,7 +92,7 @@ export interface Broker extends Addresses, AsyncDisposable {
   readonly off: Listen<this>;
 }
 
-/** A broker cannot start, or cannot go on. docs/reference/errors.md lists the codes. */
+/** An error that prevents a broker from starting or continuing. docs/reference/errors.md lists the codes. */
 export class BrokerError extends Error {
   readonly code: string;
 

@@ -1,4 +1,7 @@
-/** The settings of `jangada serve` as the options of `startBroker`: `--max-payload-bytes` is `maxPayloadBytes`. */
+/**
+ * Maps the settings of `jangada serve` to the options of `startBroker`, for example `--max-payload-bytes` to
+ * `maxPayloadBytes`.
+ */
 
 import { ConfigError } from "../base/errors.js";
 import type { GivenMemory } from "../base/limits/limits.js";
@@ -20,13 +23,19 @@ const BY_OPTION: ReadonlyMap<string, NamedSetting> = new Map(
     .map((named) => [optionOf(named.name), named]),
 );
 
-/** The host takes these itself. */
+/** The `startBroker` options that are handled in the application's thread, and are not node settings. */
 const OTHER_OPTIONS = ["memory", "logger", "authenticate", "signal"];
 
-/** A guest must not take a port that its host, or a second broker, may need. */
+/**
+ * An embedded broker picks free ports by default, so that it cannot conflict with the application or another
+ * broker.
+ */
 const FREE_PORTS = { mqttPort: 0, httpPort: 0, mqttsPort: 0, httpsPort: 0 };
 
-/** Reads no variables, so that a test means the same in every shell. Throws `ConfigError`. */
+/**
+ * Builds a node's configuration from the `startBroker` options. It ignores environment variables, so that
+ * tests behave the same in every shell. Throws `ConfigError` for an invalid option.
+ */
 export function configOfOptions(
   settings: Readonly<Record<string, unknown>>,
   warn: (warning: string) => void,
@@ -45,7 +54,10 @@ function hint(option: string): string {
   return suggestion(option, [...BY_OPTION.keys(), ...OTHER_OPTIONS]);
 }
 
-/** A node's messages name their remedies by flags, which a host program cannot give. */
+/**
+ * Rewrites the CLI flags in a node's message as `startBroker` option names, because an embedding application
+ * cannot pass flags.
+ */
 export function withOptionNames(text: string): string {
   return text
     .replace(
@@ -57,7 +69,7 @@ export function withOptionNames(text: string): string {
       "raise the option memory, and --max-old-space-size if the program has it",
     )
     .replace(/(?<![\w-])--([a-z]+(?:-[a-z]+)*)/g, (flag, name: string, at: number, whole: string) => {
-      // The flags of a command in backquotes are still flags.
+      // Leave flags inside backticks unchanged, because they belong to a quoted CLI command.
       const isInCommand = whole.slice(0, at).split("`").length % 2 === 0;
       return !isInCommand && BY_OPTION.has(optionOf(name)) ? optionOf(name) : flag;
     });

@@ -1,6 +1,7 @@
 /**
- * How `broker.client` reaches its broker. The host's `fetch` may lead to a proxy, which would see the administrator's secret. It may also
- * be a mock, a cache or the imitation of a browser, and it refuses some ports.
+ * A minimal `fetch` with which `broker.client` connects directly to its broker. The application's global
+ * `fetch` may use a proxy, which would see the administrator secret. It may also be a mock, a cache or a
+ * browser emulation, and it blocks some ports.
  */
 import { Agent, type ClientRequest, type IncomingMessage } from "node:http";
 import type { Fetch } from "jangada";
@@ -8,23 +9,29 @@ import { roundTrip } from "../base/runtime/http-request.js";
 
 type Answer = Awaited<ReturnType<Fetch>>;
 
-/** Well below the time after which the broker closes an idle connection. */
+/**
+ * The idle timeout of pooled connections. It is well below the broker's own, so that the client closes first.
+ */
 const IDLE_MS = 4_000;
 
 export class DirectFetch {
-  /** Node's global agent obeys the variables that name a proxy. */
+  /**
+   * A dedicated HTTP agent, because Node's global agent can be routed through a proxy by environment
+   * variables.
+   */
   readonly #agent = new Agent({ keepAlive: true, timeout: IDLE_MS });
 
   readonly fetch: Fetch = async (url, { method, headers, body, signal }) => {
     if (signal.aborted) throw signal.reason;
-    // As `fetch` does.
+    // Give a string body the same default content type as `fetch` does.
     const type = typeof body === "string" && { "content-type": "text/plain;charset=UTF-8" };
     const all = { accept: "*/*", "user-agent": "node", ...type, ...headers };
     let answer: IncomingMessage | undefined;
     const send = (request: ClientRequest): void => {
-      // The client aborts every request in the end, and the connection of a whole answer can serve the next.
+      // The client eventually aborts every request, even a finished one. If the response is complete, drain
+      // it so that the connection can be reused.
       signal.addEventListener("abort", () => (answer?.complete ? answer.resume() : request.destroy()));
-      // With text, Node would send the headers in UTF-8 too.
+      // Convert a string body to bytes. Otherwise Node would encode the headers as UTF-8 too.
       request.end(typeof body === "string" ? Buffer.from(body) : body);
     };
     answer = await roundTrip(url.href, { agent: this.#agent, method, headers: all, send }).catch((cause) => {

@@ -1,4 +1,7 @@
-/** The program of the thread in which `startBroker` runs a node. A host that blocks its own event loop does not hold this one up. */
+/**
+ * The entry point of the worker thread in which `startBroker` runs a node. The node keeps running even if the
+ * application blocks its own event loop.
+ */
 import { setTimeout as wait } from "node:timers/promises";
 import { parentPort, workerData } from "node:worker_threads";
 import { asError } from "../../common/errors.js";
@@ -22,9 +25,15 @@ import { configOfOptions, heapWarnings, withOptionNames } from "./config.js";
 import { HostLogins } from "./logins.js";
 import type { Failure, FromThread, ThreadData, ToThread } from "./messages.js";
 
-/** Further lines are dropped while the host is blocked, because they would fill its memory. */
+/**
+ * The maximum number of log lines queued for the application's thread. Further lines are dropped, so that
+ * they cannot exhaust memory while that thread is blocked.
+ */
 const WAITING_LINES_MAX = 10_000;
-/** A leader promotes a node soon after it has caught up. One that cannot must not keep a serving node from being returned. */
+/**
+ * How long startup waits for a joining node to become a voter. Promotion normally follows soon after the node
+ * has caught up; if it does not, the running broker is returned anyway.
+ */
 const VOTE_MS_MAX = 10_000;
 const VOTE_POLL_MS = 10;
 
@@ -43,7 +52,10 @@ const stopAsked = new Promise<void>((resolve) => {
   });
 });
 
-/** Passes on only what its host must not miss, and that once: a proxy in front of an open node, and a failure of `authenticate`. */
+/**
+ * Returns the logger used when the application has none. It forwards only two warnings, once each: a proxy in
+ * front of a node without authentication, and a failure of `authenticate`.
+ */
 function quietLogger(): Logger {
   const told = new Set<string>();
   const warnOnce = (about: string, text: string): void => {
@@ -99,7 +111,10 @@ function failureOf(thrown: unknown): Failure {
     : { code: "internal", message, stack: error.stack };
 }
 
-/** A test closes a member as soon as the last one has started, and a cluster of learners would not survive that. */
+/**
+ * Waits until a joining node is promoted to voter. Tests often close a member right after the last one has
+ * started, and the cluster would not survive that if the others were still learners.
+ */
 async function untilVoter({ role }: RunningNode): Promise<void> {
   const deadlineMs = performance.now() + VOTE_MS_MAX;
   while (role() === "learner" && !isStopAsked && performance.now() < deadlineMs) await wait(VOTE_POLL_MS);
@@ -123,13 +138,14 @@ async function run(): Promise<void> {
 
 keepTickShape();
 limitMemory(data.memory, data.hostFlags);
-// Without a top-level await: V8 aborts the whole process if a thread is terminated just as one settles.
+// Avoid top-level await: V8 aborts the whole process if a thread is terminated just as that await settles.
 void run()
   .catch((error: unknown) => {
     if (!(error instanceof StoppedEarly)) tell({ kind: "failed", failure: failureOf(error) });
   })
   .then(() => {
     tell({ kind: "ended" });
-    // This ends only the thread, and at a safe place, whereas the host could stop it in the middle of native code.
+    // In a worker, `process.exit` ends only the thread. Exiting here is safe, whereas termination by the
+    // application could interrupt native code.
     setImmediate(() => process.exit());
   });

@@ -1,4 +1,7 @@
-/** Writes a line to the logger of a host program. */
+/**
+ * Writes a log line to the embedding application's logger, with the arguments in the order that the logger
+ * expects.
+ */
 import type { LogLine } from "../base/runtime/logger.js";
 import type { BrokerLogger } from "./broker.js";
 
@@ -7,6 +10,7 @@ export function log(logger: BrokerLogger, { level, facts, text }: LogLine): void
     if ("fatal" in logger) logger[level](facts, text);
     else logger[level === "fatal" ? "error" : level](text, facts);
   } catch {
-    // A logger whose stream has closed throws, and nothing of the host is on the stack to catch that.
+    // Ignore logger errors, such as a closed stream, because no application code is on the stack to catch
+    // them.
   }
 }

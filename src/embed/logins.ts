@@ -1,4 +1,7 @@
-/** Carries the node's questions to the host's `authenticate`, and the answers back. The node checks them, and has the time-out. */
+/**
+ * Relays authentication requests from the broker's thread to the application's `authenticate` callback, and
+ * the results back. The node validates the results and enforces the timeout.
+ */
 import { asError } from "../../common/errors.js";
 import type { Authenticate, LoginAnswer } from "../services/security/login-question.js";
 import type { FromThread, ToThread } from "./messages.js";
@@ -6,7 +9,7 @@ import type { FromThread, ToThread } from "./messages.js";
 type Asked = Extract<FromThread, { readonly id: number }>;
 type Answered = Extract<ToThread, { readonly id: number }>;
 
-/** The thread's side. */
+/** Runs in the broker's thread, and forwards authentication requests to the application's thread. */
 export class HostLogins {
   readonly #tell: (message: Asked) => void;
   readonly #open = new Map<number, (message: Answered) => void>();
@@ -40,7 +43,10 @@ export class HostLogins {
   }
 }
 
-/** The host's side. */
+/**
+ * Runs in the application's thread, and handles the broker's authentication requests by calling
+ * `authenticate`.
+ */
 export class LoginAnswerer {
   readonly #authenticate: Authenticate;
   readonly #tell: (message: Answered) => void;
@@ -76,17 +82,23 @@ export class LoginAnswerer {
   }
 }
 
-/** With the place that threw. */
+/** Returns an error's message followed by its top stack frame. */
 function reasonOf({ message, stack = "" }: Error): string {
   return [message, ...(/(?<=^ +)at .*/m.exec(stack) ?? [])].join(" ");
 }
 
-/** An answer may be made of a database's models, whose getters and proxies a structured clone would drop or refuse. */
+/**
+ * Converts the result of `authenticate` to plain JSON data. It may contain database models, whose getters and
+ * proxies a structured clone would drop or reject.
+ */
 function plain(answer: unknown): unknown {
   return typeof answer === "object" ? JSON.parse(JSON.stringify(answer, keepingMistakes)) : answer;
 }
 
-/** JSON has `null` for NaN and for an invalid date, and an expiry of `null` never ends. As text, the node refuses them. */
+/**
+ * A JSON replacer that turns NaN and invalid dates into strings, which the node rejects. JSON would turn them
+ * into `null`, and an expiry of `null` means "never expires".
+ */
 function keepingMistakes(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   const given = this[name];
   const isNumeric = typeof given === "number" || given instanceof Date;

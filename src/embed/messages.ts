@@ -1,39 +1,47 @@
-/** What a host program and the thread of its node tell each other. All of it survives a structured clone. */
+/**
+ * The messages between an embedding application and its broker's thread. All of them can be
+ * structured-cloned.
+ */
 import type { GivenMemory } from "../base/limits/limits.js";
 import type { LogLine } from "../base/runtime/logger.js";
 import type { LoginQuestion } from "../services/security/login-question.js";
 import type { Addresses, Role } from "./broker.js";
 
 export interface ThreadData {
-  /** The user's values by the names of the options, not yet checked. */
+  /** The settings passed to `startBroker`, keyed by option name and not yet validated. */
   readonly settings: Readonly<Record<string, unknown>>;
   readonly memory: GivenMemory;
-  /** The options of Node in the host, which the thread does not see. */
+  /** The Node flags of the application's process, which the broker's thread does not inherit. */
   readonly hostFlags: string;
   readonly hasAuthenticate: boolean;
-  /** One shared counter: the log lines that the host has yet to take. `null` if the host has no logger. */
+  /**
+   * A counter in shared memory of the log lines that the application has not received yet, or `null` if it
+   * has no logger.
+   */
   readonly waitingLines: Int32Array | null;
 }
 
 export interface Failure {
   readonly code: string;
   readonly message: string;
-  /** Only of an error that is a fault of Jangada. */
+  /** The stack trace. It is set only for unexpected errors, which indicate a bug in Jangada. */
   readonly stack?: string | undefined;
 }
 
 export type FromThread =
   | { readonly kind: "ready"; readonly addresses: Addresses; readonly secret: string }
   | { readonly kind: "log"; readonly line: LogLine }
-  /** For a host without a logger. */
+  /** A warning to emit as a process warning, because the application has no logger. */
   | { readonly kind: "warning"; readonly text: string }
   | { readonly kind: "role"; readonly role: Role }
   | { readonly kind: "question"; readonly id: number; readonly question: LoginQuestion }
-  /** The node no longer waits for this answer. */
+  /**
+   * Cancels the authentication request with this id, because the node is no longer waiting for its result.
+   */
   | { readonly kind: "withdrawn"; readonly id: number }
-  /** The node has to stop, or did not stop cleanly. */
+  /** Reports a fatal error of the node, or an unclean shutdown. */
   | { readonly kind: "failed"; readonly failure: Failure }
-  /** The node has closed what it can, and the thread ends next. */
+  /** Reports that the node has finished shutting down, and that the thread is about to exit. */
   | { readonly kind: "ended" };
 
 export type ToThread =

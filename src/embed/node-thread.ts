@@ -1,4 +1,7 @@
-/** The host's end of the thread in which a node runs: starts it, takes its messages, and makes sure that it ends. */
+/**
+ * Manages the broker's worker thread from the application's side: starts it, handles its messages, and
+ * ensures that it exits.
+ */
 
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -17,15 +20,22 @@ import type { CheckedOptions } from "./options.js";
 export type Ready = Extract<FromThread, { readonly kind: "ready" }>;
 
 const MIB = 1024 * 1024;
-/** It lies beside this file (build/publish.js). The name is one that no file beside a host's bundle has. */
+/**
+ * The worker thread's script, which build/publish.js places next to this file. The name is distinctive, so
+ * that no file next to an application's bundle is mistaken for it.
+ */
 const SCRIPT = "jangada-thread.js";
 
-/** Throws `BrokerError` `bundled`. The path is put together in steps, so that no bundler takes it for a thread to bundle. */
+/**
+ * Returns the path of the worker thread's script, or throws `BrokerError` with code `bundled` if it is
+ * missing. The path is built in steps, so that bundlers do not try to bundle the worker.
+ */
 export function threadScript(): string {
-  // In a bundle of CommonJS, `import.meta` is an empty object.
+  // The URL can be missing, because `import.meta` is an empty object in a CommonJS bundle.
   const url: string | undefined = import.meta.url;
   if (url?.startsWith("file:")) {
-    // The tracers of Next.js find the script by this line, but not all of them within a conditional expression.
+    // Keep this a plain statement. Next.js file tracing finds the script by this line, and some of its
+    // tracers miss it inside a conditional expression.
     const script = join(dirname(fileURLToPath(url)), SCRIPT);
     if (existsSync(script)) return script;
   }
@@ -37,9 +47,9 @@ export function threadScript(): string {
 }
 
 export class NodeThread {
-  /** `null` if the thread has ended before the node was ready. */
+  /** Resolves when the node is ready, or with `null` if the thread exits first. */
   readonly ready: Promise<Ready | null>;
-  /** Resolves when the thread is gone, with the first failure. */
+  /** Resolves when the thread has exited, with the first error or `null`. */
   readonly ended: Promise<BrokerError | null>;
   readonly #worker: Worker;
   readonly #roleAskers: ((role: Role) => void)[] = [];
@@ -91,7 +101,7 @@ export class NodeThread {
     });
   }
 
-  /** `null` if the thread ends first. */
+  /** Asks the node for its role in the cluster. Resolves with `null` if the thread exits first. */
   role(): Promise<Role | null> {
     if (this.#hasEnded) return Promise.resolve(null);
     this.#tell({ kind: "role" });
@@ -105,11 +115,12 @@ export class NodeThread {
     });
   }
 
-  /** From now on the thread has `limits.shutdownMs` left. */
+  /** Asks the node to shut down, and terminates its thread if that takes longer than `limits.shutdownMs`. */
   stop(): void {
     if (this.#hasEnded || this.#deadline !== undefined) return;
     this.#tell({ kind: "stop" });
-    // A host that was blocked gets its timers before its messages, of which one may say that the node has stopped.
+    // Handle pending messages before giving up. After the application's event loop was blocked, timers fire
+    // before a queued message that the node has stopped.
     this.#deadline = setTimeout(() => setImmediate(() => this.#giveUp()), limits.shutdownMs);
   }
 
@@ -142,16 +153,20 @@ function crashOf(cause: Error): BrokerError {
   return new BrokerError("memory_too_small", `the broker has run out of memory: ${remedy}`, { cause });
 }
 
-/** Without the host's flags, so that its loaders, instruments, debugger and `--watch` do not run in the node or in its worker processes. */
+/**
+ * Returns the environment for the broker's thread. It omits the application's Node flags, so that its
+ * loaders, instrumentation, debugger and `--watch` do not run in the node or its worker processes.
+ */
 function threadEnv(script: string): NodeJS.ProcessEnv {
   const { NODE_OPTIONS: _flags, WATCH_REPORT_DEPENDENCIES: _watch, ...env } = process.env;
   if (process.versions["pnp"] === undefined) return env;
-  // With Yarn's Plug'n'Play only the host's loader knows where the packages are. The variable tells LMDB where to look for its binary.
+  // With Yarn Plug'n'Play, only the application's loader can locate packages. Resolve LMDB's native binary
+  // here, and pass its directory in LMDB_PREBUILD.
   try {
     const binary = createRequire(script).resolve(`@lmdb/lmdb-${process.platform}-${process.arch}`);
     return { LMDB_PREBUILD: dirname(binary), ...env };
   } catch {
-    // The node names the package that is missing.
+    // Ignore the failure, because the node reports the missing package when it starts.
     return env;
   }
 }

@@ -1,4 +1,7 @@
-/** The options that the host has to check before it can start a thread. The thread checks the settings. */
+/**
+ * Validates the `startBroker` options that are needed before the broker's thread starts. The thread validates
+ * the remaining settings.
+ */
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type GivenMemory, MEMORY_BYTES_MIN } from "../base/limits/limits.js";
@@ -9,7 +12,10 @@ import { BrokerError, type BrokerOptions } from "./broker.js";
 
 const MIB = 1024 * 1024;
 const DEFAULT_MEMORY_BYTES = 1024 * MIB;
-/** The node reads these again later, when the host may have changed its working directory. */
+/**
+ * Matches the options that are paths. They are made absolute, because the node reads them again later, when
+ * the application may have changed its working directory.
+ */
 const PATHS = /^(dataDir|tlsCert|tlsKey|\w+Ca|\w+File)$/;
 
 export interface CheckedOptions extends Pick<BrokerOptions, "logger" | "authenticate" | "signal"> {
@@ -17,7 +23,7 @@ export interface CheckedOptions extends Pick<BrokerOptions, "logger" | "authenti
   readonly settings: Readonly<Record<string, unknown>>;
 }
 
-/** Throws `BrokerError` `invalid_option`. */
+/** Validates and normalizes the options of `startBroker`. Throws `BrokerError` with code `invalid_option`. */
 export function checkedOptions(options: BrokerOptions): CheckedOptions {
   if (typeof options !== "object" || options === null || Array.isArray(options))
     throw new BrokerError(
@@ -46,7 +52,8 @@ function settingOf(name: string, given: unknown): unknown {
   const isFile = given instanceof URL && given.protocol === "file:";
   const value = isFile ? fileURLToPath(given) : given instanceof URL ? given.href : given;
   if (PATHS.test(name)) {
-    // The usual error would print the value, and this one may be a private key.
+    // Reject file contents here, because the generic error message would print the value, which may be a
+    // private key.
     if (ArrayBuffer.isView(value) || String(value).includes("-----BEGIN"))
       refuse(name, "must be the path of a file, not its content");
     return typeof value === "string" && value !== "" ? resolve(withHome(value)) : value;

@@ -1,4 +1,7 @@
-/** `jangada/server`: runs a node in a thread of the caller's process. docs/embedding.md is its manual. */
+/**
+ * The entry point of `jangada/server`, which runs a node in a worker thread of the calling process. See
+ * docs/embedding.md.
+ */
 import { EventEmitter } from "node:events";
 import { Jangada } from "jangada";
 import { type Broker, BrokerError, type BrokerLogger, type BrokerOptions, type Role } from "./broker.js";
@@ -26,8 +29,9 @@ export {
 export type { BrokerSettings } from "./settings.js";
 
 /**
- * Starts a broker, and resolves when it takes clients. Without options it has a temporary folder and free ports on loopback, and writes
- * no log. It keeps the process alive until it is closed. Rejects with `BrokerError`, or with the reason of `signal`, and leaves nothing behind then.
+ * Starts an embedded broker, and resolves when it accepts clients. By default it uses a temporary data
+ * directory and free loopback ports, and logs nothing. It keeps the process alive until it is closed. If
+ * startup fails, it cleans up and rejects with `BrokerError`, or with the abort reason of `signal`.
  */
 export async function startBroker(options: BrokerOptions = {}): Promise<Broker> {
   const checked = checkedOptions(options);
@@ -74,7 +78,10 @@ async function readyUnlessAborted(
 class RunningBroker extends EventEmitter {
   readonly client: Jangada;
   readonly #thread: NodeThread;
-  /** Resolves after the events, with a failure that no event has told. */
+  /**
+   * Resolves after the `error` and `close` events, with any failure that was not already reported as an
+   * event.
+   */
   readonly #closed: Promise<BrokerError | null>;
   #isCloseAsked = false;
 
@@ -92,7 +99,8 @@ class RunningBroker extends EventEmitter {
       await this.client.close();
       direct.close();
       const isTold = failure !== null && !this.#isCloseAsked;
-      // Outside this promise, so that a listener's exception is the host's own and does not fail `close`.
+      // Emit the events outside this promise chain, so that a listener's exception surfaces in the
+      // application and does not reject `close`.
       queueMicrotask(() => {
         if (isTold) this.#tell(failure, logger);
         this.emit("close");
@@ -107,10 +115,14 @@ class RunningBroker extends EventEmitter {
     return role;
   };
 
-  /** Bound, so that it can be handed to `afterAll` or `process.once`. */
+  /**
+   * Shuts the broker down. The method is bound, so that it can be passed directly to `afterAll` or
+   * `process.once`.
+   */
   readonly close = async (): Promise<void> => {
     this.#isCloseAsked = true;
-    // First, so that the client's readers end quietly and do not take the stop for a failure.
+    // Close the client first, so that its subscriptions end normally instead of reporting the shutdown as an
+    // error.
     await this.client.close();
     this.#thread.stop();
     const failure = await this.#closed;

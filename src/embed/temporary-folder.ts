@@ -1,4 +1,7 @@
-/** The data directory of a broker that was given none. It is removed when the broker closes, or else when the process exits. */
+/**
+ * Manages the temporary data directory of a broker without `dataDir`. It is removed when the broker closes,
+ * or else when the process exits.
+ */
 import { rmSync } from "node:fs";
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,7 +9,10 @@ import { join } from "node:path";
 import { asError } from "../../common/errors.js";
 import { BrokerError } from "./broker.js";
 
-/** A node that still runs may add a file while its folder is being removed. */
+/**
+ * The options for removing a data directory. Retries are needed because a running node may add a file during
+ * the removal.
+ */
 const WHOLLY = { recursive: true, force: true, maxRetries: 3, retryDelay: 10 };
 
 const folders = new Set<string>();
@@ -16,12 +22,15 @@ function removeAll(): void {
     try {
       rmSync(folder, WHOLLY);
     } catch {
-      // An exception here would change the host's exit code.
+      // Ignore the error, because throwing in an exit handler would change the application's exit code.
     }
   }
 }
 
-/** Throws `BrokerError` `directory_unusable`. */
+/**
+ * Creates a temporary data directory, which is removed at process exit at the latest. Throws `BrokerError`
+ * with code `directory_unusable` on failure.
+ */
 export async function makeTemporaryFolder(): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), "jangada-broker-")).catch((cause: unknown) => {
     const reason = `no temporary folder can be made (${asError(cause).message}): give the option dataDir, or set TMPDIR`;
@@ -32,7 +41,10 @@ export async function makeTemporaryFolder(): Promise<string> {
   return folder;
 }
 
-/** Never rejects. A folder that cannot be removed is tried again at the exit. */
+/**
+ * Removes a temporary data directory. It never rejects: if the removal fails, it is retried when the process
+ * exits.
+ */
 export async function removeTemporaryFolder(folder: string): Promise<void> {
   try {
     await rm(folder, WHOLLY);

@@ -1,4 +1,7 @@
-/** The response of one stream. @fastify/sse negotiates it, and sends its head and its heartbeats; the events are written here. */
+/**
+ * Writes an event stream to a Fastify reply. @fastify/sse handles content negotiation, headers and
+ * heartbeats, and this module writes the events.
+ */
 import type { ServerResponse } from "node:http";
 import { Http2ServerResponse } from "node:http2";
 import type {} from "@fastify/sse";
@@ -7,9 +10,12 @@ import type { JangadaError } from "jangada";
 import { NodeOutlet } from "../streams/node-outlet.js";
 import { type Head, STREAM_HEADERS } from "../streams/outlet.js";
 
-/** How long the last bytes may take when the app closes. */
+/** How long an HTTP/1 connection may take to flush its remaining bytes when the app closes. */
 const HANG_UP_MS = 1_000;
-/** Longer, because the connection may carry other requests. */
+/**
+ * How long an HTTP/2 connection may stay open when the app closes. It is longer than for HTTP/1, because the
+ * connection may carry other requests.
+ */
 const HTTP2_HANG_UP_MS = 5_000;
 
 export class FastifyOutlet extends NodeOutlet {
@@ -29,12 +35,15 @@ export class FastifyOutlet extends NodeOutlet {
     return this.#reply.code(status).headers(head).send();
   }
 
-  /** Fastify's error handler answers with the error's `status`. */
+  /** Rejects the request by throwing, so that Fastify's error handler responds with the error's `status`. */
   override refuse(failure: JangadaError): never {
     throw failure;
   }
 
-  /** Closes the connection too: a closing Fastify would wait for it, or answer the reader's next request on it with 503. */
+  /**
+   * Ends the stream and closes its connection. Otherwise, a Fastify server that is shutting down would wait
+   * for the connection, or respond with 503 to the client's next request on it.
+   */
   hangUp(): void {
     const raw: ServerResponse | Http2ServerResponse = this.#reply.raw;
     const { socket } = raw;
@@ -44,8 +53,9 @@ export class FastifyOutlet extends NodeOutlet {
       const { session } = raw.stream;
       if (session?.destroyed !== false) return;
       session.goaway();
-      // A session that its server has closed waits without a limit for a peer that no longer answers, even after `session.destroy()`.
-      // `session.socket` is a proxy without `destroy`, but an emitter's setter returns the socket itself.
+      // Destroy the raw socket after a timeout: a closed HTTP/2 session waits forever for an unresponsive
+      // peer, even after `session.destroy()`. `session.socket` is a proxy that blocks `destroy`, but
+      // `setMaxListeners` returns the real socket.
       const connection = session.socket.setMaxListeners(0);
       setTimeout(() => connection.destroy(), HTTP2_HANG_UP_MS).unref();
     } else {
@@ -57,7 +67,8 @@ export class FastifyOutlet extends NodeOutlet {
   protected override open(): void {
     const reply = this.#reply;
     const { raw } = reply;
-    // Otherwise Fastify answers a later failure or its `handlerTimeout` in the middle of the stream.
+    // Hijack the reply, or Fastify would write a response for a later error or its `handlerTimeout` into the
+    // middle of the stream.
     reply.code(200).headers(STREAM_HEADERS).hijack();
     if (raw instanceof Http2ServerResponse) dropConnectionHeader(raw);
     reply.sse.sendHeaders();
@@ -68,7 +79,10 @@ export class FastifyOutlet extends NodeOutlet {
   }
 }
 
-/** HTTP/2 forbids this header of @fastify/sse (RFC 9113, 8.2.2), and Node prints a warning about it. */
+/**
+ * Suppresses the `Connection` header that @fastify/sse sets. HTTP/2 forbids it (RFC 9113, 8.2.2), and Node
+ * would print a warning.
+ */
 function dropConnectionHeader(response: Http2ServerResponse): void {
   const setHeader = response.setHeader.bind(response);
   response.setHeader = (name, value) => (name === "Connection" ? undefined : setHeader(name, value));

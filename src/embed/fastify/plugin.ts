@@ -1,4 +1,7 @@
-/** `jangada/fastify`: gives an app a broker and its client, and routes that stream topics. docs/fastify.md is its manual. */
+/**
+ * The `jangada/fastify` plugin. It adds a broker and a client to an app, and provides route handlers that
+ * stream topics. See docs/fastify.md.
+ */
 import type { FastifyInstance, FastifyPluginAsync, FastifyReply, FastifyRequest } from "fastify";
 import { Jangada } from "jangada";
 import { type Broker, BrokerError, type BrokerOptions, startBroker } from "../server.js";
@@ -14,12 +17,15 @@ export type { StreamChoice, StreamEvent, StreamOptions } from "../streams/types.
 export type { AppJangada, ConnectOptions, JangadaOptions, StartOptions } from "./types.js";
 
 const NAME = "jangada";
-/** How long the start waits to hear whether the login is right. It is well below Fastify's `pluginTimeout`. */
+/**
+ * The timeout for verifying the credentials with the broker at startup. It is well below Fastify's
+ * `pluginTimeout`.
+ */
 const LOGIN_CHECK_MS = 3_000;
 const NO_SSE =
   'this route has no reply.sse: run "npm install @fastify/sse", await app.register(fastifySSE) before you declare the route, and give the route the option sse: "only"';
 
-/** The streams of one app, which end when it closes. */
+/** The open event streams of one Fastify app, tracked so that they can be ended when the app closes. */
 interface Streams {
   readonly secret: string | undefined;
   readonly outlets: Set<FastifyOutlet>;
@@ -45,7 +51,7 @@ async function register(app: FastifyInstance, options: JangadaOptions): Promise<
   const streams: Streams = { secret, outlets: new Set(), isClosing: false };
   streamsOf.set(client, streams);
   app.decorate(NAME, Object.assign(client, { broker }));
-  // Fastify runs `onClose` only when all responses have ended.
+  // End the streams in `preClose`, because Fastify runs `onClose` only after all responses have ended.
   app.addHook("preClose", async () => {
     streams.isClosing = true;
     for (const outlet of streams.outlets) outlet.hangUp();
@@ -62,7 +68,8 @@ async function start(app: FastifyInstance, options: BrokerOptions): Promise<Brok
   options.signal?.addEventListener("abort", giveUp, { signal: over.signal });
   if (options.signal?.aborted) giveUp();
   const starting = startBroker({ ...options, logger: options.logger ?? app.log, signal: over.signal });
-  // Fastify gives up on a slow plugin without telling it, and the broker would keep the failed app's process alive.
+  // Abort the broker's startup at Fastify's plugin timeout. Fastify does not notify a plugin that has timed
+  // out, and the broker would keep the failed app's process alive.
   const { pluginTimeout } = app.initialConfig;
   const tooLate = (): void => {
     app.log.error(
@@ -78,7 +85,10 @@ async function start(app: FastifyInstance, options: BrokerOptions): Promise<Brok
   return await starting.finally(() => clearTimeout(deadline));
 }
 
-/** A wrong login or address fails the start. A broker that is away does not, since it may start after the app. */
+/**
+ * Creates a client for a remote broker. Invalid credentials or an invalid URL fail the app's startup. An
+ * unreachable broker does not, because it may start after the app.
+ */
 async function connect(
   app: FastifyInstance,
   nodes: readonly (string | URL)[],
@@ -97,7 +107,10 @@ async function connect(
   return client;
 }
 
-/** Starts a broker, or with `url` connects to one. It gives `app.jangada`, and closes with the app. */
+/**
+ * The Fastify plugin. It starts an embedded broker, or connects to an existing one if `url` is set. It adds
+ * the client as `app.jangada`, and closes with the app.
+ */
 export const jangada: FastifyPluginAsync<JangadaOptions> = Object.assign(register, {
   [Symbol.for("skip-override")]: true,
   [Symbol.for("fastify.display-name")]: NAME,
@@ -107,13 +120,14 @@ export const jangada: FastifyPluginAsync<JangadaOptions> = Object.assign(registe
 // biome-ignore lint/style/noDefaultExport: Fastify's plugins are default exports, and `register(import(...))` needs one.
 export default jangada;
 
-/** Whatever the app's server and type provider. */
+/** The minimal shape of a Fastify request, which is compatible with any server type and type provider. */
 type AnyRequest = { readonly server: Pick<FastifyInstance, "jangada"> };
 type AnyReply = Pick<FastifyReply, "sent">;
 
 /**
- * The handler of a route with the option `sse: "only"`. `choose` says what the reader gets, each time that it connects. It may
- * throw, or send a reply, to refuse. The stream has every message that is published after `choose` was called.
+ * Creates a handler that streams topics as Server-Sent Events, for a route with the option `sse: "only"`.
+ * `choose` selects the topics each time a client connects, and may throw or send a reply to reject the
+ * request. The stream includes every message published after `choose` was called.
  */
 export function streamTopics<
   Request extends AnyRequest = FastifyRequest,

@@ -1,4 +1,7 @@
-/** The public types of `jangada/fastify`. They do not name @fastify/sse, which an app that does not stream need not have. */
+/**
+ * The public types of `jangada/fastify`. They do not reference @fastify/sse, which only apps that stream need
+ * to install.
+ */
 import type { ClientOptions, Jangada } from "jangada";
 import type { Broker, BrokerOptions } from "../server.js";
 import type { SigningOptions } from "../streams/types.js";
@@ -9,16 +12,19 @@ declare module "fastify" {
   }
 }
 
-/** The app's client. */
+/** The Jangada client that the plugin adds to a Fastify app as `app.jangada`. */
 export interface AppJangada extends Jangada {
-  /** `undefined` if the plugin has connected to a broker that runs elsewhere. */
+  /** The embedded broker, or `undefined` if the plugin is connected to a remote broker. */
   readonly broker: Broker | undefined;
 }
 
 type Login = Pick<ClientOptions, "token" | "user" | "password">;
 type Without<Options> = { readonly [Name in keyof Options]?: undefined };
 
-/** Fastify's `register` has an option `logLevel` too, which does not take `undefined`. */
+/**
+ * The broker options without `logLevel`, which is declared separately because Fastify's `register` has an
+ * option of that name that does not accept `undefined`.
+ */
 type OwnOptions = Omit<BrokerOptions, "logLevel">;
 
 export interface StartOptions extends SigningOptions, OwnOptions, Without<Login> {
@@ -27,7 +33,7 @@ export interface StartOptions extends SigningOptions, OwnOptions, Without<Login>
 }
 
 export interface ConnectOptions extends SigningOptions, Login, Without<OwnOptions> {
-  /** The HTTP address of a node, or of several. */
+  /** The HTTP URL of the node to connect to, or a list of URLs of several nodes. */
   readonly url: string | URL | readonly (string | URL)[] | undefined;
 }
 

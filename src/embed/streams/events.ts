@@ -1,22 +1,29 @@
-/** Messages as the text of server-sent events (WHATWG HTML, 9.2.5). Pure. */
+/** Pure functions that encode messages as Server-Sent Events (WHATWG HTML, 9.2.5). */
 import { isUtf8 } from "node:buffer";
 import type { TopicMessage } from "jangada";
 import type { StreamEvent } from "./types.js";
 
-/** The names of the stream's and the browser's own events, and those that would not stay within their field. */
+/**
+ * Matches event names that an app may not use: those reserved by the stream or the browser, and those that
+ * would break the SSE `event:` field.
+ */
 const NO_NAME = /^(?:gap|deleted|binary|position|end|error|open|)$|^\s|\p{Cc}/u;
 const LINE_END = /\r\n|\r|\n/g;
 
 /**
- * `name` and `id` must be free of line ends. A reader takes a bare CR for one too, which @fastify/sse does not: its `send` lets
- * data forge fields. It also passes data through the app's serializer.
+ * Encodes one SSE event. `name` and `id` must not contain line breaks. The `send` of @fastify/sse is not
+ * used: it does not treat a bare CR as a line break, as clients do, so data could inject fields. It also
+ * passes data through the app's serializer.
  */
 export function eventText(name: string | undefined, data: string, id?: string): string {
   const head = (name === undefined ? "" : `event: ${name}\n`) + (id === undefined ? "" : `id: ${id}\n`);
   return `${head}data: ${data.replace(LINE_END, "\ndata: ")}\n\n`;
 }
 
-/** An event of the app, whose parts may be a user's text. Throws for data that JSON cannot hold. */
+/**
+ * Encodes an app-defined event, whose name and data may be untrusted. Throws if the data cannot be serialized
+ * as JSON.
+ */
 export function appEventText({ event, data }: StreamEvent, id?: string): string {
   const name = typeof event === "string" && !NO_NAME.test(event) ? event : undefined;
   if (data instanceof Uint8Array) {
@@ -29,7 +36,10 @@ export function appEventText({ event, data }: StreamEvent, id?: string): string 
   return eventText(name, text, id);
 }
 
-/** A node's record without the MQTT properties: a response topic would let a reader answer a request. */
+/**
+ * Returns the default event for a message: the JSON record that a node would send, without the MQTT
+ * properties. A response topic would let the subscriber reply to a request.
+ */
 export function recordEvent(message: TopicMessage): StreamEvent {
   const { id, topic, offset, publishedAt, contentType, event, end, retain } = message;
   const bytes = Buffer.from(message.bytes().buffer);

@@ -1,10 +1,13 @@
-/** Tells the failures of an app's client apart. */
+/** Classifies the errors thrown by an app's Jangada client. */
 import type { JangadaError } from "jangada";
 
-/** How long a request waits for a broker that is away, before its reader is told to ask again. */
+/** How long a stream request waits for an unreachable broker before the subscriber is told to reconnect. */
 export const PATIENCE_MS = 5_000;
 
-/** Not by `instanceof`: a bundler may give each route its own copy of the client's code. */
+/**
+ * Returns whether `failure` is a `JangadaError`, optionally with the given code. It avoids `instanceof`,
+ * because a bundler may give each route its own copy of the class.
+ */
 export function isJangadaError(failure: unknown, code?: string): failure is JangadaError {
   const found = failure as Partial<JangadaError> | undefined;
   return found?.name === "JangadaError" && (code === undefined || found.code === code);

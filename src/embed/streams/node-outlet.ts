@@ -1,11 +1,11 @@
-/** A stream on a response of Node's HTTP or HTTP/2 server. */
+/** Writes an event stream to a response of Node's HTTP or HTTP/2 server. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { type Head, Outlet, STREAM_HEADERS } from "./outlet.js";
 
 export class NodeOutlet extends Outlet {
   readonly #response: ServerResponse;
   readonly #isHttp1: boolean;
-  /** The response no longer holds a connection. */
+  /** Whether the response has closed, and no longer holds a connection. */
   protected isGone = false;
 
   constructor(request: IncomingMessage, response: ServerResponse, onGone = (): void => undefined) {
@@ -18,7 +18,7 @@ export class NodeOutlet extends Outlet {
       queueMicrotask(onGone);
     };
     response.once("close", leave).on("drain", this.drained);
-    // A reader may have left during the app's login.
+    // The client may already have disconnected while the app was authenticating it.
     if (response.destroyed || request.socket?.destroyed) leave();
   }
 
@@ -32,7 +32,8 @@ export class NodeOutlet extends Outlet {
   }
 
   protected open(): void {
-    // On a kept connection the reader would come back again and again to a server that is closing, and keep it from ending.
+    // Disable HTTP/1 keep-alive. Otherwise the client would keep reconnecting over the same connection to a
+    // server that is shutting down, and prevent it from exiting.
     this.#response.writeHead(200, { ...STREAM_HEADERS, ...(this.#isHttp1 && { connection: "close" }) });
     this.beat();
   }

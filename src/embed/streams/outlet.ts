@@ -1,24 +1,32 @@
-/** The response of one stream. Each kind of server has a subclass that knows how to write to it. */
+/**
+ * The base class for writing an event stream to an HTTP response. Each kind of server has its own subclass.
+ */
 import type { JangadaError } from "jangada";
 
 export type Head = Readonly<Record<string, string>>;
 
 export const STREAM_HEADERS: Head = {
   "content-type": "text/event-stream",
-  // `no-transform` keeps compression, which holds events back, away from the stream.
+  // `no-transform` disables compression, which would buffer the events.
   "cache-control": "no-store, no-cache, no-transform",
   "x-content-type-options": "nosniff",
-  // Otherwise nginx holds events back.
+  // Disable nginx's response buffering, which would delay the events.
   "x-accel-buffering": "no",
 };
 
-/** Readers wait between one and two of these before they reconnect, so that they do not all return at once. */
+/**
+ * The base SSE reconnection delay. Each client gets a random value of one to two times this, so that clients
+ * do not all reconnect at once.
+ */
 const RETRY_MS = 1_000;
-/** Proxies commonly close a connection after 30 or 60 quiet seconds. */
+/** The interval between heartbeats. Proxies commonly close a connection after 30 or 60 idle seconds. */
 const HEARTBEAT_MS = 15_000;
 
 export abstract class Outlet {
-  /** True already in `open` if the stream ends as it begins. */
+  /**
+   * Whether `end` was called. It is already true during `open` if the stream ends before anything was
+   * written.
+   */
   protected isEnding = false;
   readonly #over = new AbortController();
   #hasBegun = false;
@@ -26,44 +34,55 @@ export abstract class Outlet {
   #onRoom: (() => void) | undefined;
   #heartbeat: NodeJS.Timeout | undefined;
 
-  /** Whether the app has given an answer of its own. */
+  /** Whether the app has already sent its own response to the request. */
   abstract get isAnswered(): boolean;
-  /** A whole answer in place of the stream. */
+  /** Sends a complete HTTP response instead of the event stream. */
   abstract answer(status: number, head: Head, body?: string): unknown;
-  /** Sends the head of the stream. */
+  /** Sends the response headers of the event stream. */
   protected abstract open(): void;
-  /** False if the reader has to take some first, which `drained` then tells. */
+  /**
+   * Writes text to the response. Returns false on backpressure; the subclass then calls `drained` when
+   * writing can continue.
+   */
   protected abstract send(text: string): boolean;
-  /** May be called again, and after the reader has left. */
+  /** Ends the response. It must be safe to call repeatedly, and after the client has disconnected. */
   protected abstract close(): void;
 
-  /** Aborted when nothing more is written. */
+  /** A signal that is aborted when the stream has ended or the client has disconnected. */
   get signal(): AbortSignal {
     return this.#over.signal;
   }
 
-  /** From then on a failure can no longer be answered with a status. */
+  /**
+   * Whether the stream's headers were sent, after which an error can no longer be reported as an HTTP status.
+   */
   get hasBegun(): boolean {
     return this.#hasBegun;
   }
 
-  /** Tells only the code: the message is for the app's developer, and may name other users' topics. */
+  /**
+   * Logs the error, and responds with only its status and code. The message is meant for the app's developer,
+   * and may name other users' topics.
+   */
   refuse({ status = 500, code }: JangadaError, log: () => void): void {
     log();
     const head = { "content-type": "application/problem+json", "cache-control": "no-store" };
     if (!this.isAnswered) this.answer(status, head, JSON.stringify({ status, code }));
   }
 
-  /** Sends the head first, even with an empty text. */
+  /** Writes text to the stream. The first call also sends the response headers, even if `text` is empty. */
   write(text: string): void {
-    // The app may have answered meanwhile, as after a time-out of its own.
+    // Abandon the stream if the app has sent its own response meanwhile, for example after a timeout.
     if (!this.#hasBegun && this.isAnswered) this.leave();
     if (this.signal.aborted) return;
     const all = this.#hasBegun ? text : this.#begin() + text;
     if (all !== "") this.#isFull = !this.send(all);
   }
 
-  /** Resolves when the reader can take more, or has left. */
+  /**
+   * Waits out backpressure: resolves when the client can accept more data or has disconnected. Returns
+   * `undefined` if there is no need to wait.
+   */
   room(): Promise<void> | undefined {
     if (!this.#isFull) return undefined;
     return new Promise((resolve) => {
@@ -71,7 +90,10 @@ export abstract class Outlet {
     });
   }
 
-  /** Even a stream that never began gets status 200, since a browser gives up after any other. It will ask again. */
+  /**
+   * Ends the stream. Even a stream that never started gets status 200, because browsers do not reconnect
+   * after any other status.
+   */
   readonly end = (): void => {
     this.isEnding = true;
     this.write("");
@@ -90,7 +112,10 @@ export abstract class Outlet {
     this.drained();
   }
 
-  /** Starts the comments that keep a quiet connection open. The stream ends if `isRead` is false when one is due. */
+  /**
+   * Starts sending heartbeat comments to keep an idle connection open. The stream ends if `isRead` returns
+   * false when a heartbeat is due.
+   */
   protected beat(isRead = (): boolean => true): void {
     this.#heartbeat = setInterval(() => {
       if (!isRead()) this.end();

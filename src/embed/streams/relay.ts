@@ -1,4 +1,7 @@
-/** One reader's stream: finds where it begins, and passes a subscription on to it at the reader's pace. */
+/**
+ * Relays a subscription to one SSE client: determines the start position, and forwards messages with
+ * backpressure.
+ */
 import { type Jangada, JangadaError, type OnInvalid, type TopicMessage } from "jangada";
 import { appEventText, eventText, recordEvent } from "./events.js";
 import { isJangadaError } from "./failures.js";
@@ -6,9 +9,15 @@ import type { Outlet } from "./outlet.js";
 import { SECRET_TOPIC, type SignedIds } from "./signed-ids.js";
 import type { StreamOptions } from "./types.js";
 
-/** The cursor of a reader that has had the end of its stream. */
+/**
+ * The cursor in the id of the `end` event. It identifies a reconnecting client whose stream has already
+ * finished.
+ */
 export const ENDED = "end";
-/** The suffixes by which a node's cursor says that retained messages, or the end, are still to come. */
+/**
+ * The cursor suffixes that tell a node that the subscriber still expects the retained messages, or the end of
+ * the stream.
+ */
 const RETAINED_TO_COME = "~retained";
 const END_TO_COME = "~open";
 
@@ -19,12 +28,18 @@ export interface RelayParts {
   readonly note: (level: "warn" | "error", facts: Record<string, unknown>, text: string) => void;
   readonly filters: readonly string[];
   readonly options: StreamOptions;
-  /** The id of the newest message before the route began. */
+  /**
+   * The id of the newest message just before the app's `choose` callback ran. The stream starts there by
+   * default.
+   */
   readonly newest: string;
   readonly onAway: (reason: string) => void;
 }
 
-/** `lastId` is the reader's. Throws what the broker refuses. */
+/**
+ * Streams messages to a client, resuming after its last event id `lastId` if that is valid. Throws if the
+ * broker rejects the subscription.
+ */
 export async function relay(parts: RelayParts, lastId: string | undefined): Promise<void> {
   const { ids, options } = parts;
   const cursor = lastId === undefined ? undefined : ids.cursorOf(lastId);
@@ -43,7 +58,7 @@ export async function relay(parts: RelayParts, lastId: string | undefined): Prom
   await follow(parts, (await startOf(parts)) + suffixes, gap + first);
 }
 
-/** An event id begins with its position. `earliest` is 0. */
+/** Returns the stream position with which an event id begins, or 0 for `earliest`. */
 function positionOf(cursor: string): number {
   return Number.parseInt(cursor, 10) || 0;
 }
@@ -51,14 +66,17 @@ function positionOf(cursor: string): number {
 async function startOf({ client, outlet, filters, options, newest }: RelayParts): Promise<string> {
   const { from, last, since } = options;
   const isPast = (last ?? since) !== undefined && filters.length > 0;
-  // As at a node, an id is stronger than the past, and the past is stronger than `earliest`.
+  // Use the same precedence as a node: an event id in `from`, then `last` or `since`, then `earliest`.
   if (from !== undefined && !(isPast && from === "earliest")) return from;
   if (!isPast) return newest;
   const past = await client.position(filters, { last, since, signal: outlet.signal });
   return positionOf(past) < positionOf(newest) ? past : newest;
 }
 
-/** Nothing is written before a node has answered, so that its refusal can still become the status. */
+/**
+ * Subscribes from the cursor `start`, and writes `opening` and then the messages to the client. Nothing is
+ * written until a node has responded, so that a rejection can still become the HTTP status.
+ */
 async function follow(parts: RelayParts, start: string, opening: string): Promise<void> {
   const { client, outlet, ids, filters, options } = parts;
   const { until, presence, info, grace, schema } = options;
@@ -66,11 +84,11 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
     if (topic !== SECRET_TOPIC)
       parts.note("warn", { err, topic }, "a stream leaves out a message that does not fit its schema");
   };
-  // A route may have taken its `from` out of the request.
+  // Validate the cursor, because the app may have copied `from` from an untrusted request.
   if (!/^[\w~-]+$/.test(start))
     throw new JangadaError("invalid_cursor", "from is neither earliest nor an event id", { status: 400 });
   let id = ids.idOf(start);
-  // Firefox and WebKit ignore an id that comes without an event.
+  // Send the initial id in a `position` event, because Firefox and WebKit ignore an id without an event.
   let unsent = opening + eventText("position", "", id);
   const write = (text: string): void => {
     outlet.write(unsent + text);
@@ -94,12 +112,16 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
     write(await textOf(parts, message, id));
     await outlet.room();
   }
-  // A loop also ends when its client is closed, and the reader must not take that for an end. This throws then.
+  // Throw if the Jangada client was closed. That also ends the loop above, but must not be reported to the
+  // subscriber as the end of the stream.
   await client.subscribe(filters, { signal: AbortSignal.abort() });
   write(until ? eventText("end", "{}", ids.idOf(ENDED)) : eventText("deleted", "{}", id));
 }
 
-/** Empty for a message that is left out. One that `toEvent` cannot read must not end the stream, which would meet it again and again. */
+/**
+ * Encodes a message as an SSE event, or returns "" to skip it. If `toEvent` throws, the message is skipped,
+ * because ending the stream would hit the same message on every reconnect.
+ */
 async function textOf({ options, note }: RelayParts, message: TopicMessage, id: string): Promise<string> {
   const { toEvent = recordEvent, since } = options;
   if (message.topic === SECRET_TOPIC) return "";
@@ -117,7 +139,10 @@ async function textOf({ options, note }: RelayParts, message: TopicMessage, id: 
   }
 }
 
-/** `NaN` for a time ago, which holds only for the start of a stream. */
+/**
+ * Returns `since` as a timestamp if it is an absolute time. Returns `NaN` for a relative time, which applies
+ * only to the stream's start position.
+ */
 function fixedTimeOf(since: StreamOptions["since"]): number {
   return typeof since === "string" && /^\d{4}-/.test(since) ? Date.parse(since) : Number(since);
 }

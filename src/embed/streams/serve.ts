@@ -1,4 +1,4 @@
-/** Answers one reader's request for a stream, in whichever server. */
+/** Handles one request for an event stream, independently of the web framework. */
 import { setMaxListeners } from "node:events";
 import { type Jangada, JangadaError } from "jangada";
 import type { BrokerLogger } from "../broker.js";
@@ -12,21 +12,30 @@ import type { SigningOptions, StreamOptions } from "./types.js";
 export interface StreamRequest {
   readonly method: string | undefined;
   readonly url: string;
-  /** Of the header `Last-Event-ID`. */
+  /** The value of the `Last-Event-ID` request header. */
   readonly lastId: string | undefined;
-  /** What its ids hold for, beside its filters. By default it is the path. */
+  /**
+   * The route for which the stream's signed event ids are valid, together with its filters. The default is
+   * the request path.
+   */
   readonly route?: string | undefined;
 }
 
-/** Every reader meets a broker that is away, again and again, and one line in this time says it all. */
+/**
+ * The minimum interval between identical warnings. While the broker is unreachable, every reconnecting client
+ * would otherwise log one.
+ */
 const WARNING_PAUSE_MS = 10_000;
 const NO_TOPICS =
   "the function of a stream must return a topic, a list of them or { topics }, unless it throws or gives an answer of its own";
 
-/** By client, and by the text of the warning. */
+/** When each warning was last logged, keyed by Jangada client and then by message. */
 const warnedAtMs = new WeakMap<Jangada, Map<string, number>>();
 
-/** Resolves when the stream is over. What `choose` throws is the app's own failure, and passes unchanged. */
+/**
+ * Serves an event stream, and resolves when it has ended. Errors thrown by `choose` are rethrown unchanged,
+ * except that `invalid_topic` rejects the request.
+ */
 export async function serveStream(
   client: Jangada,
   request: StreamRequest,
@@ -50,7 +59,8 @@ export async function serveStream(
     else if (!isJangadaError(failure, "client_closed")) onAway(failure.message);
     outlet.end();
   };
-  // The tag `topic` has refused a user's text. Thrown on, that would end the process of a server that catches nothing.
+  // Turn `invalid_topic`, which the `topic` template tag throws for bad user input, into an error response.
+  // Rethrowing it would crash a server that has no error handler.
   const chosen = (): Promise<unknown> =>
     Promise.resolve()
       .then(choose)
@@ -63,7 +73,8 @@ export async function serveStream(
     return outlet.isAnswered ? undefined : void (await outlet.answer(200, STREAM_HEADERS));
   }
   if (outlet.signal.aborted) return;
-  // Before the app's own work, so that the stream has every message that is published during it.
+  // Read the position before calling `choose`, so that the stream includes every message published while that
+  // runs.
   const position = client.position("#", { signal: AbortSignal.timeout(PATIENCE_MS) });
   const known = await Promise.all([position, given ?? keptSecret(client)]).catch(fail);
   if (known === undefined || outlet.signal.aborted) return;
@@ -74,14 +85,16 @@ export async function serveStream(
   const filters = [options.topics].flat();
   const [, path, query] = /^(?:\w+:\/\/[^/?]*)?([^?]*)(.*)/s.exec(request.url) ?? [];
   const ids = new SignedIds(secret, request.route ?? path, filters);
-  // A page that opens a new `EventSource` cannot set the header. On a reconnect its URL is out of date, so the header is stronger.
+  // Also accept the last event id in the query, because a new `EventSource` cannot set the header. The header
+  // takes precedence, because the URL is stale after a reconnect.
   const lastId = request.lastId || new URLSearchParams(query).get("lastEventId") || undefined;
   const hasEnded = lastId !== undefined && ids.cursorOf(lastId) === ENDED;
-  // WHATWG HTML, 9.2.3: after this status a browser does not reconnect.
+  // Respond with 204 if there is nothing to stream, which stops browsers from reconnecting (WHATWG HTML,
+  // 9.2.3).
   if (hasEnded || (filters.length === 0 && options.presence === undefined))
     return void (await outlet.answer(204, { "cache-control": "no-store" }));
   if (options.signal?.aborted) return outlet.end();
-  // Node 20 warns of a leak when more than ten streams share a signal.
+  // Lift the listener limit, because Node 20 warns of a leak when more than ten streams share a signal.
   if (options.signal !== undefined) setMaxListeners(0, options.signal);
   options.signal?.addEventListener("abort", outlet.end, { signal: outlet.signal });
   await relay({ client, note, outlet, ids, filters, options, newest, onAway }, lastId).then(outlet.end, fail);
@@ -101,7 +114,10 @@ function optionsOf(choice: unknown): StreamOptions {
   throw new TypeError(NO_TOPICS);
 }
 
-/** Throws what is not the broker's refusal. A 401 is about the app's login at the broker, and a page would take it for its own. */
+/**
+ * Returns the error to respond with when the broker rejects a stream, and rethrows any other failure. A 401
+ * becomes 502: it concerns the app's credentials, but a page would mistake it for its own.
+ */
 function refusalOf(failure: unknown): JangadaError {
   if (!isJangadaError(failure)) throw failure;
   if (failure.status !== 401) return failure;

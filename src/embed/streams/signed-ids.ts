@@ -1,6 +1,7 @@
 /**
- * The event ids that browsers get. A node's own ids can be guessed, so a reader could name an earlier one and get a past that its
- * route does not show. These carry a signature, which holds for one route and one set of filters.
+ * Signs the event ids that are sent to browsers. A node's ids are guessable, so a client could send an
+ * earlier one and replay history that its route does not expose. Each signature is valid for one route and
+ * one set of filters.
  */
 import { createHmac, randomBytes } from "node:crypto";
 import type { Jangada } from "jangada";
@@ -8,12 +9,15 @@ import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { BrokerError } from "../broker.js";
 import { isJangadaError, PATIENCE_MS } from "./failures.js";
 
-/** Its retained message is the secret of apps that give none. */
+/** The topic whose retained message stores the signing secret for apps that do not configure their own. */
 export const SECRET_TOPIC = "jangada/fastify/secret";
 const SECRET_LENGTH_MIN = 32;
-/** It is read again after this time, so that all instances of an app agree even after it was removed. */
+/**
+ * How long the signing secret is cached. Rereading it lets all instances of an app agree again if it was
+ * deleted.
+ */
 const KEPT_MS = 10_000;
-/** 96 bits. */
+/** The length of an event id's signature in base64url characters, which is 96 bits. */
 const SIGNATURE_LENGTH = 16;
 
 export class SignedIds {
@@ -29,7 +33,7 @@ export class SignedIds {
     return `${cursor}.${signature.slice(0, SIGNATURE_LENGTH)}`;
   }
 
-  /** `undefined` unless `idOf` has made the id. */
+  /** Returns the cursor inside a signed event id, or `undefined` if the signature is invalid. */
   cursorOf(id: string): string | undefined {
     const cursor = id.slice(0, -SIGNATURE_LENGTH - 1);
     return isSameSecret(Buffer.from(id), Buffer.from(this.idOf(cursor))) ? cursor : undefined;
@@ -38,7 +42,9 @@ export class SignedIds {
 
 const isSecret = (text: unknown): boolean => typeof text === "string" && text.length >= SECRET_LENGTH_MIN;
 
-/** Throws `BrokerError` `invalid_option`. */
+/**
+ * Throws `BrokerError` with code `invalid_option` if `secret` is given but is not a sufficiently long string.
+ */
 export function checkSecret(secret: unknown): void {
   if (secret !== undefined && !isSecret(secret))
     throw new BrokerError(
@@ -49,7 +55,10 @@ export function checkSecret(secret: unknown): void {
 
 const readings = new WeakMap<Jangada, { readonly secret: Promise<string>; readonly atMs: number }>();
 
-/** Readers that come together, as after a restart of the app, share one request. A failure is not kept. */
+/**
+ * Returns the signing secret stored in the broker, through a short-lived cache. A burst of subscribers, as
+ * after an app restart, shares one request. Failures are not cached.
+ */
 export function keptSecret(client: Jangada): Promise<string> {
   const last = readings.get(client);
   if (last !== undefined && performance.now() - last.atMs < KEPT_MS) return last.secret;
@@ -59,7 +68,7 @@ export function keptSecret(client: Jangada): Promise<string> {
   return secret;
 }
 
-/** Makes the secret if there is none. */
+/** Reads the signing secret from the broker, and creates it if it does not exist. */
 async function readSecret(client: Jangada, signal: AbortSignal): Promise<string> {
   const read = async (): Promise<string> => {
     const fresh = (kept: unknown) => (isSecret(kept) ? undefined : randomBytes(32).toString("base64url"));
@@ -70,7 +79,8 @@ async function readSecret(client: Jangada, signal: AbortSignal): Promise<string>
   } catch (cause) {
     if (!isJangadaError(cause)) throw cause;
     if (cause.code === "topic_not_found") {
-      // Another stream may be faster. Any other failure shows in the second read.
+      // Ignore errors: another stream may have created the topic first, and any other problem makes the
+      // second read fail.
       await client.topics.create(SECRET_TOPIC, {}, { signal }).catch(() => undefined);
       return await read();
     }

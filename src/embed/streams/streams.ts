@@ -1,4 +1,7 @@
-/** `jangada/streams`: streams the topics that an app has chosen to one of its readers. docs/frameworks.md is its manual. */
+/**
+ * The entry point of `jangada/streams`, with which an app streams topics to its own clients as Server-Sent
+ * Events. See docs/frameworks.md.
+ */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Jangada } from "jangada";
@@ -11,14 +14,17 @@ import { WebOutlet } from "./web-outlet.js";
 export type { StreamChoice, StreamEvent, StreamOptions } from "./types.js";
 
 export interface StreamSettings extends SigningOptions {
-  /** Hears of refusals, of a broker that is away, and of messages that are left out. By default it is `console`. */
+  /**
+   * The logger for rejected streams, an unreachable broker and skipped messages. The default is `console`.
+   */
   readonly logger?: BrokerLogger | undefined;
 }
 
 /**
- * The response to a reader's request, for Hono, Next.js and other servers of standard requests. `choose` says what the reader gets, or
- * returns a response that refuses it. The stream has every message that is published after `choose` was called. Rejects only with what
- * `choose` throws, or for a mistake in the call.
+ * Returns a `Response` that streams topics as Server-Sent Events, for Hono, Next.js and other servers based
+ * on the Fetch API. `choose` selects the topics, or returns its own response to reject the request. The
+ * stream includes every message published after `choose` was called. The promise rejects only if `choose`
+ * throws or the arguments are invalid.
  */
 export function streamResponse(
   client: Jangada,
@@ -34,20 +40,21 @@ export function streamResponse(
     const outlet = new WebOutlet(request, resolve);
     const chosen = async (): Promise<unknown> => {
       const choice = typeof choose === "function" ? await choose() : choose;
-      // Not by `instanceof`: servers replace the global class.
+      // Detect a `Response` without `instanceof`, because some servers replace the global class.
       if (typeof (choice as Response | undefined)?.status === "number") outlet.give(choice as Response);
       return choice;
     };
     const { method, url, headers } = request;
     const asked = { method, url, lastId: headers.get("last-event-id") ?? undefined };
-    // A reader that has left before the stream began gets no other answer.
+    // Fall back to an empty response if the client disconnected before the stream started.
     const done = (): void => resolve(new Response(null, { status: 204 }));
     serveStream(client, asked, outlet, chosen, settings).then(done, reject);
   });
 }
 
 /**
- * The same for Express and for Node's own servers. `choose` may answer the request itself to refuse it. Resolves when the stream is over.
+ * Streams topics as Server-Sent Events, for Express and Node's own HTTP servers. `choose` selects the topics,
+ * or sends its own response to reject the request. Resolves when the stream has ended.
  */
 export async function sendStream(
   client: Jangada,
@@ -60,7 +67,7 @@ export async function sendStream(
     throw new TypeError(
       "sendStream takes Node's request and response. A standard Request needs streamResponse",
     );
-  // Express takes the path at which a router is mounted out of `url`.
+  // Prefer `originalUrl`, because Express strips a router's mount path from `url`.
   const { method, originalUrl, url, headers }: IncomingMessage & { originalUrl?: string } =
     request as IncomingMessage;
   const asked = { method, url: originalUrl ?? url ?? "/", lastId: headers["last-event-id"]?.toString() };

@@ -1,40 +1,55 @@
-/** What an app may choose for a stream, in every framework. */
+/** The framework-independent types with which an app configures an event stream. */
 import type { Schema, SubscribeOptions, TopicMessage } from "jangada";
 
 export interface StreamEvent {
-  /** Text and bytes are sent as they are, and any other value as JSON. */
+  /** The event's data. Strings and bytes are sent as they are, and any other value as JSON. */
   readonly data: unknown;
-  /** The event's type. Without one, or with one that is not allowed, it is `message`. */
+  /** The SSE event type. If it is missing, reserved or invalid, the type is `message`. */
   readonly event?: string | undefined;
 }
 
 type Passed = Pick<SubscribeOptions, "last" | "since" | "until" | "presence" | "info" | "grace">;
 
 export interface StreamOptions extends Passed {
-  /** A topic, a filter, or a list of them. */
+  /** The topics to stream: a topic name, a topic filter, or a list of them. */
   readonly topics: string | readonly string[];
-  /** `earliest`, or the id of a message after which to begin. No reader resumes before it. */
+  /**
+   * Where the stream starts: `earliest`, or the id of the message after which to begin. Clients cannot resume
+   * from an earlier point.
+   */
   readonly from?: string | undefined;
-  /** Matching retained messages come first. */
+  /** Whether to send the matching retained messages first. */
   readonly retained?: boolean | undefined;
-  /** Events that come before all messages, unless the reader resumes. */
+  /** Events to send before any message. They are not sent again when a client resumes the stream. */
   readonly first?: readonly StreamEvent[] | undefined;
-  /** A message whose payload does not fit is left out, and logged. `toEvent` gets the schema's output as `value`. */
+  /**
+   * A schema that validates each payload. Invalid messages are skipped and logged. `toEvent` receives the
+   * schema's output as `value`.
+   */
   readonly schema?: Schema | undefined;
-  /** Makes the event for a message. `undefined` leaves the message out, and so does an exception, which is logged. */
+  /**
+   * Converts a message to the event to send. The message is skipped if this returns `undefined` or throws; an
+   * exception is also logged.
+   */
   readonly toEvent?:
     | ((message: TopicMessage & { readonly value?: unknown }) => Awaitable<StreamEvent | undefined>)
     | undefined;
-  /** Ends the stream. A browser then asks again, and so passes the app's login again. */
+  /**
+   * A signal that ends the stream. A browser then reconnects, and so goes through the app's authentication
+   * again.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
 export type Awaitable<Value> = Value | PromiseLike<Value>;
 
-/** What a route streams. */
+/** What a route streams: either just the topics, or an object with the topics and further options. */
 export type StreamChoice = StreamOptions["topics"] | StreamOptions;
 
 export interface SigningOptions {
-  /** Signs the event ids that browsers get: 32 characters or more, the same in every instance of the app. By default the broker keeps one. */
+  /**
+   * The secret that signs the event ids sent to browsers. It must have at least 32 characters, and be the
+   * same in every instance of the app. By default, a secret is generated and stored in the broker.
+   */
   readonly secret?: string | undefined;
 }

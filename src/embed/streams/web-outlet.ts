@@ -1,20 +1,24 @@
-/** A stream as the body of a standard `Response`. */
+/** Writes an event stream to the body of a Fetch API `Response`. */
 import { type Head, Outlet, STREAM_HEADERS } from "./outlet.js";
 
-/** What waits here for a slow reader, beside one event. The rest waits at the broker. */
+/** The maximum bytes buffered for a slow client, plus one event. Further messages wait at the broker. */
 const WAITING_BYTES_MAX = 64 * 1024;
 
 export class WebOutlet extends Outlet {
   readonly #give: (response: Response) => void;
   #isAnswered = false;
   #body: ReadableStreamDefaultController<Uint8Array> | undefined;
-  /** Events that come together go as one chunk, since a chunk costs more than an event. */
+  /**
+   * The events written during this tick. They are enqueued as one chunk, because a chunk has more overhead
+   * than an event.
+   */
   #unsent = "";
 
   constructor(request: Request, give: (response: Response) => void) {
     super();
     this.#give = give;
-    // This also holds on to the request, whose signal would no longer fire once it is collected.
+    // Remove the listener when the stream ends. This closure also keeps `request` alive, whose signal would
+    // stop firing if it were garbage-collected.
     this.signal.addEventListener("abort", () => request.signal.removeEventListener("abort", this.end));
     request.signal.addEventListener("abort", this.end);
     if (request.signal.aborted) this.leave();
@@ -47,11 +51,13 @@ export class WebOutlet extends Outlet {
       },
       { highWaterMark: WAITING_BYTES_MAX, size: (chunk) => chunk.length },
     );
-    // On a kept connection the reader would come back again and again to a server that is closing, and keep it from ending. Only an empty
-    // stream says so, because a request does not tell whether it came by HTTP/2, where Node warns of this header.
+    // Disable keep-alive, or the client would keep reconnecting to a server that is shutting down and prevent
+    // it from exiting. Do so only for an empty stream: a `Request` does not reveal whether it uses HTTP/2,
+    // where Node warns about this header.
     const headers = { ...STREAM_HEADERS, ...(this.isEnding && { connection: "close" }) };
     this.give(new Response(body, { headers }));
-    // An app may drop this response for another one. The server then never cancels its body, and the subscription would stay.
+    // End the stream if nothing reads its body. If the app discards this response, the server never cancels
+    // the body, and the subscription would leak.
     this.beat(() => body.locked);
   }
 
