@@ -67,7 +67,7 @@ function refusalOfRequest({ access }: State, login: Login): CommandResult {
     return {
       kind: "failed",
       code: "not_authorized",
-      detail: "the right was revoked: an administrator can grant it",
+      detail: "the permission was revoked: an administrator can grant it",
     };
   return { kind: "failed", code: "login_failed", detail: LOGIN_ENDED };
 }

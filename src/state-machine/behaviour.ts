@@ -79,6 +79,6 @@ export const RESTARTED_SILENCES_SINCE = 9;
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(
     code,
-    `the cluster was upgraded to a newer release than this node's (it uses behaviour ${behaviour}, and this node supports up to ${NEWEST_BEHAVIOUR}): start a newer release`,
+    `the cluster was upgraded to a newer release than this node's (it uses cluster version ${behaviour}, and this node supports up to ${NEWEST_BEHAVIOUR}): start a newer release`,
   );
 }

@@ -132,7 +132,7 @@ export function withUserProperty(properties: Uint8Array, name: string, value: st
 }
 
 function utf8(text: string): Uint8Array {
-  if (!text.isWellFormed() || text.includes("\0")) throw unfit("has NUL or half a character");
+  if (!text.isWellFormed() || text.includes("\0")) throw unfit("has NUL or an unpaired surrogate");
   return encoder.encode(text);
 }
 

@@ -333,7 +333,7 @@ export function problemOfSettings(settings: ConsumerSettings): string | null {
   if (maxAttempts < 1 || ackWaitMs < 1) return "maxAttempts and ackWaitSeconds must be above 0";
   if (settings.giveUpMs === 0) return "giveUpSeconds must be above 0";
   if (Math.max(ackWaitMs, ...backoffMs.slice(0, limits.consumerBackoffsMax)) > limits.consumerWaitMsMax)
-    return `a time is at most ${limits.consumerWaitMsMax / 1000} seconds`;
+    return `ackWaitSeconds and backoffSeconds are at most ${limits.consumerWaitMsMax / 1000} seconds`;
   if (backoffMs.length > limits.consumerBackoffsMax)
     return `backoffSeconds has at most ${limits.consumerBackoffsMax} entries`;
   return filters.map(problemOfFilter).find((problem) => problem !== null) ?? null;

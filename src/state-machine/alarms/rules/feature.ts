@@ -85,12 +85,12 @@ export const ALARMS = {
   metrics(metrics, view) {
     const gauge = (name: string, help: string, read: (rule: AlarmRule) => number): void =>
       metrics.gauges(name, help, "rule", () => Array.from(view().alarms.all(), (it) => [it.name, read(it)]));
-    gauge("alarm_raised_topics", "Topics whose alarm is raised", ({ counts }) => counts.raised);
+    gauge("alarm_raised_topics", "Topics with a raised alarm, by alarm rule", ({ counts }) => counts.raised);
     gauge(
       "alarm_unreadable_topics",
-      "Topics whose last message had no value that the rule can compare",
+      "Topics whose last message had no value that the alarm rule can compare",
       ({ counts }) => counts.unreadable,
     );
-    gauge("alarm_watched_topics", "Topics that the rule watches", ({ watches }) => watches.size);
+    gauge("alarm_watched_topics", "Topics watched by each alarm rule", ({ watches }) => watches.size);
   },
 } satisfies Feature<AlarmCommand, AlarmQueries>;

@@ -72,9 +72,17 @@ export const DELAYS = {
     schedules: schedulesOf(state),
   }),
   metrics(metrics, view) {
-    metrics.gauge("delayed_messages", "Delayed messages that wait", () => view().delays.messages);
-    metrics.gauge("delayed_bytes", "Bytes of the delayed messages that wait", () => view().delays.bytes);
-    metrics.totals("delayed_messages_due", "Delayed messages whose time came, by outcome", "outcome", () =>
+    metrics.gauge(
+      "delayed_messages",
+      "Delayed messages waiting to be published",
+      () => view().delays.messages,
+    );
+    metrics.gauge(
+      "delayed_bytes",
+      "Bytes of delayed messages waiting to be published",
+      () => view().delays.bytes,
+    );
+    metrics.totals("delayed_messages_due", "Delayed messages that became due, by outcome", "outcome", () =>
       Object.entries(view().delays.tally),
     );
   },

@@ -56,7 +56,15 @@ export const PRESENCE = {
   runDue: endDuePresences,
   queries: ({ presences }): PresenceQueries => ({ presences }),
   metrics(metrics, view) {
-    metrics.gauge("presences", "Presences, with those in their grace", () => view().presences.size);
-    metrics.gauge("presence_holders", "Connections that hold a presence", () => view().presences.holders);
+    metrics.gauge(
+      "presences",
+      "Active presence topics, including those in their grace period after a disconnect",
+      () => view().presences.size,
+    );
+    metrics.gauge(
+      "presence_holders",
+      "Connections that keep a presence topic active",
+      () => view().presences.holders,
+    );
   },
 } satisfies Feature<PresenceCommand, PresenceQueries>;

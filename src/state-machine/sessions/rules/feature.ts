@@ -160,16 +160,16 @@ export const SESSIONS = {
     },
   }),
   metrics(metrics, view) {
-    metrics.gauges("sessions", "Sessions of the whole group, by state", "state", () => {
+    metrics.gauges("sessions", "MQTT sessions in the whole cluster, by state", "state", () => {
       const { size, connected } = view().sessions;
       return Object.entries({ connected, offline: size - connected });
     });
     metrics.gauge(
       "session_subscriptions",
-      "Subscriptions in replicated sessions",
+      "Replicated subscriptions: those of persistent sessions, and shared subscriptions",
       () => view().sessions.subscriptions,
     );
-    metrics.totals("wills", "Wills whose time came, by outcome", "outcome", () =>
+    metrics.totals("wills", "Will messages that became due, by outcome", "outcome", () =>
       Object.entries(view().wills),
     );
   },

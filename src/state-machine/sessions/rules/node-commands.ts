@@ -52,7 +52,7 @@ function hasPulls({ consumers }: State, node: string): boolean {
  * a unique number as its incarnation.
  */
 export function applyAdmitEdge(state: State, { name }: AdmitEdgeCommand): CommandResult {
-  if (!isEdge(name)) return { kind: "failed", code: "invalid_request", detail: "that is no name of an edge" };
+  if (!isEdge(name)) return { kind: "failed", code: "invalid_request", detail: "the edge name is not valid" };
   if (state.nodes.get(name) !== undefined) return DONE;
   const incarnation = state.takeSource();
   state.nodes.start(name, incarnation, "");

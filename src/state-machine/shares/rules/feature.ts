@@ -7,7 +7,7 @@ interface ShareQueries {
   readonly shares: Pick<SharedGroups, "size" | "byNumber" | "counts" | "cursors">;
 }
 
-const MORE_MEMBERS = "Start more members of the shares that lag.";
+const MORE_MEMBERS = "Add subscribers to the shared subscriptions that lag.";
 
 export const SHARES = {
   commands: {},
@@ -17,10 +17,14 @@ export const SHARES = {
   settle: ({ shares, head }, effects) => shares.settle(head, effects),
   queries: ({ shares }): ShareQueries => ({ shares }),
   metrics(metrics, view) {
-    metrics.gauge("shares", "Shared subscriptions, by name and filter", () => view().shares.size);
+    metrics.gauge(
+      "shares",
+      "Shared subscriptions (shares), counting each pair of share name and filter once",
+      () => view().shares.size,
+    );
     metrics.gauges(
       "shared_messages",
-      "Messages that members of shares have not acknowledged, and that wait for a member with room",
+      "Messages of shared subscriptions that are unacknowledged (held) or not yet assigned to a subscriber (waiting)",
       "state",
       () => {
         const { held, waiting } = view().shares.counts;
@@ -29,7 +33,7 @@ export const SHARES = {
     );
     metrics.totals(
       "shared_messages_dropped",
-      "Messages of shares that no member got: no room was left; their session or the last subscription ended; QoS 0 and no member had room",
+      "Messages of shared subscriptions dropped because the backlog was full (no_room), their session or the last subscription ended (ended), or no subscriber was available at QoS 0 (unheard)",
       "reason",
       () => {
         const { lost, ended, unheard } = view().shares.counts;

@@ -132,8 +132,8 @@ export const TOPICS = {
     };
   },
   metrics(metrics, view) {
-    metrics.gauge("topics", "Topics", () => view().topics.size);
-    metrics.gauge("retained_messages", "Retained messages", () => view().retained.count);
+    metrics.gauge("topics", "Topics in the cluster", () => view().topics.size);
+    metrics.gauge("retained_messages", "Retained messages in the cluster", () => view().retained.count);
   },
   ceilings: ({ topics, retained }, { topicsMax }) => [
     ["topics", topics.countIn("topics"), topicsMax, RAISE_TOPICS],

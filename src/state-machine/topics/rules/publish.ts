@@ -88,7 +88,7 @@ export function withReceipt<Received extends Pick<PublishCommand, "publisher" | 
   const session = connectedSession(state, { session: command.publisher, epoch: receipt.epoch });
   if (session === undefined) return DISPLACED;
   if (!session.isKept)
-    return { kind: "failed", code: "invalid_request", detail: "a receipt of a session that is not kept" };
+    return { kind: "failed", code: "invalid_request", detail: "a receipt needs a persistent session" };
   if (session.incoming.has(receipt.packetId)) return DONE;
   if (state.behaviour < ROOM_SINCE && session.incoming.size >= limits.unreleasedMax)
     return { kind: "failed", code: "overloaded" };
