@@ -105,7 +105,10 @@ export class BackupReader {
    */
   async header(): Promise<BackupHeader> {
     if (!BACKUP_MAGIC.equals(await this.#upTo(BACKUP_MAGIC.length))) {
-      const why = this.#bytes === 0 ? "it is empty" : "if it is compressed or encrypted, unpack it first";
+      const why =
+        this.#bytes === 0
+          ? "it is empty"
+          : "if it is compressed or encrypted, decompress or decrypt it first";
       throw new FatalError("backup_damaged", `this does not begin like a backup of Jangada: ${why}`);
     }
     const { kind, payload } = await this.#frame();

@@ -157,7 +157,7 @@ export class Pulls implements ConsumerPort {
     if (consumer === undefined) throw new JangadaError("consumer_not_found");
     if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
     if (login !== undefined && !mayPull(access, login, consumer.settings))
-      throw new JangadaError("not_authorized", "the right was revoked: an administrator can grant it");
+      throw new JangadaError("not_authorized", "the permission was revoked: an administrator can grant it");
     return consumer;
   }
 

@@ -20,7 +20,11 @@ type Figure = readonly [name: string, help: string, read: (consumer: Consumer) =
 const GAUGES: readonly Figure[] = [
   ["open_messages", "Messages that are leased to a worker, or being pushed", ({ open }) => open.size],
   ["dead_messages", "Dead letters that have not been redriven", ({ counts }) => counts.dead],
-  ["down", "1 while the consumer's endpoint or link is down", (it) => Number(stateOf(it) === "down")],
+  [
+    "down",
+    "1 while the consumer's endpoint or bridge connection is down",
+    (it) => Number(stateOf(it) === "down"),
+  ],
   ["paused", "1 while the consumer is paused", ({ isPaused }) => Number(isPaused)],
   [
     "unauthorized",
@@ -31,15 +35,19 @@ const GAUGES: readonly Figure[] = [
 
 const TOTALS: readonly Figure[] = [
   ["done", "Messages that were acknowledged", ({ counts }) => counts.done],
-  ["retried", "Failed attempts that were followed by another", ({ counts }) => counts.retried],
+  ["retried", "Failed delivery attempts that were retried", ({ counts }) => counts.retried],
   ["dead_lettered", "Messages that became dead letters", ({ counts }) => counts.buried],
-  ["lost", "Messages that retention removed while they waited for an attempt", ({ counts }) => counts.lost],
+  [
+    "lost",
+    "Messages that retention removed while they were waiting for delivery",
+    ({ counts }) => counts.lost,
+  ],
 ];
 
 const BRIDGE_TOTALS: readonly Figure[] = [
-  ["sent", "Messages that went out by a bridge and were acknowledged", ({ counts }) => counts.done],
-  ["received", "Messages that came in by a bridge and were stored", ({ counts }) => counts.received],
-  ["refused", "Messages that came in by a bridge and could not be stored", ({ counts }) => counts.refused],
+  ["sent", "Messages that a bridge sent and the remote broker acknowledged", ({ counts }) => counts.done],
+  ["received", "Messages that a bridge received and stored", ({ counts }) => counts.received],
+  ["refused", "Messages that a bridge received but could not store", ({ counts }) => counts.refused],
 ];
 
 export function registerConsumerMetrics(
@@ -68,7 +76,7 @@ export function registerConsumerMetrics(
       .map((bridge) => [bridge.name, read(bridge)] as const);
   metrics.gauges(
     "bridge_connected",
-    "1 while a bridge has its link",
+    "1 while a bridge is connected to its remote broker",
     "consumer",
     bridgeRows(({ link }) => Number(link !== null)),
   );
@@ -91,7 +99,7 @@ export function registerConsumerMetrics(
       });
     },
   );
-  metrics.gauges("consumers", "Consumers of the whole group, by state", "state", () => {
+  metrics.gauges("consumers", "Consumers in the cluster, by state", "state", () => {
     const counts = new Map<string, number>(CONSUMER_STATES.map((state) => [state, 0]));
     for (const consumer of all()) counts.set(stateOf(consumer), (counts.get(stateOf(consumer)) ?? 0) + 1);
     return counts;

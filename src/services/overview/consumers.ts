@@ -118,9 +118,9 @@ const FOR_SLOWNESS: Readonly<Record<Way, string>> = {
   pulled:
     "Start more workers, or let them pull more messages at a time. Remove a consumer that is not used any more, since it holds its backlog on disk.",
   webhook:
-    "Make the endpoint answer sooner, or raise the consumer's `maxOpen`. With `order` by topic, each topic has one request at a time.",
+    "Make the endpoint respond faster, or raise the consumer's `maxOpen`. With `order` by topic, each topic has one request at a time.",
   bridge:
-    "The line or the other broker takes less than is published. Narrow the bridge's filters, or raise that broker's Receive Maximum (`max_inflight_messages` in mosquitto).",
+    "The network or the other broker cannot keep up with the publish rate. Narrow the bridge's filters, or raise that broker's Receive Maximum (`max_inflight_messages` in mosquitto).",
 };
 
 const RULES: readonly Rule[] = [
@@ -131,7 +131,7 @@ const RULES: readonly Rule[] = [
       const state = consumer.link === null ? "has had no link" : "has had every message refused";
       return problem("bridge_down", downMs > DOWN_CRITICAL_MS, {
         cause: `Bridge ${consumer.name} ${state} for ${formatSpan(Math.max(1_000, downMs))}, and is ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
-        remedy: `Repair the other broker or the line, or correct the settings (\`jangada consumer set ${consumer.name}\`). The bridge connects by itself, and its messages wait.`,
+        remedy: `Repair the other broker or the network, or correct the settings (\`jangada consumer set ${consumer.name}\`). The bridge connects by itself, and its messages wait.`,
       });
     },
   },
@@ -141,7 +141,7 @@ const RULES: readonly Rule[] = [
       const downMs = asked.nowMs - consumer.downSinceMs;
       return problem("endpoint_down", downMs > DOWN_CRITICAL_MS, {
         cause: `The endpoint of consumer ${consumer.name} has been down for ${formatSpan(Math.max(1_000, downMs))}, and is ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
-        remedy: `Repair the endpoint, or correct its address (\`jangada consumer show ${consumer.name}\`). Pushes go on by themselves, and the outage spends no attempts.`,
+        remedy: `Repair the endpoint, or correct its address (\`jangada consumer show ${consumer.name}\`). Pushes resume automatically, and the outage uses up no delivery attempts.`,
       });
     },
   },
@@ -153,7 +153,7 @@ const RULES: readonly Rule[] = [
         cause: `Consumer ${consumer.name} is paused, and ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
         remedy: {
           pulled: `Run ${resume}, or remove the consumer, since it holds its backlog on disk.`,
-          webhook: `An answer of 410 pauses a consumer, and so does a restore. If this cluster should call the address, run ${resume}; otherwise remove the consumer.`,
+          webhook: `A response with status 410 pauses a consumer, and so does a restore. If this cluster should call the address, run ${resume}; otherwise remove the consumer.`,
           bridge: `A restore pauses a bridge too. If this cluster should connect to the other broker, run ${resume}; otherwise remove the bridge.`,
         }[wayOf(consumer)],
       });

@@ -6,8 +6,13 @@ import { HOUR_MS, problem, whole } from "./problems.js";
 import type { Problem } from "./report.js";
 
 const hole = z.object({
-  topic: z.string().nullable().describe("Null if the index is lost too, so that the topics are unknown."),
-  messages: z.number().describe("Without a topic, an upper bound."),
+  topic: z
+    .string()
+    .nullable()
+    .describe(
+      "The topic of the unreadable messages, or null if it is unknown because the index is lost too.",
+    ),
+  messages: z.number().describe("The number of unreadable messages. An upper bound if `topic` is null."),
   firstId: z.string(),
   lastId: z.string(),
 });
@@ -17,9 +22,9 @@ export const DAMAGE_ADVICE = {
   repairing: "The node is repairing it. Check the disk.",
   unanswered:
     "A member that may have a copy is down, behind or of an older release. Start, upgrade or remove that member.",
-  "no-room": "The disk has no room for a repaired copy. Make room.",
+  "no-room": "The disk has too little free space for a repaired copy. Free up space.",
   "no-copy":
-    "There is no sound copy. Restore a backup, or run `jangada damage give-up` at this node to go on without the damaged messages.",
+    "There is no intact copy. Restore a backup, or run `jangada damage give-up` at this node to continue without the damaged messages.",
   "beyond-repair":
     "The node cannot repair this file, and will not start again. In a cluster, replace the node. Otherwise export what you need, and restore a backup.",
 } as const;
@@ -27,18 +32,21 @@ export const DAMAGE_ADVICE = {
 export type DamageState = keyof typeof DAMAGE_ADVICE;
 
 export const damagedFile = z.object({
-  path: z.string().describe("Within the data directory."),
+  path: z.string().describe("The file's path, relative to the data directory."),
   state: z.enum(Object.keys(DAMAGE_ADVICE) as DamageState[]),
-  messages: z.number().describe("How many cannot be read, at most."),
-  holes: z.array(hole).describe("The first 100 runs of such messages."),
+  messages: z.number().describe("An upper bound on the number of unreadable messages in the file."),
+  holes: z.array(hole).describe("The first 100 ranges of unreadable messages."),
 });
 
 export const damageReport = z.object({
   nodeId: z.string(),
   files: z.array(damagedFile),
-  checking: z.boolean().describe("A check that was asked for has not ended yet."),
-  checkedAt: z.number().nullable().describe("When the node last finished reading its files."),
-  repairedAt: z.number().nullable().describe("When it last replaced a damaged file, since its start."),
+  checking: z.boolean().describe("Whether a requested check of the files is still in progress."),
+  checkedAt: z.number().nullable().describe("When the node last finished checking its files for corruption."),
+  repairedAt: z
+    .number()
+    .nullable()
+    .describe("When the node last replaced a damaged file, or null if it has not done so since startup."),
 });
 
 export type DamagedFileRow = z.infer<typeof damagedFile>;

@@ -357,6 +357,6 @@ export function registerLagGauge(metrics: Metrics, lags: Lags, clock: Clock, isM
       rows.push(["session", worst(await lags.ofOfflineSessions())], ["share", worst(lags.ofShares())]);
     return rows;
   };
-  const help = "The highest lag of this node's connections, of offline sessions and of shares";
+  const help = "The highest lag of this node's connections, of offline sessions and of shared subscriptions";
   metrics.gauges("lag_messages", help, "reader", forScrapes(clock, [], count));
 }

@@ -93,7 +93,7 @@ export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iter
     const isVital = role !== "learner" && spare <= 0;
     yield problem("member_down", isVital, {
       node,
-      cause: `Node ${node} does not answer.${isVital && spare === 0 ? " One more failure stops all writes." : ""}`,
+      cause: `Node ${node} does not respond.${isVital && spare === 0 ? " One more failure stops all writes." : ""}`,
       remedy: `Read its log and start it again. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`,
     });
   }
@@ -109,14 +109,14 @@ export function* silenceProblems(silent: readonly string[]): Iterable<Problem> {
     if (node === null)
       yield problem("edge_silent", false, {
         node: name,
-        cause: `Edge ${name} does not answer, so its clients are left out here.`,
+        cause: `Edge ${name} does not respond, so its clients are left out here.`,
         remedy:
-          "Read its log, and check its processor and its network. If it has died, the cluster forgets it within seconds.",
+          "Read its log, and check its CPU and its network. If it has died, the cluster forgets it within seconds.",
       });
     else if (!silent.includes(node))
       yield problem("worker_silent", false, {
         node,
-        cause: `A worker of node ${node} does not answer, so its clients are left out here.`,
+        cause: `A worker of node ${node} does not respond, so its clients are left out here.`,
         remedy: "Read the node's log, and check that the machine has a core for each worker.",
       });
   }
@@ -135,7 +135,7 @@ export function* returnProblems({ nodeId, leaderId, members }: NodeStatus): Iter
       node,
       cause: `Node ${node} catches up by ${by}: ${formatBytes(bytesLeft)} of ${formatBytes(bytesTotal)} left${time}.`,
       remedy:
-        "Restart no other node until it is done. If it does not gain, check its disk, processor and network.",
+        "Restart no other node until it is done. If it makes no progress, check its disk, CPU and network.",
     });
   }
 }
@@ -162,8 +162,8 @@ export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Pro
       "Delete large topics (`jangada topics ls --sort bytes`), lower `--retention-bytes`, or enlarge the disk.";
     const effect =
       state === "paused"
-        ? "takes no entries and serves no clients"
-        : "refuses publishes. If no majority has room, delayed messages, schedules and wills wait too";
+        ? "accepts no log entries and serves no clients"
+        : "refuses publishes. Unless a majority of the members has free space, delayed messages, schedules and wills wait too";
     if (state !== "ok") {
       const cause = `The disk of node ${node} is full (${free}), so the node ${effect}.`;
       yield problem("disk_full", true, { node, cause, remedy });
@@ -182,7 +182,7 @@ export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<Problem> {
       : "Delete unused topics (`jangada topics delete --prefix PREFIX`) or sessions (`jangada sessions rm CLIENT-ID`)";
     const remedy = `${relief}, or restart the node with more memory (\`--max-old-space-size\` in \`NODE_OPTIONS\`, and the container's limit).`;
     if (usedBytes >= limitBytes) {
-      const cause = `The memory of node ${node} is full (${use}), so new topics, retained messages and kept sessions are refused.`;
+      const cause = `The memory of node ${node} is full (${use}), so new topics, retained messages and persistent sessions are refused.`;
       yield problem("memory_full", true, { node, cause, remedy });
     } else if (usedBytes > HIGH * limitBytes) {
       const cause = `The memory of node ${node} is ${percent(usedBytes / limitBytes)} full (${use}).`;
@@ -241,7 +241,7 @@ export function certificateProblem(node: string, leftMs: number): Problem {
   return problem("certificate", leftMs <= 0, {
     node,
     cause: `The TLS certificate of node ${node}, or its issuer, ${when}.`,
-    remedy: "Replace the files of `--tls-cert` and `--tls-key`; the node takes them without a restart.",
+    remedy: "Replace the files of `--tls-cert` and `--tls-key`; the node reloads them without a restart.",
   });
 }
 
@@ -278,7 +278,7 @@ export function* loginServiceProblems(
     node,
     cause: `The login service of node ${node} could not check ${which}, most recently ${formatSpan(ageMs)} ago: ${reason}.`,
     remedy:
-      "Mend the service; its users are told to try again, and connected clients are not affected. If it is only slow, adjust `--login-timeout` and `--login-concurrency`.",
+      "Fix the service; its users are told to try again, and connected clients are not affected. If it is only slow, adjust `--login-timeout` and `--login-concurrency`.",
   });
 }
 
@@ -317,7 +317,7 @@ export function* floodProblems(reports: readonly NodeReport[]): Iterable<Problem
       node,
       subject: id,
       cause: `${nameOf(client)} publishes ${whole(rates.messagesIn)} messages (${formatBytes(rates.bytesIn)}) a second, far more than the average client.`,
-      remedy: `If that is not intended, stop the program at ${address}, or ${user ? "limit its user" : "give it a login with a limit"}: ${limit}.`,
+      remedy: `If that is not intended, stop the program at ${address}, or ${user ? "limit its user" : "give it a user with a limit"}: ${limit}.`,
     });
   }
 }
@@ -338,14 +338,14 @@ export function* slowProblems(
       node,
       subject: id,
       cause: `${nameOf(client)} is ${lagExact ? "" : "about "}${whole(lag)} messages behind${trendOf(client)}.`,
-      remedy: `Check the program at ${address} and its network, narrow its filters, or spread the work over a share.`,
+      remedy: `Check the program at ${address} and its network, narrow its filters, or spread the work over a shared subscription.`,
     });
   }
   for (const share of shares.filter(({ lag }) => lag >= SLOW.messages))
     yield problem("slow_share", share.lag > HIGH * limits.sharedBacklogMax, {
       subject: share.name,
-      cause: `${whole(share.lag)} messages wait in ${share.name || "a share"}${trendOf(share)}. Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`,
-      remedy: "Start more members of the share, or find out why its members acknowledge slowly.",
+      cause: `${whole(share.lag)} messages wait in ${share.name || "a shared subscription"}${trendOf(share)}. Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`,
+      remedy: "Add subscribers to the shared subscription, or find out why they acknowledge slowly.",
     });
 }
 
@@ -357,7 +357,6 @@ export function cutOffProblem(node: string): Problem {
   return problem("cut_off", true, {
     node,
     cause: `Node ${node} does not reach the leader, or is far behind it, and sends its clients away.`,
-    remedy:
-      "Check the network from this node to the members, and whether its disk or its processor is overloaded.",
+    remedy: "Check the network from this node to the members, and whether its disk or its CPU is overloaded.",
   });
 }

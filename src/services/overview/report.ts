@@ -5,12 +5,14 @@ import * as z from "zod";
 
 export const rates = z
   .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })
-  .describe("Per second, over the last 5 to 10 seconds. `In` is published, `Out` is delivered.");
+  .describe(
+    "Rates per second, averaged over the last 5 to 10 seconds. `In` counts publishes, and `Out` deliveries.",
+  );
 
 export const lag = z.object({
-  lag: z.number().describe("Kept messages that match and are not yet sent or acknowledged."),
-  lagExact: z.boolean().describe("False for an estimate."),
-  lagTrend: z.number().nullable().describe("The lag's growth in messages a second; null while unknown."),
+  lag: z.number().describe("The number of matching stored messages that are not yet sent or acknowledged."),
+  lagExact: z.boolean().describe("Whether `lag` is exact. If false, it is an estimate."),
+  lagTrend: z.number().nullable().describe("The change in lag, in messages per second, or null if unknown."),
 });
 
 export const clientName = z.object({
@@ -25,18 +27,22 @@ const clientRow = z.object({ node: z.string(), ...clientName.shape, rates, ...la
 const problem = z.object({
   kind: z.string(),
   severity: z.enum(["critical", "warning"]),
-  node: z.string().nullable().describe("Null for the whole cluster."),
-  subject: z.string().describe("The client, share, consumer, user or ceiling; may be empty."),
+  node: z.string().nullable().describe("The affected node, or null for a cluster-wide problem."),
+  subject: z
+    .string()
+    .describe("The affected client, shared subscription, consumer, user or limit. May be empty."),
   cause: z.string(),
   remedy: z.string(),
-  topics: z.array(z.string()).describe("Affected topics that the user may read."),
+  topics: z.array(z.string()).describe("The affected topics that the caller may read."),
 });
 
 const latency = z.number().nullable();
 
 const point = z.object({
   at: z.number(),
-  published: z.number().describe("Messages a second in the whole cluster; all else is of one node."),
+  published: z
+    .number()
+    .describe("Messages published per second in the whole cluster. All other fields describe a single node."),
   ...rates.shape,
   refused: z.number(),
   clients: z.number(),
@@ -50,9 +56,12 @@ const point = z.object({
 });
 
 const build = z
-  .object({ version: z.string(), behaviour: z.number().describe("The newest that this build knows.") })
+  .object({
+    version: z.string(),
+    behaviour: z.number().describe("The highest cluster version that this build supports."),
+  })
   .optional()
-  .describe("Left out without an answer, and by a release before 1.0.");
+  .describe("The node's software version. Omitted if the node did not respond or runs a release before 1.0.");
 
 const nodeReport = z.object({
   build,
@@ -75,31 +84,39 @@ export const CONSUMER_STATES = ["active", "paused", "down", "unauthorized"] as c
 
 const consumerRow = z.object({
   name: z.string(),
-  state: z.string().describe(`One of ${CONSUMER_STATES.join(", ")}.`),
+  state: z.string().describe(`The consumer's state: one of ${CONSUMER_STATES.join(", ")}.`),
   ...lag.shape,
   open: z.number(),
-  dead: z.number().describe("Dead letters that have not been redriven."),
+  dead: z.number().describe("The number of dead letters that have not been redriven."),
 });
 
 const ruleRow = z.object({
   filter: z.string(),
-  ageMs: z.number().nullable().describe("Null for no limit, as in `bytes` and `last`."),
+  ageMs: z
+    .number()
+    .nullable()
+    .describe("The maximum message age. Null means no limit, as it does for `bytes` and `last`."),
   bytes: z.number().nullable(),
   last: z.number().nullable(),
-  whenFull: z.string().describe("drop or refuse."),
-  state: z.string().describe(`One of ${RULE_STATES.join(", ")}.`),
+  whenFull: z
+    .string()
+    .describe("What happens when the budget is full: `drop` the oldest messages, or `refuse` new ones."),
+  state: z.string().describe(`The rule's state: one of ${RULE_STATES.join(", ")}.`),
   topics: z.number(),
   messages: z.number(),
-  usedBytes: z.number().describe("On this node's disk."),
-  reachMs: z.number().nullable().describe("The age of the oldest message; null without one."),
-  budgetReachMs: z.number().nullable().describe("How far back a full budget would reach at the rate so far."),
+  usedBytes: z.number().describe("The disk space that the rule's messages use on this node."),
+  reachMs: z.number().nullable().describe("The age of the rule's oldest message, or null if it has none."),
+  budgetReachMs: z
+    .number()
+    .nullable()
+    .describe("How much history the rule's budget can hold at the publish rate so far."),
 });
 
 const overview = z.object({
   nodeId: z.string(),
   at: z.number(),
-  behaviour: z.number().optional().describe("The rules that the cluster follows now. Left out before 1.0."),
-  problems: z.array(problem).describe("The worst first."),
+  behaviour: z.number().optional().describe("The current cluster version. Omitted by releases before 1.0."),
+  problems: z.array(problem).describe("The current problems, most severe first."),
   now: point,
   history: z.object({ stepMs: z.number(), points: z.array(point) }),
   nodes: z.array(
@@ -108,7 +125,11 @@ const overview = z.object({
       role: z.string(),
       alive: z.boolean(),
       build,
-      now: point.nullable().describe("Null without an answer; the node's clients are then left out."),
+      now: point
+        .nullable()
+        .describe(
+          "The node's current statistics. Null if it did not respond, in which case its clients are omitted.",
+        ),
     }),
   ),
   edges: z
@@ -116,26 +137,28 @@ const overview = z.object({
       z.object({
         id: z.string(),
         build,
-        now: point.nullable().describe("Null without an answer, as for a node."),
+        now: point.nullable().describe("The edge's current statistics, or null if it did not respond."),
       }),
     )
     .optional()
-    .describe("By name. An older release leaves the field out."),
+    .describe("The cluster's edges, identified by name. Omitted by older releases."),
   publishers: z.array(clientRow),
   subscribers: z.array(clientRow),
   slow: z.array(clientRow),
-  shares: z.array(z.object({ name: z.string(), ...lag.shape })),
+  shares: z
+    .array(z.object({ name: z.string(), ...lag.shape }))
+    .describe("The shared subscriptions with the highest lag."),
   consumers: z
     .array(consumerRow)
     .optional()
     .describe(
-      "Those that are not active or have dead letters first, then by lag. An older release leaves the field out.",
+      "The consumers that most need attention: those that are inactive or have dead letters first, then by lag. Omitted by older releases.",
     ),
   retention: z
     .array(ruleRow)
     .optional()
     .describe(
-      "The rules whose filters the user may read, those in trouble first. An older release leaves the field out.",
+      "The retention rules whose filters the caller may read, starting with those that have problems. Omitted by older releases.",
     ),
   topics: z.array(z.object({ name: z.string(), rates: rates.pick({ messagesIn: true, bytesIn: true }) })),
 });

@@ -19,8 +19,8 @@ const TOPICS_NAMED_MAX = 5;
 const WORDS: Readonly<Record<StopReason, { readonly cause: string; readonly remedy: string }>> = {
   not_authorized: {
     cause:
-      "the publisher has lost the right to write the topic, or had no login and the cluster was closed since",
-    remedy: "Grant the right (`jangada grant`), or send them again as a user who has it",
+      "the publisher has lost the permission to write the topic, or was anonymous and the cluster now requires authentication",
+    remedy: "Grant the permission (`jangada grant`), or send them again as a user who has it",
   },
   topic_not_found: {
     cause: "the topic was deleted, and topics are not created automatically",

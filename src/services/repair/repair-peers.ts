@@ -56,7 +56,7 @@ export class RepairPeers {
       const options = { timeoutMs: BLOCKS_TIMEOUT_MS, isBulk: true };
       const { params, bytes } = await raft.calls.call(member, BLOCKS, { ...query }, options);
       const { next, isDamaged } = params;
-      if (!isCount(next)) throw new Error(`the answer of node ${member} is malformed`);
+      if (!isCount(next)) throw new Error(`the response of node ${member} is malformed`);
       return { bytes, next, isDamaged: isDamaged === true };
     });
   }
@@ -109,5 +109,5 @@ function queryOf({ after, through, topicIds }: CallParams): BlockQuery {
   const isList = topicIds === null || (Array.isArray(topicIds) && topicIds.every(isCount));
   if (isCount(after) && isCount(through) && after < through && isList)
     return { after, through, topicIds: topicIds as number[] | null };
-  throw new ClusterError("call_failed", "the question for blocks is malformed");
+  throw new ClusterError("call_failed", "the request for blocks is malformed");
 }

@@ -124,7 +124,7 @@ export class SelfRepair implements DamageControl, Service {
     );
     metrics.gauge(
       "files_checked_timestamp_seconds",
-      "When the node last finished reading its files; 0 before that",
+      "When the node last finished checking its files for corruption, or 0 if it has not yet",
       () => (this.scrubber.checkedAt ?? 0) / 1000,
     );
   }

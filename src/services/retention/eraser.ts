@@ -56,7 +56,7 @@ const DOING = {
   behind: "it has yet to catch up",
   busy: "it waits for a snapshot, a backup or a round of retention",
   damage: "it waits for the repair of a damaged file; see jangada damage ls",
-  room: "its disk lacks the room to copy a file",
+  room: "its disk lacks the free space to copy a file",
   log: "it is cutting its log, which waits for members and edges that are behind",
 } as const;
 
@@ -111,7 +111,10 @@ export class Eraser {
   async askAll(through?: number): Promise<ErasureProgress> {
     const { replica } = this.#options;
     if (through !== undefined && through > replica.appliedIndex)
-      throw new JangadaError("invalid_request", "`through` is from no earlier answer of this cluster");
+      throw new JangadaError(
+        "invalid_request",
+        "`through` must come from an earlier response of this cluster",
+      );
     const index = through ?? replica.appliedIndex;
     const { members, unanswered } = await this.#ask({ through: index });
     const isDone = unanswered.length === 0 && members.every(({ pending }) => pending === null);

@@ -79,7 +79,7 @@ export function postponedProblem(node: string, removal: PostponedRemoval): Probl
 export function overbookedProblem({ node, neededBytes, roomBytes }: Overbooked): Problem {
   return problem("budgets_exceed_disk", false, {
     node,
-    cause: `The budgets of the retention rules and \`--retention-bytes\` add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has room for ${formatBytes(roomBytes)}.`,
+    cause: `The budgets of the retention rules and \`--retention-bytes\` add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has space for ${formatBytes(roomBytes)}.`,
     remedy:
       "Lower the budgets (`jangada retention ls`) or enlarge the disk, because a full disk refuses all publishes.",
   });
@@ -107,7 +107,7 @@ export function* removalProblems(
   if (lost > 0)
     yield problem("messages_lost", true, {
       node,
-      cause: `In the last hour node ${node} removed up to ${whole(lost)} messages that sessions, shares or consumers still needed.`,
+      cause: `In the last hour node ${node} removed up to ${whole(lost)} messages that sessions, shared subscriptions or consumers still needed.`,
       remedy:
         "Raise `--session-backlog-bytes`, or remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`).",
     });

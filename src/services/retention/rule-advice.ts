@@ -104,7 +104,7 @@ export function* topicWarnings(
 }
 
 export function diskWarning({ node, neededBytes, roomBytes }: Overbooked): string {
-  return `All budgets and --retention-bytes add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has room for ${formatBytes(roomBytes)}, and a full disk refuses all publishes. Lower them, or enlarge the disk.`;
+  return `All budgets and --retention-bytes add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has space for ${formatBytes(roomBytes)}, and a full disk refuses all publishes. Lower them, or enlarge the disk.`;
 }
 
 export const POSTPONED_REMEDY =

@@ -217,7 +217,7 @@ function createHousekeeping(
 }
 
 function registerMetrics(metrics: Metrics, rules: RuleKeeper, housekeeping: Housekeeping): void {
-  metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they stay", "reason", () =>
+  metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they are kept", "reason", () =>
     Object.entries(housekeeping.report().held),
   );
   for (const unit of ["messages", "bytes"] as const) {
@@ -233,7 +233,7 @@ function registerMetrics(metrics: Metrics, rules: RuleKeeper, housekeeping: Hous
   );
   metrics.gauge(
     "retention_postponed_seconds",
-    "The running time after which they are removed",
+    "Seconds of running time left in the grace period before postponed messages are removed",
     () => (housekeeping.report().postponed?.leftMs ?? 0) / 1000,
   );
   const gauge = (name: string, help: string, figure: (view: RuleView) => number | undefined): void =>
@@ -244,12 +244,20 @@ function registerMetrics(metrics: Metrics, rules: RuleKeeper, housekeeping: Hous
       }),
     );
   gauge("retention_rule_used_bytes", "Bytes on disk that a retention rule keeps", (it) => it.usedBytes);
-  gauge("retention_rule_budget_bytes", "A rule's budget, if it has one", (it) => it.rule.bytes);
-  gauge("retention_rule_reach_seconds", "Age of a rule's oldest message", (it) => (it.reachMs ?? 0) / 1000);
-  gauge("retention_rule_filling", "1 while a rule's budget is going to be too small", (it) =>
+  gauge(
+    "retention_rule_budget_bytes",
+    "Byte budget of a retention rule, if it has one",
+    (it) => it.rule.bytes,
+  );
+  gauge(
+    "retention_rule_reach_seconds",
+    "Age of a retention rule's oldest message",
+    (it) => (it.reachMs ?? 0) / 1000,
+  );
+  gauge("retention_rule_filling", "1 while a retention rule's budget is forecast to be too small", (it) =>
     Number(it.state === "filling"),
   );
-  gauge("retention_rule_refusing", "1 while a rule refuses new messages", (it) =>
+  gauge("retention_rule_refusing", "1 while a retention rule refuses new messages", (it) =>
     Number(it.state === "refusing"),
   );
 }

@@ -133,7 +133,7 @@ class NodeAuthenticator implements OwnAuthenticator {
     throw new JangadaError(
       "invalid_request",
       login.by === "service"
-        ? "the login has too many grants or groups for a cookie, which holds about 2,500 bytes of filters; let the login service answer with wildcards or groups, or use Authorization and tickets"
+        ? "the identity has too many grants or groups for a cookie, which holds about 2,500 bytes of filters; let the login service respond with wildcards or groups, or use Authorization and tickets"
         : "the token has too many groups for a cookie, which holds about 300; send it in Authorization, or issue it with fewer",
     );
   }
@@ -212,7 +212,7 @@ function refuse(secret: string, otherwise: string): never {
   if (secret.startsWith(TICKET_PREFIX))
     throw new JangadaError(
       "login_failed",
-      "a ticket is not a login: it opens only the stream for which it was made",
+      "a ticket is not a password or token: it opens only the stream for which it was made",
     );
   const unknownIssuer = 'the token names no known issuer: its "iss" must equal a name in `jangada issuer ls`';
   throw new JangadaError("login_failed", readToken(secret) === null ? otherwise : unknownIssuer);

@@ -10,7 +10,7 @@ import { loginLimits } from "../../base/limits/limits.js";
 const JOB_BYTES = 3 * 1_024;
 
 export function tooManyLogins(): JangadaError {
-  return new JangadaError("overloaded", "too many logins are waiting to be checked; try again", {
+  return new JangadaError("overloaded", "too many clients are waiting for authentication; try again", {
     retryAfterSeconds: 5,
   });
 }

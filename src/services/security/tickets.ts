@@ -69,7 +69,7 @@ export class Tickets {
     if (value.length <= loginLimits.ticketBytesMax) return { value, expiresAtMs };
     throw new JangadaError(
       "invalid_request",
-      `the ticket would have ${value.length} characters, and proxies take about ${loginLimits.ticketBytesMax}: ask for fewer or shorter filters, or use wildcards`,
+      `the ticket would have ${value.length} characters, and proxies accept about ${loginLimits.ticketBytesMax}: ask for fewer or shorter filters, or use wildcards`,
     );
   }
 

@@ -363,12 +363,12 @@ export function registerUsage(metrics: Metrics, usage: Usage): void {
       .sort((a, b) => b[kind] - a[kind])
       .slice(0, USERS_IN_METRICS)
       .map((account) => [account.user || ANONYMOUS, account[kind]] as const);
-  const some = `the ${USERS_IN_METRICS} highest users with limits`;
+  const some = `the top ${USERS_IN_METRICS} users with limits`;
   metrics.gauges("user_connections", `Connections and streams of ${some}`, "user", highest("connections"));
   metrics.gauges("user_subscriptions", `Subscriptions of ${some}`, "user", highest("subscriptions"));
-  metrics.totals("user_slowed", `Publishes that had to wait, of ${some}`, "user", highest("slowed"));
-  metrics.totals("user_refused", `Refusals by a limit, of ${some}`, "user", highest("refused"));
-  metrics.totals("limited", "Times that a limit of any user applied", "action", () => [
+  metrics.totals("user_slowed", `Publishes delayed by a rate limit, for ${some}`, "user", highest("slowed"));
+  metrics.totals("user_refused", `Operations rejected by a limit, for ${some}`, "user", highest("refused"));
+  metrics.totals("limited", "Operations delayed or rejected by any user's limits", "action", () => [
     ["slowed", usage.slowed],
     ["refused", usage.refused],
   ]);

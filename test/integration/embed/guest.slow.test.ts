@@ -91,7 +91,7 @@ it.each([
   ["null.shop", /has thrown TypeError: Cannot read properties of null .* at .*eval.*:\d+/],
   ['({ user: "ana", expiresIn: Number("1h") })', /expiresIn must be a number of seconds/],
   ['({ user: "ana", expiresAt: new Date("soon") })', /expiresAt must be a Date/],
-  ["true", /its answer is not valid: the answer must be an object/],
+  ["true", /its response is not valid: the response must be an object/],
 ])("without a logger, an authenticate that gives %s is one warning", async (answer, words) => {
   const { stderr, ...outcome } = await host(`
     const broker = await startBroker({ authenticate: () => ${answer} });

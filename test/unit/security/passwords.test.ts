@@ -126,7 +126,7 @@ describe("many logins", () => {
         order += source;
       });
     const flood = numbers(5).map(() => run("a"));
-    expect(() => run("a")).toThrow("too many logins");
+    expect(() => run("a")).toThrow("too many clients are waiting");
     await Promise.all([...flood, run("b")]);
     await run("a");
     expect(order).toBe("aabaaaa");

@@ -17,7 +17,7 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ],
   refused_by_service: [
     "the login service has refused it",
-    "Check the name and the password on the device, and the service's own log. The node's log says so if the answer had expired, or named a user who has a password here.",
+    "Check the name and the password on the device, and the service's own log. The node's log says so if the service's response had expired, or named a user who has a password here.",
   ],
   no_login_service: [
     "the user name that it sent does not exist, and this node has no login service",
@@ -29,14 +29,20 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   ],
   user_blocked: ["its user is blocked", "Let the user in again with `jangada user unblock NAME`."],
   login_required: [
-    "it sent no login",
+    "it sent no credentials",
     "Give the device a user name and a password. `jangada user add NAME` makes them.",
   ],
-  login_failed: ["its login is not accepted", "Check the password, token or certificate that it sends."],
-  login_expired: ["its token, certificate or login has expired", "Let it connect again with a new one."],
+  login_failed: [
+    "its credentials are not accepted",
+    "Check the password, token or certificate that it sends.",
+  ],
+  login_expired: [
+    "its token, certificate or authentication has expired",
+    "Let it connect again with a new one.",
+  ],
   not_authorized: [
     "no grant allows it",
-    "`jangada access why USER read|write TOPIC` explains the decision, and `jangada grant` adds the right.",
+    "`jangada access why USER read|write TOPIC` explains the decision, and `jangada grant` adds the permission.",
   ],
   rate_limited: [
     "it tried too often",
@@ -60,7 +66,7 @@ const CAUSES: Readonly<Record<string, readonly [string, string]>> = {
   payload_too_large: ["the payload is too large", "Send less, or raise `--max-payload-bytes`."],
   connect_timeout: ["its CONNECT packet did not arrive in time", "Check the network of the device."],
   left_early: [
-    "it closed the connection before the node had answered",
+    "it closed the connection before the node had responded",
     "Raise the connect timeout of the device.",
   ],
   keep_alive_timeout: [
@@ -129,7 +135,7 @@ const OPENINGS: Readonly<Record<Exclude<ClientEvent["kind"], "connected">, strin
 };
 
 const SESSION_OR_RIGHT =
-  "`jangada access why USER read|write TOPIC` explains a right, and `jangada sessions ls` shows whose session has the id.";
+  "`jangada access why USER read|write TOPIC` explains a permission, and `jangada sessions ls` shows whose session has the id.";
 
 function sentence(text: string): string {
   return text === "" ? "" : `${text.charAt(0).toUpperCase()}${text.slice(1).replace(/\.$/, "")}.`;

@@ -8,11 +8,11 @@ import { clientName, lag, rates } from "../report.js";
 export const STATES = ["connected", "refused", "away", "left"] as const;
 export const ORDERS = ["lag", "id", "messagesIn", "bytesIn", "messagesOut", "bytesOut"] as const;
 
-const time = z.number().describe("Milliseconds since 1970.");
+const time = z.number().describe("A timestamp in milliseconds since 1970.");
 const state = z
   .enum(STATES)
   .describe(
-    "`away`: its session waits for it. `left`: it has no session. `refused`: its last attempt failed.",
+    "The client's state. `away`: offline with a persistent session. `left`: offline without a session. `refused`: its last attempt was rejected.",
   );
 
 const event = z.object({
@@ -26,39 +26,47 @@ const event = z.object({
       "will_refused",
       "request_refused",
     ])
-    .describe("What happened."),
-  code: z.string().describe("The code of the log and of docs/errors.md; empty for `connected`."),
-  cause: z.string().describe("The code, or a finer cause of `login_failed` such as `wrong_password`."),
-  detail: z.string().describe("What the log says."),
-  topic: z.string().describe("The refused topic or filter; empty unless the login may read it."),
-  user: z.string().describe("Empty without a login, and for a name that is no user's."),
-  address: z.string().describe("Of the last time."),
-  count: z.number().describe("How often it happened between `firstAt` and `lastAt`."),
+    .describe("The type of the event."),
+  code: z
+    .string()
+    .describe("The reason code, as used in the node's log and in docs/errors.md. Empty for `connected`."),
+  cause: z
+    .string()
+    .describe("The same as `code`, or a more specific cause of `login_failed`, such as `wrong_password`."),
+  detail: z.string().describe("The details of the event, as written to the node's log."),
+  topic: z
+    .string()
+    .describe("The topic or filter that was rejected. Empty unless the caller has permission to read it."),
+  user: z.string().describe("The client's user name. Empty if it sent no credentials or an unknown name."),
+  address: z.string().describe("The remote address of the most recent occurrence."),
+  count: z.number().describe("The number of times the event occurred between `firstAt` and `lastAt`."),
   firstAt: time,
   lastAt: time,
 });
 
 const advice = z.object({
-  reason: z.string().describe("In whole sentences."),
-  remedy: z.string().describe("Empty if there is nothing to do."),
+  reason: z.string().describe("An explanation of what happened, in complete sentences."),
+  remedy: z.string().describe("How to fix the problem. Empty if no action is needed."),
 });
 
 const toldEvent = z.object({ ...event.shape, node: z.string(), ...advice.shape });
 
 const subscription = z.object({
   filter: z.string(),
-  qos: z.number().nullable().describe("Null for a stream."),
+  qos: z.number().nullable().describe("The subscription's QoS level, or null for an SSE stream."),
 });
 
 const row = z.object({
   ...clientName.shape,
   named: z
     .boolean()
-    .describe("False where no client id is known: `id` is then the address, or user@address."),
+    .describe("Whether the client id is known. If false, `id` is the client's address or user@address."),
   state,
-  node: z.string().nullable().describe("Where it is connected, or was last seen."),
+  node: z.string().nullable().describe("The node where the client is connected or was last seen."),
   since: time,
-  subscriptions: z.array(z.string()).describe("The first few, if the login may read them."),
+  subscriptions: z
+    .array(z.string())
+    .describe("The client's first few topic filters, omitting those that the caller may not read."),
   rates,
   ...lag.shape,
   hasSession: z.boolean(),
@@ -68,9 +76,15 @@ const nodeRow = z.object({ ...row.shape, event: event.nullable() });
 
 const connection = z.object({
   node: z.string(),
-  protocol: z.string().nullable().describe("The version of MQTT, or that of HTTP for a stream."),
-  encrypted: z.boolean().nullable().describe("Whether it reaches the node by TLS; null except for MQTT."),
-  keepAliveSeconds: z.number().nullable().describe("0 if it is switched off; null except for MQTT."),
+  protocol: z.string().nullable().describe("The MQTT version, or the HTTP version for an SSE stream."),
+  encrypted: z
+    .boolean()
+    .nullable()
+    .describe("Whether the connection to the node uses TLS. Null for non-MQTT clients."),
+  keepAliveSeconds: z
+    .number()
+    .nullable()
+    .describe("The MQTT Keep Alive interval, or 0 if it is disabled. Null for non-MQTT clients."),
   user: z.string(),
   address: z.string(),
   connectedAt: time,
@@ -103,11 +117,11 @@ export const questions = {
 };
 
 const asked = {
-  nodeId: z.string().describe("The node that gave this answer."),
+  nodeId: z.string().describe("The node that served this request."),
   unanswered: z
     .array(z.string())
     .describe(
-      "Nodes and edges that are down, late or of an older release, and nodes with such a worker. Only the sessions of their clients are known.",
+      "The nodes and edges that did not respond because they, or one of their workers, are down, timed out or run an older release. Only session data is available for their clients.",
     ),
 };
 
@@ -117,16 +131,23 @@ export const clientList = z.object({
       ...row.shape,
       event: toldEvent
         .nullable()
-        .describe("Why it is not connected, or what was refused since it connected."),
+        .describe(
+          "The event that explains why the client is not connected, or its latest rejection since it connected.",
+        ),
     }),
   ),
-  more: z.boolean().describe("More clients match than `limit`."),
+  more: z.boolean().describe("Whether more than `limit` clients match."),
   ...asked,
 });
 
 const will = z.object({
-  topic: z.string().nullable().describe("Null, like `payload`, unless the login may read the topic."),
-  payload: z.string().nullable().describe("Its first 256 bytes, read as UTF-8."),
+  topic: z
+    .string()
+    .nullable()
+    .describe(
+      "The will message's topic. Both this and `payload` are null unless the caller may read the topic.",
+    ),
+  payload: z.string().nullable().describe("The first 256 bytes of the will message, decoded as UTF-8."),
   qos: z.number(),
   retain: z.boolean(),
   delaySeconds: z.number(),
@@ -134,25 +155,39 @@ const will = z.object({
 
 export const clientReport = z.object({
   ...clientName.pick({ id: true, edge: true }).shape,
-  state: z.enum([...STATES, "unknown"]).describe("`unknown`: no node that answered remembers the id."),
+  state: z
+    .enum([...STATES, "unknown"])
+    .describe("The client's state. `unknown` means that no responding node has a record of the client id."),
   diagnosis: z.object({ ...advice.shape, isProblem: z.boolean() }),
   connection: connection.nullable(),
   session: z
     .object({
       user: z.string(),
-      node: z.string().nullable().describe("Null while its client is away."),
-      kept: z.boolean(),
+      node: z
+        .string()
+        .nullable()
+        .describe("The node that the client is connected to, or null if it is offline."),
+      kept: z.boolean().describe("Whether this is a persistent session."),
       since: time,
-      expirySeconds: z.number().nullable().describe("How long it outlives its connection; null for ever."),
+      expirySeconds: z
+        .number()
+        .nullable()
+        .describe("How long the session persists after its connection closes, or null if it never expires."),
       endsAt: time.nullable(),
       inFlight: z.number(),
       ...lag.shape,
     })
     .nullable(),
-  subscriptions: z.array(subscription).describe("Of the first 1,000, those that the login may read wholly."),
-  subscriptionCount: z.number().describe("Of all for a login that may read `#`, otherwise of those shown."),
+  subscriptions: z
+    .array(subscription)
+    .describe(
+      "The client's first 1,000 subscriptions, omitting filters that the caller may not read in full.",
+    ),
+  subscriptionCount: z
+    .number()
+    .describe("The total number of subscriptions if the caller may read `#`, otherwise the number listed."),
   will: will.nullable(),
-  events: z.array(toldEvent).describe("Of all nodes, the newest first."),
+  events: z.array(toldEvent).describe("The client's recent events from all nodes, newest first."),
   ...asked,
 });
 

@@ -27,7 +27,7 @@ const RIGHT = 'must be "read" or "write"; for both, give two grants';
 const FILTER = "must be a topic filter, with # only as the last level and + only as a whole level";
 const SECONDS = "must be a number of seconds, at most ten years";
 const TIME = "must be a Date, or a time with a zone such as 2030-01-31T12:00:00Z; for seconds, use expiresIn";
-const TOO_MANY = `has more than ${answerEntriesMax} entries; use wildcards, or grant the rights to a group`;
+const TOO_MANY = `has more than ${answerEntriesMax} entries; use wildcards, or grant the permissions to a group`;
 
 /** The schema for a user or group name. Integers are accepted because database ids are often numeric. */
 const name = z.union([z.string(), z.int().transform(String)], NAME);
@@ -60,7 +60,7 @@ export function acceptedOf(answer: unknown, nowMs: number, warn: (warning: strin
   const checked = answerSchema.safeParse(answer);
   if (!checked.success) {
     const { path = [], message = "" } = checked.error.issues[0] ?? {};
-    throw new InvalidAnswer(`${path.length === 0 ? "the answer" : path.join(".")} ${message}`);
+    throw new InvalidAnswer(`${path.length === 0 ? "the response" : path.join(".")} ${message}`);
   }
   const { user, expiresIn, expiresAt } = checked.data;
   const named = checked.data.groups ?? [];

@@ -143,7 +143,7 @@ export class Asker {
     const facts = { outcome, reason: own ?? `the function has thrown ${thrownText(error, question)}` };
     this.#log.warn(outcome, facts, "the login service has failed, and the client was told to try again");
     // Return a generic error, so that an unauthenticated client learns nothing about the service.
-    return new JangadaError("not_ready", "the login service cannot check logins now; try again", {
+    return new JangadaError("not_ready", "the login service cannot check credentials now; try again", {
       retryAfterSeconds: 5,
     });
   }
@@ -154,8 +154,8 @@ export class Asker {
  * function.
  */
 function ownReason(error: unknown, timeoutMs: number): string | null {
-  if (error === TIMED_OUT) return `it did not answer within ${timeoutMs} ms`;
-  if (error instanceof InvalidAnswer) return `its answer is not valid: ${error.message}`;
+  if (error === TIMED_OUT) return `it did not respond within ${timeoutMs} ms`;
+  if (error instanceof InvalidAnswer) return `its response is not valid: ${error.message}`;
   return error instanceof NoAnswer ? error.message : null;
 }
 

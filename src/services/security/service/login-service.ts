@@ -108,16 +108,25 @@ export class LoginService implements Verdicts {
 
   register(metrics: Pick<Metrics, "gauge" | "totals">): void {
     const asker = this.#asker;
-    metrics.totals("login_questions", "Questions to the login service", "outcome", () => asker.counts);
-    metrics.totals("login_question_seconds", "The login service's time", "outcome", () => asker.seconds);
+    metrics.totals("login_questions", "Requests sent to the login service", "outcome", () => asker.counts);
+    metrics.totals(
+      "login_question_seconds",
+      "Seconds spent waiting for the login service",
+      "outcome",
+      () => asker.seconds,
+    );
     metrics.totals(
       "logins_unasked",
-      "Logins that the service was not asked about",
+      "Authentication attempts handled without a request to the login service",
       "reason",
       () => this.#spared,
     );
-    metrics.gauge("login_questions_open", "Questions that the login service is answering", () => asker.open);
-    metrics.gauge("login_questions_waiting", "Questions that wait for their turn", () =>
+    metrics.gauge(
+      "login_questions_open",
+      "Requests to the login service that are in flight",
+      () => asker.open,
+    );
+    metrics.gauge("login_questions_waiting", "Requests to the login service that are queued", () =>
       Math.max(0, this.#pending.size - asker.open),
     );
   }
@@ -186,7 +195,7 @@ export class LoginService implements Verdicts {
       const giveUp = (): void => {
         isGivenUp = true;
         this.#count("overloaded");
-        this.#asker.noteTrouble("more logins came than it could answer in time");
+        this.#asker.noteTrouble("it received more requests than it could handle in time");
         reject(tooManyLogins());
       };
       const cancel = this.#clock.after(loginLimits.questionWaitMs, giveUp);

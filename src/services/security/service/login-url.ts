@@ -102,7 +102,7 @@ export class LoginUrl {
     // configured.
     if (status >= 300 && status < 400)
       throw new NoAnswer(`it redirects (status ${status}); give the final address in --login-url`);
-    if (status < 200 || status >= 300) throw new NoAnswer(`it answers with status ${status}`);
+    if (status < 200 || status >= 300) throw new NoAnswer(`it responds with status ${status}`);
     if (body === null)
       throw new InvalidAnswer(`the body has more than ${loginLimits.answerBodyBytesMax} bytes`);
     try {

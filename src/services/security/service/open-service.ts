@@ -26,7 +26,7 @@ export function sourceOfLogins(config: ServeConfig, authenticate?: Authenticate)
   if (loginUrl === null && authenticate === undefined) return null;
   if (edgeOf.length > 0 && clusterSecretFile === null)
     throw new ConfigError(
-      "a login service closes the cluster, which then takes only edges that have its secret: give the members and this edge --cluster-secret-file",
+      "with a login service, the cluster requires authentication and accepts only edges that have its secret: give the members and this edge --cluster-secret-file",
     );
   if (authenticate !== undefined) return { ask: authenticate, warnings: [], close: () => undefined };
   return loginUrl === null ? null : new LoginUrl(loginUrl, config, systemClock.nowMs());
