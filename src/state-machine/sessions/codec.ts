@@ -4,7 +4,7 @@
  *
  *     open         flags clientId expirySeconds [will] [login] [arrivedMs] [seenMs]   (access/codec.ts)
  *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
- *     close        flags session epoch [expirySeconds] sentThrough
+ *     close        flags session epoch [expirySeconds] sentThrough [reason]
  *     displace     flags clientId
  *     subscribe    session epoch count (flags filter [share] [subscriptionId])... [pastAfter]
  *     unsubscribe  session epoch count (filter share)...
