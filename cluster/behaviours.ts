@@ -1,6 +1,7 @@
 /**
- * Asks the members for the newest behaviour that they know. A behaviour numbers the state machine's rules and grows from
- * release to release. Releases that know only the first do not answer.
+ * Asks the members for the newest cluster version that they support. The cluster version identifies the state
+ * machine's logic, and increases across releases. Releases that support only version 1 do not implement this
+ * call.
  */
 
 import type { NodeId } from "./base/types.js";
@@ -8,18 +9,21 @@ import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { Membership } from "./membership.js";
 
-/** The behaviour that every release knows. */
+/** The lowest cluster version, which every release supports. */
 const FIRST = 1;
 const METHOD = "behaviour";
 const TIMEOUT_MS = 1_000;
 
 export class Behaviours {
-  /** The highest version that this member lets the cluster adopt. It still follows a cluster that is beyond it. */
+  /**
+   * The highest cluster version that this member allows the cluster to adopt. The member still follows a
+   * cluster that already uses a higher version.
+   */
   limit: number;
   readonly #id: NodeId;
   readonly #calls: Calls;
   readonly #membership: Pick<Membership, "addresses">;
-  /** Each member's latest answer. */
+  /** The newest cluster version that each member supports, according to its latest response. */
   readonly #known = new Map<NodeId, number>();
 
   constructor(id: NodeId, calls: Calls, newest: number, membership: Pick<Membership, "addresses">) {
@@ -30,7 +34,10 @@ export class Behaviours {
     calls.handle(METHOD, async () => ({ params: { newest, limit: this.limit } }));
   }
 
-  /** The newest behaviour that all members know and allow, learners included; `null` when a member does not answer. */
+  /**
+   * Returns the newest cluster version that all members, including learners, support and allow. Returns
+   * `null` if any member does not respond.
+   */
   async common(): Promise<number | null> {
     const answers = await Promise.all(
       [...this.#membership.addresses().keys()].map((member) => this.#ask(member)),
@@ -38,7 +45,10 @@ export class Behaviours {
     return answers.includes(null) ? null : Math.min(this.limit, ...answers.map(Number));
   }
 
-  /** Whether the member has reported this behaviour. If not, asks it in the background for the next call. */
+  /**
+   * Returns whether `member` has reported support for the given cluster version. If not, queries the member
+   * in the background, so that a later call can use its response.
+   */
   isKnownTo(member: NodeId, behaviour: number): boolean {
     if (behaviour <= (this.#known.get(member) ?? FIRST)) return true;
     void this.#ask(member);

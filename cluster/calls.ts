@@ -1,22 +1,31 @@
-/** Requests to peers, each with a deadline: operations of the leader, and snapshot bytes. Only the deadline reveals a lost frame. */
+/**
+ * Remote procedure calls (RPCs) between peers, such as requests to the leader and snapshot downloads. Every
+ * call has a timeout, because nothing else detects a lost frame.
+ */
 import { asError } from "../common/errors.js";
 import { ClusterError, type ClusterErrorCode } from "./base/errors.js";
 import type { GroupId, NodeId } from "./base/types.js";
 import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport/transport.js";
 
-/** The caller may keep the view `bytes`. */
+/** A peer's response to an RPC. The caller may retain `bytes` without copying it. */
 export interface CallAnswer {
   readonly params: CallParams;
   readonly bytes: Uint8Array;
 }
 
-/** Answers one method. A thrown `ClusterError` is sent back with its code, any other error as `call_failed`. */
+/**
+ * Handles the requests for one RPC method. A thrown `ClusterError` is sent to the caller with its code, and
+ * any other error as `call_failed`.
+ */
 export type CallHandler = (from: NodeId, params: CallParams) => Promise<Partial<CallAnswer>>;
 
 export interface CallsOptions {
   readonly group: GroupId;
   readonly send: (to: NodeId, frame: PeerFrame) => void;
-  /** Calls are numbered from here. Differs at each start, so that a late answer to an earlier process matches no call. */
+  /**
+   * The number after which call ids start. It differs at each startup, so that a late response to a previous
+   * process matches no call.
+   */
   readonly lastCall: number;
   /** Runs a task after the delay; returns a function that cancels it. */
   readonly after: (delayMs: number, task: () => void) => () => void;
@@ -28,7 +37,10 @@ interface Waiting {
   readonly settle: (outcome: CallAnswer | ClusterError) => void;
 }
 
-/** Error codes that the caller sees unchanged; the others become `call_failed` with the peer's text. */
+/**
+ * The peer error codes that reach the RPC's caller unchanged. Any other code becomes `call_failed` with the
+ * peer's message.
+ */
 const SHARED_CODES: readonly ClusterErrorCode[] = [
   "no_leader",
   "member_unknown",
@@ -40,11 +52,11 @@ const SHARED_CODES: readonly ClusterErrorCode[] = [
   "snapshot_corrupt",
 ];
 
-/** Calls that wait for an answer, in all: more are refused. */
+/** The maximum number of calls awaiting a response, across all peers. Further calls are rejected. */
 const WAITING_MAX = 10_000;
 const NOTHING: CallAnswer = { params: {}, bytes: new Uint8Array(0) };
 
-/** Call numbers start at a random value below this. */
+/** The exclusive upper bound of the random number at which a node's RPC call ids start. */
 export const FIRST_CALL_MAX = 2 ** 40;
 
 export class Calls {
@@ -63,7 +75,10 @@ export class Calls {
     this.#handlers.set(method, handler);
   }
 
-  /** Asks a peer. Rejects with `call_timeout`, `shutdown`, or the error of the peer's handler. */
+  /**
+   * Calls `method` on a peer and resolves to its response. Rejects with `call_timeout`, `shutdown`, or the
+   * error of the peer's handler.
+   */
   call(
     to: NodeId,
     method: string,
@@ -101,7 +116,7 @@ export class Calls {
     });
   }
 
-  /** Fails the open calls of `method` to a peer with `call_timeout` at once. */
+  /** Immediately rejects all pending calls of `method` to peer `to` with `call_timeout`. */
   giveUp(to: NodeId, method: string): void {
     for (const [call, waiting] of this.#waiting) {
       if (waiting.to === to && waiting.method === method)
@@ -115,13 +130,13 @@ export class Calls {
       void this.#answer(from, frame);
       return;
     }
-    // An answer counts only from the peer that was asked.
+    // Accept a response only from the peer that the request was sent to.
     if (this.#waiting.get(frame.call)?.to !== from) return;
     const { error, params, bytes } = frame;
     this.#settle(frame.call, error === null ? { params, bytes } : errorOf(error));
   }
 
-  /** Rejects the open calls with `shutdown`; later requests are neither sent nor answered. */
+  /** Rejects all pending calls with `shutdown`. Afterwards, no requests are sent or handled. */
   stop(): void {
     this.#isStopped = true;
     for (const call of [...this.#waiting.keys()]) this.#settle(call, stopped());
@@ -159,7 +174,7 @@ function errorOf({ code, text }: { readonly code: string; readonly text: string 
   return new ClusterError(SHARED_CODES.find((known) => known === code) ?? "call_failed", text);
 }
 
-/** Waits on the caller's clock, so that the simulator controls the time. */
+/** Resolves after `delayMs`. Uses the timer function `after`, so that the simulator can control time. */
 export function pause(
   after: (delayMs: number, task: () => void) => () => void,
   delayMs: number,

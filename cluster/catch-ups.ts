@@ -1,4 +1,7 @@
-/** The leader's measure of each member that it brings up to date: bytes left, and the time that they will take. */
+/**
+ * Tracks, on the leader, how many bytes each lagging member needs to catch up, and estimates how long that
+ * will take.
+ */
 
 import type { LogIndex, NodeId } from "./base/types.js";
 import type { LogStore } from "./log/log-store.js";
@@ -8,11 +11,14 @@ import type { SnapshotSender } from "./snapshot-sender.js";
 
 export interface CatchUp {
   readonly by: "log" | "snapshot";
-  /** With a snapshot, this includes the log after it. */
+  /**
+   * The bytes that the member still has to receive. During a snapshot transfer, this includes the log entries
+   * after the snapshot.
+   */
   readonly bytesLeft: number;
-  /** The most that was left since the catch-up began. */
+  /** The highest value of `bytesLeft` since the catch-up began. */
   readonly bytesTotal: number;
-  /** `null` while the member does not gain on the leader. */
+  /** The estimated seconds until the member has caught up, or `null` while its lag is not shrinking. */
   readonly secondsLeft: number | null;
 }
 
@@ -23,33 +29,39 @@ export interface CatchUpsOptions {
   readonly monotonicMs: () => number;
 }
 
-/** A member that lacks less of the log counts as up to date. */
+/** The lag, in bytes of log, below which a member counts as up to date. */
 const BEHIND_BYTES_MIN = 1024 * 1024;
-/** The speed is the average over this time. */
+/** The period over which a member's catch-up speed is averaged. */
 const SPEED_WINDOW_MS = 5_000;
 
 interface Course {
   readonly shown: CatchUp;
-  /** Oldest first. */
+  /** Recent measurements of the member's lag, oldest first. */
   readonly samples: readonly { readonly atMs: number; readonly bytesLeft: number }[];
 }
 
 export class CatchUps {
   readonly #options: CatchUpsOptions;
   #courses = new Map<NodeId, Course>();
-  /** The commit index at the previous sample. Newer entries are normally on their way, and do not count as lag. */
+  /**
+   * The commit index at the previous sample. Newer entries are normally still in transit, so they do not
+   * count as lag.
+   */
   #due: LogIndex = 0;
 
   constructor(options: CatchUpsOptions) {
     this.#options = options;
   }
 
-  /** `undefined` for a member that is up to date or silent, and on a node that does not lead. */
+  /**
+   * Returns a member's catch-up progress. Returns `undefined` if the member is up to date or unreachable, or
+   * if this node is not the leader.
+   */
   of(id: NodeId): CatchUp | undefined {
     return this.#courses.get(id)?.shown;
   }
 
-  /** Called several times a second. */
+  /** Measures the lag of every live member. Called several times a second. */
   sample({ progress, commit }: Pick<CoreStatus, "progress" | "commit">): void {
     const courses = new Map<NodeId, Course>();
     for (const [id, { match }] of progress) {
@@ -66,7 +78,8 @@ export class CatchUps {
       Math.max(0, log.bytes(index + 1) - log.bytes(this.#due + 1));
     const snapshot = sender.unsent(id);
     if (snapshot !== null) return this.#advanced(id, "snapshot", snapshot.bytes + dueAfter(snapshot.index));
-    // The member's place is unknown after an election, and just before and after a snapshot.
+    // Keep the previous estimate while the member's match index is unknown, which happens after an election,
+    // and just before and after a snapshot transfer.
     if (match + 1 < log.firstIndex()) return this.#courses.get(id);
     const bytesLeft = dueAfter(match);
     return bytesLeft < BEHIND_BYTES_MIN ? undefined : this.#advanced(id, "log", bytesLeft);
@@ -85,7 +98,10 @@ export class CatchUps {
   }
 }
 
-/** Reads a leader's report; an older release sends none. */
+/**
+ * Parses the catch-up progress that a leader reported. Returns `undefined` if it is malformed or absent;
+ * older releases do not send it.
+ */
 export function parseCatchUp(value: unknown): CatchUp | undefined {
   const { by, bytesLeft, bytesTotal, secondsLeft } = fieldsOf(value);
   if ((by !== "log" && by !== "snapshot") || !isCount(bytesLeft) || !isCount(bytesTotal)) return undefined;

@@ -1,17 +1,25 @@
 /**
- * After each commit the engine sends every member a notice: an append without entries. Under steady publishing the next append
- * carries the same commit index a moment later, so the notice waits for it and is dropped. To Raft this is a delayed or lost message.
+ * Reduces the number of commit notices: the empty append messages that the Raft engine sends to every member
+ * after each commit. Under steady load, the next append carries the same commit index a moment later. A
+ * notice is therefore delayed briefly, and dropped if another append follows. This is safe because Raft
+ * tolerates delayed and lost messages.
  */
 import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.js";
 
 const WAIT_MS = 1;
-/** Each wait in vain doubles the notices that leave at once, up to this many: sparse traffic has under 1% of them delayed. */
+/**
+ * The backoff limit, as a number of commit notices sent without delay. The backoff doubles each time a notice
+ * is delayed and no append follows, so fewer than 1% of notices are delayed under light traffic.
+ */
 const PROMPT_MAX = 128;
-/** Notices that leave at once after a member's proposal: enough for the commits that are ahead of it. */
+/**
+ * The number of commit notices sent to a member without delay after it forwards a proposal. This is enough to
+ * cover the commits that precede the proposal's own.
+ */
 const PROMPT_AFTER_PROPOSAL = 16;
 
 interface Member {
-  /** Drops the waiting notice. */
+  /** Discards the member's delayed commit notice. It is `null` when no notice is being delayed. */
   cancel: (() => void) | null;
   promptLeft: number;
   promptAfterMiss: number;
@@ -30,12 +38,18 @@ export class CommitNotices {
     this.#after = after;
   }
 
-  /** Takes every outgoing message, and passes on at once all but a notice that waits. */
+  /**
+   * Sends an outgoing Raft message immediately, unless it is a commit notice that should be delayed. Must be
+   * called for every outgoing message.
+   */
   send(message: PeerMessage): void {
     if (message.kind !== MSG_APPEND || !this.#delays(message)) this.#send(message);
   }
 
-  /** The member forwarded a batch, whose publishers wait for the notice. */
+  /**
+   * Records that member `id` forwarded a proposal. Its next commit notices are not delayed, because its
+   * publishers are waiting for the commit.
+   */
   proposed(id: NodeId): void {
     const member = this.#member(id);
     member.promptLeft = Math.max(member.promptLeft, PROMPT_AFTER_PROPOSAL);

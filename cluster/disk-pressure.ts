@@ -1,70 +1,99 @@
 /**
- * Keeps a member with a full disk alive. Members tell each other of their room. A member without room for an append or a
- * snapshot pauses: it still votes, but drops appends, which to Raft is a loss of messages and therefore safe.
+ * Keeps a member running when its disk is full. Members report their free space to each other. A member that
+ * has no space for an append or a snapshot pauses: it still votes, but drops append messages. This is safe
+ * because Raft tolerates message loss.
  *
- * The deletions that would free its disk lie behind entries that do not fit, so it returns by a snapshot. If that fits only
- * in place of its own data, the member sheds the data first and then needs a snapshot. It sheds only when
- * a majority has applied an entry beyond its log, and appends nothing until that snapshot is installed, so it can never be elected without its data.
+ * The deletions that would free its disk come after entries that do not fit, so the member recovers by
+ * installing a snapshot. If the snapshot fits only in place of the member's own data, the member first
+ * deletes ("sheds") that data. It does so only when a majority has applied an entry beyond the end of its
+ * log, and it appends nothing until the snapshot is installed. It can therefore never be elected without its
+ * data.
  */
 import type { LogIndex, NodeId, PeerMessage } from "./base/types.js";
 import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { RaftCore } from "./raft-core.js";
 
-/** "full": the member refuses publishes. "paused": it also lacks entries, and serves no clients. */
+/**
+ * The state of a member's disk. When "full", the member rejects publishes. When "paused", it is also missing
+ * log entries and serves no clients.
+ */
 export type DiskState = "ok" | "full" | "paused";
 
 export interface MemberDisk {
   readonly state: DiskState;
-  /** Both 0 when the system does not say. */
+  /** The free space on the disk. This and `totalBytes` are 0 if the operating system does not report them. */
   readonly freeBytes: number;
   readonly totalBytes: number;
 }
 
-/** The state machine's account of a member's memory. Replication only carries it to the peers. */
+/**
+ * A member's memory usage, as calculated by the application. The replication layer only forwards it to peers.
+ */
 export interface MemberMemory {
   readonly limitBytes: number;
-  /** As of `appliedIndex`. */
+  /** The memory used by the replicated state at `appliedIndex`. */
   readonly stateBytes: number;
   readonly clientBytes: number;
   readonly appliedIndex: LogIndex;
 }
 
-/** The bounds on free space: a paused member resumes above the first, pauses at the second, or at the last if a quorum needs it. */
+/**
+ * A threshold of free disk space. A member pauses replication below "pause", and resumes above "resume". A
+ * member that is needed for a quorum uses the lowest threshold, "last", instead.
+ */
 export type Floor = "resume" | "pause" | "last";
 
-/** Port: this member's disk, and the state machine's data on it. */
+/**
+ * The interface through which replication checks this member's disk space and frees the space used by the
+ * state machine's data.
+ */
 export interface Space {
   disk(): MemberDisk;
   memory?(): MemberMemory;
-  /** Free bytes above a floor; negative below it. */
+  /**
+   * Returns the free disk space in excess of the threshold `floor`. The result is negative below the
+   * threshold.
+   */
   bytesAbove(floor: Floor): number;
-  /** The bytes that the log may keep while room is tight, otherwise `null`. */
+  /** Returns the maximum size of the Raft log while disk space is low, or `null` if space is not low. */
   tightLogBytes(): number | null;
-  /** The room that a peer needs to install a snapshot taken now. */
+  /** Returns the disk space that a peer would need to install a snapshot taken now. */
   snapshotBytes(): number;
-  /** The room that `shed` frees. */
+  /** Returns the disk space that calling `shed` would free. */
   sheddableBytes(): number;
-  /** Durably records that the state needs a snapshot, then drops its bulk. Never rejects. */
+  /**
+   * Frees disk space by deleting most of the state machine's data, after durably recording that the state
+   * must be restored from a snapshot. Never rejects.
+   */
   shed(): Promise<void>;
-  /** True from `shed` until a peer's snapshot is restored, across restarts. */
+  /**
+   * Returns whether `shed` has deleted the local data and no snapshot from a peer has replaced it yet. The
+   * flag survives restarts.
+   */
   needsSnapshot(): boolean;
-  /** The member paused, or has caught up again. */
+  /**
+   * Called with `true` when the member pauses replication for lack of disk space, and with `false` once it
+   * has caught up again.
+   */
   onPaused(isPaused: boolean): void;
 }
 
 export interface DiskPressureOptions {
   readonly id: NodeId;
-  /** Without it the member never pauses, and tells its peers nothing. */
+  /**
+   * Provides this member's disk usage. If it is `undefined`, the member never pauses and sends no disk
+   * reports to its peers.
+   */
   readonly space: Space | undefined;
   readonly calls: Pick<Calls, "call" | "handle">;
   readonly core: Pick<RaftCore, "isLeader" | "leaderId" | "applied" | "lastIndex" | "transferLeader">;
   readonly members: () => { readonly voters: readonly NodeId[]; readonly learners: readonly NodeId[] };
   readonly isAlive: (member: NodeId) => boolean;
   readonly isReceiving: () => boolean;
-  /** See `Reads.barrier`. */
+  /** Resolves once this member has applied every entry committed before the call. See `Reads.barrier`. */
   readonly barrier: () => Promise<void>;
-  /** Takes a snapshot now and cuts the log up to it. */
+  /** Takes a snapshot now, and compacts the log up to the snapshot's index. */
   readonly refreshSnapshot: () => void;
 }
 
@@ -77,30 +106,44 @@ interface Report extends MemberDisk {
 
 const METHOD = "room";
 const TIMEOUT_MS = 1_000;
-/** Ticks between two reports of an unchanged state. */
+/** The number of ticks between disk reports to peers while the disk state is unchanged. */
 const REPORT_TICKS = 20;
-/** Ticks between two attempts that cost the leader work: a handover, a snapshot, a probe of a paused member. */
+/**
+ * The minimum number of ticks between retries of an action that is expensive for the leader: a leadership
+ * transfer, a snapshot, or a probe of a paused member.
+ */
 const RETRY_TICKS = 60;
-/** An entry is written to the log, again as messages, and once more with the state if they are retained. */
+/**
+ * The number of times that an entry's payload may be stored on disk: in the Raft log, in the message store
+ * and, for retained messages, in the state store.
+ */
 export const COPIES = 3;
-/** A member that a quorum needs takes this much at any time, since it may be the deletion that frees the disk. */
+/**
+ * The largest append that a member needed for a quorum accepts even when its disk is full, because the entry
+ * may be the deletion that frees the disk.
+ */
 const SMALL_BYTES = 4096;
-/** More than a state machine stores between two of its rests. */
+/** An upper bound on the bytes that the state machine stores between two pauses (see `StateMachine.rest`). */
 const STEP_BYTES = 32 * 1024 * 1024;
-/** etcd's numbers of the messages that a paused member drops. */
+/** The Raft message types that a member drops while paused by a full disk, by etcd's numbers. */
 const MSG = { append: 3, heartbeatResponse: 9, timeoutNow: 14, preVote: 17 } as const;
 
 export class DiskPressure {
   readonly #options: DiskPressureOptions;
   readonly #reports = new Map<NodeId, Report>();
   readonly #memories = new Map<NodeId, MemberMemory>();
-  /** Admitted entries that are not applied yet, and so not all on the disk. */
+  /**
+   * The disk space reservations of entries that were accepted but not yet applied, and so are not fully on
+   * disk.
+   */
   #admitted: { readonly index: LogIndex; readonly bytes: number }[] = [];
-  /** The size of the append or snapshot that did not fit; `null` while appends are taken. */
+  /**
+   * The disk space needed by the append or snapshot that did not fit, or `null` while appends are accepted.
+   */
   #lackedBytes: number | null = null;
   #isPaused = false;
   #holdsEntries = false;
-  /** The other voters with room are a majority. */
+  /** Whether the other live voters that have free disk space form a majority without this member. */
   #isDispensable = false;
   #isGroupFull = false;
   #wantsSnapshot = false;
@@ -125,32 +168,44 @@ export class DiskPressure {
     });
   }
 
-  /** From the first entry that did not fit until the member has caught up. */
+  /**
+   * Whether this member is paused for lack of disk space. It is paused from the first entry that does not fit
+   * until it has caught up again.
+   */
   get isPaused(): boolean {
     return this.#isPaused;
   }
 
-  /** The member is paused, and the others are no majority with room. It may be that only its own retention can free its disk. */
+  /**
+   * Whether this member is paused while the other voters with free disk space do not form a majority. In that
+   * case, local retention may be the only way to free its disk.
+   */
   get isPausedAndNeeded(): boolean {
     return this.#isPaused && !this.#isDispensable;
   }
 
-  /** Full disks leave no majority with room: the remaining room must be kept for deletions. */
+  /**
+   * Whether so many disks are full that the voters with free space do not form a majority. The remaining
+   * space must then be reserved for deletions.
+   */
   get isGroupFull(): boolean {
     return this.#isGroupFull;
   }
 
-  /** Committed entries wait for room, which this member's own retention or a snapshot brings. */
+  /** Whether applying committed entries is suspended until local retention or a snapshot frees disk space. */
   get holdsEntries(): boolean {
     return this.#holdsEntries;
   }
 
-  /** Of the peers whose release reports it. A dead member stays, without clients: it must be able to return. */
+  /**
+   * The memory usage of each peer whose release reports it. A member that is down stays in the map with
+   * `clientBytes` set to 0, because the state must still fit in its memory when it returns.
+   */
   get memories(): ReadonlyMap<NodeId, MemberMemory> {
     return this.#memories;
   }
 
-  /** This member's disk, and those of the live peers that report theirs. */
+  /** Returns the disk usage of this member and of every live peer that reports it. */
   disks(): ReadonlyMap<NodeId, MemberDisk> {
     const disks = new Map<NodeId, MemberDisk>();
     const { voters, learners } = this.#options.members();
@@ -176,29 +231,40 @@ export class DiskPressure {
     return !report.wantsSnapshot && this.#options.space?.tightLogBytes() === null;
   }
 
-  /** Whether a peer's message may reach the core. */
+  /**
+   * Returns whether an incoming Raft message may be passed to the Raft core, given the free disk space.
+   * Reserves space for the message's entries, and may pause this member if they do not fit.
+   */
   admits(message: PeerMessage): boolean {
     const { kind, index, entries, snapshot } = message;
     if (this.#dropsAppends) {
       if (snapshot !== null) return !this.#isShedding && this.#isDue("offer");
-      // The core rejects an append beyond its log, which tells the leader where the member stands.
+      // Let through only appends that start beyond the end of the log. Raft rejects them, and the rejection
+      // tells the leader this member's last index.
       return kind === MSG.append ? index > this.#options.core.lastIndex : kind !== MSG.timeoutNow;
     }
     if (entries.length === 0 || index > this.#options.core.lastIndex) return true;
     const bytes = entries.reduce((sum, { data }) => sum + data.byteLength, 0);
     if (this.#take(index + entries.length, bytes, this.#floor("pause"), index)) return true;
-    // Behind other entries it may yet fit: the leader sends it again.
+    // Pause only if no other entries have disk space reserved. Otherwise the append may fit when the leader
+    // resends it.
     if (this.#admitted.length === 0) this.#pause(COPIES * bytes);
     return false;
   }
 
-  /** Whether the leader has room for a batch that a follower forwarded. */
+  /**
+   * Reserves disk space for a batch that a follower forwarded. Returns false if the batch does not fit or
+   * this node is not the leader.
+   */
   admitsProposal({ byteLength }: Uint8Array): boolean {
     const { isLeader, lastIndex } = this.#options.core;
     return isLeader && this.#take(lastIndex + 1, byteLength, "last", lastIndex + 1);
   }
 
-  /** Whether a snapshot of this size may be fetched. The member pauses if not. */
+  /**
+   * Returns whether there is disk space to download a snapshot of this size. Pauses this member if there is
+   * not.
+   */
   admitsSnapshot(bytes: number): boolean {
     const { space } = this.#options;
     if (space === undefined || bytes <= space.bytesAbove(this.#floor("pause"))) return true;
@@ -206,7 +272,11 @@ export class DiskPressure {
     return false;
   }
 
-  /** A paused member leaves elections to the others, and answers few heartbeats: each answer makes the leader send entries. */
+  /**
+   * Returns whether an outgoing Raft message may be sent. A member that is paused by a full disk and not
+   * needed for a quorum starts no elections. It also responds to few heartbeats, because each response makes
+   * the leader send entries.
+   */
   maySend({ kind }: PeerMessage): boolean {
     if (!this.#dropsAppends || !this.#isDispensable) return true;
     if (kind === MSG.heartbeatResponse) return this.#wantsSnapshot || this.#isDue("heartbeat");
@@ -214,8 +284,10 @@ export class DiskPressure {
   }
 
   /**
-   * The state machine has rested. Entries are admitted by their bytes, so those that a member has missed may store more than its disk
-   * holds. A member that the group needs goes on: one of the entries may be the deletion that frees the disk.
+   * Called after each pause of the state machine. Stops applying entries if disk space has run low. Entries
+   * are accepted by their size in the log, so applying a backlog can store more than the disk holds. A member
+   * that the cluster needs keeps applying, because one of the entries may be the deletion that frees the
+   * disk.
    */
   stepEnded(): void {
     const { space, core } = this.#options;
@@ -226,7 +298,7 @@ export class DiskPressure {
     this.#pause(this.#isDispensable ? 0 : STEP_BYTES);
   }
 
-  /** A peer's snapshot was installed. */
+  /** Resumes accepting appends. Called after a snapshot from a peer has been installed. */
   installed(): void {
     this.#lackedBytes = null;
   }
@@ -253,7 +325,10 @@ export class DiskPressure {
     return this.#isDispensable ? unlessNeeded : "last";
   }
 
-  /** Books room for entries up to `index`, which replace those above `after`. */
+  /**
+   * Reserves disk space for the entries up to `index`, replacing any reservations above index `after`.
+   * Returns false if the entries do not fit.
+   */
   #take(index: LogIndex, bytes: number, floor: Floor, after: LogIndex): boolean {
     const { space, core } = this.#options;
     if (space === undefined) return true;
@@ -276,7 +351,8 @@ export class DiskPressure {
     if (this.#isShedding || isReceiving()) return;
     const spareBytes = space.bytesAbove(this.#floor("resume"));
     const isSmall = !this.#isDispensable && lackedBytes <= COPIES * SMALL_BYTES;
-    // A member that began to hold entries before it had heard from its peers must take the deletion that frees them all.
+    // Resume if the cluster needs this member. It may have stopped applying entries before it learned that
+    // its peers are full too, and must accept the deletion that frees all their disks.
     const isNeeded = core.isLeader || (this.#holdsEntries && this.#isGroupFull);
     if (!space.needsSnapshot() && (lackedBytes <= spareBytes || isSmall || isNeeded)) {
       this.#lackedBytes = null;
@@ -294,7 +370,10 @@ export class DiskPressure {
     });
   }
 
-  /** Whether a peer holds all of this member's data, and more. */
+  /**
+   * Returns whether `peer` accepts appends and has applied entries beyond the end of this member's log, so
+   * that it has all of this member's data.
+   */
   #isAhead(peer: NodeId): boolean {
     const report = this.#reports.get(peer);
     return report !== undefined && !report.dropsAppends && report.applied > this.#options.core.lastIndex;
@@ -328,7 +407,10 @@ export class DiskPressure {
     return this.#options.members().voters.filter((voter) => this.#options.isAlive(voter));
   }
 
-  /** A member of a release without reports counts as having room. */
+  /**
+   * Returns the live voters that have free disk space. A voter whose release sends no disk reports is assumed
+   * to have space.
+   */
   #votersWithRoom(): NodeId[] {
     return this.#liveVoters().filter((voter) => (this.diskOf(voter)?.state ?? "ok") === "ok");
   }
@@ -360,7 +442,7 @@ export class DiskPressure {
       else if (!isAlive(peer)) this.#memories.set(peer, { ...known, clientBytes: 0 });
     }
     for (const peer of peers) {
-      // A peer that returns may have another disk, or another release.
+      // Discard the report of a peer that is down, because it may come back with a different disk or release.
       if (!isAlive(peer)) this.#reports.delete(peer);
       else if (peer !== id)
         calls.call(peer, METHOD, { ...report, memory }, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
@@ -375,7 +457,7 @@ function memoryOf(params: unknown): MemberMemory | null {
   return { limitBytes, stateBytes, clientBytes, appliedIndex };
 }
 
-/** `null` for a malformed report. */
+/** Parses a peer's disk report. Returns `null` if it is malformed. */
 function reportOf(params: unknown): Report | null {
   const { state, freeBytes, totalBytes, applied, snapshotBytes, dropsAppends, wantsSnapshot } =
     fieldsOf(params);

@@ -1,19 +1,24 @@
 /**
- * Runs a follower's election timeout faster after its leader has hung up. Silence may be a pause, but a closed link mostly means that the
- * process has ended. A wrong guess is harmless: heartbeats still reset the timeout, and members that hear the leader ignore a pre-vote.
+ * Speeds up a follower's election timeout after the leader closes its connection. A silent leader may only be
+ * paused, but a closed connection usually means that its process has exited. A wrong guess is harmless:
+ * heartbeats still reset the timeout, and members in contact with the leader ignore pre-votes.
  *
- * The timeout counts ticks, and missed ticks are not made up for. So a member's own pause never counts against its leader or its followers.
+ * The timeout counts ticks, and missed ticks are not made up. A pause of this process therefore never makes
+ * it suspect its leader or its followers.
  */
 import type { NodeId, Term } from "./base/types.js";
 import type { Engine } from "./engine.js";
 
 const HASTE = 4;
-/** The haste lasts through several split votes. After it, an election that needs more time gets the whole timeout. */
+/**
+ * How long the election timer runs fast, in normal election timeouts. This covers several split votes.
+ * Afterwards the full timeout applies again, in case an election needs more time.
+ */
 const HASTE_TIMEOUTS = 2;
 
 export class ElectionClock {
   #hastyTicks = 0;
-  /** The term of the leader that hung up. */
+  /** The term of the leader that closed its connection. */
   #term: Term = 0;
 
   hungUp({ raft }: Engine, peer: NodeId): void {

@@ -1,7 +1,9 @@
 /**
- * Loads the consensus engine (etcd's Raft in its TypeScript port), corrects its entry sizes, its reading of the log and its source of
- * randomness, and converts between its classes and the values of types.ts. Only raft-core.ts, which lists the engine rules,
- * and its parts election-clock.ts, log-sender.ts and own-removal.ts import this file.
+ * Loads the Raft engine (a TypeScript port of etcd's Raft), and patches how it measures entries, reads the
+ * log and draws random numbers. Also converts between the engine's classes and the values of types.ts.
+ *
+ * Only raft-core.ts, which lists the rules for using the engine, and its helpers election-clock.ts,
+ * log-sender.ts and own-removal.ts import this file.
  */
 
 import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
@@ -38,7 +40,7 @@ export const { SnapshotFinish, SnapshotFailure } = engineNode.SnapshotStatus;
 
 export interface EngineOptions extends EngineLimits {
   readonly id: NodeId;
-  /** 0 (included) to 1 (excluded): the election timeout's only source of chance. */
+  /** Returns a random number in [0, 1). It is the only source of randomness for election timeouts. */
   readonly random: () => number;
   readonly onWarning: (text: string) => void;
 }
@@ -50,11 +52,17 @@ type EngineRaft = InstanceType<typeof engineRaft.Raft>;
 type EngineLog = InstanceType<typeof engineLog.RaftLog>;
 type EngineMessage = InstanceType<typeof pb.Message>;
 
-/** The engine's constructor draws a timeout before the instance can be entered in `chanceOfCore`. */
+/**
+ * The random source of the Raft engine that is being constructed. The constructor draws an election timeout
+ * before the instance can be registered in `chanceOfCore`.
+ */
 let chanceOfNewCore: () => number = () => 0;
 const chanceOfCore = new WeakMap<EngineRaft, () => number>();
 
-/** The port measures an entry by its JSON, ten times too much for bytes. It calls these two through the exports object. */
+/**
+ * Replace the Raft engine's size functions. The originals measure an entry's JSON encoding, which overstates
+ * binary data tenfold. The engine calls both through the exports object, so assigning them takes effect.
+ */
 engineUtil.payloadSize = payloadSize;
 engineUtil.limitSize = limitSize;
 engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSeed(this: EngineRaft): void {
@@ -62,16 +70,26 @@ engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSee
   this.randomizedElectionTimeout = this.electionTimeout + Math.floor(chance() * this.electionTimeout);
 };
 
-/** Entries in one append. The engine spreads them as arguments, twice over, and too many overflow the stack. */
+/**
+ * The maximum number of entries in one append message. The Raft engine spreads them as arguments twice, and
+ * too many would overflow the stack.
+ */
 const APPEND_ENTRIES_MAX = 8_192;
 
-/** The engine fills an append with this method, and bounds only its bytes. */
+/**
+ * Limit the number of entries in an append message. The Raft engine fills the message with this method, and
+ * the original limits only the bytes.
+ */
 engineLog.RaftLog.prototype.entries = function forOneAppend(this: EngineLog, from, bytesMax) {
   const end = Math.min(this.lastIndex() + 1, from + APPEND_ENTRIES_MAX);
   return from < end ? this.slice(from, end, bytesMax) : [[], null];
 };
 
-/** The port joins stored and unwritten entries by spreading the latter, of which a follower with a slow disk may have any number. */
+/**
+ * The Raft engine's original `slice`, which is wrapped below. It joins stored and unwritten entries with a
+ * spread, which can overflow the stack, because a follower with a slow disk may have any number of unwritten
+ * entries.
+ */
 const portedSlice = engineLog.RaftLog.prototype.slice;
 engineLog.RaftLog.prototype.slice = function withoutSpread(this: EngineLog, lo, hi, bytesMax) {
   const { offset } = this.unstable;
@@ -105,7 +123,7 @@ export function fromEngineEntry(entry: EngineEntry): Entry {
   if (entry.type === pb.EntryType.EntryNormal) {
     return { term, index, kind: EntryKind.Command, data: entry.data ?? NO_BYTES };
   }
-  // The engine's own auto-leave entries carry no data.
+  // The entries that the Raft engine appends to leave a joint configuration (auto-leave) have no data.
   const change = new pb.ConfChangeV2(entry.data ?? {});
   return { term, index, kind: EntryKind.ConfChange, data: ENCODER.encode(JSON.stringify(change)) };
 }
@@ -124,7 +142,7 @@ export function toEngineChange(change: MembershipChange): InstanceType<typeof pb
 
 type EngineConfState = InstanceType<typeof pb.ConfState>;
 
-/** Copies the voters and learners, without the roster, which the engine does not know. */
+/** Returns a copy of the voters and learners. Omits the roster, which the Raft engine does not use. */
 export function fromEngineConfState(
   state: EngineConfState | ConfState,
 ): NonNullable<ConstructorParameters<typeof pb.ConfState>[0]> & ConfState {
@@ -152,7 +170,10 @@ export function fromEngineSnapshot(snapshot: InstanceType<typeof pb.Snapshot>): 
   return { index: safe(index, "index"), term: safe(term, "term"), confState: fromEngineConfState(confState) };
 }
 
-/** The engine needs instances of its own classes. The entries are set afterwards, because the constructor would copy each. */
+/**
+ * Converts a peer message to the Raft engine's message class. The entries are assigned after construction,
+ * because the constructor would copy each one.
+ */
 export function toEngineMessage(message: PeerMessage): EngineMessage {
   const { kind: type, to, from, term, logTerm, index, commit, reject, rejectHint } = message;
   const { entries, snapshot, context } = message;
@@ -184,7 +205,10 @@ export function fromEngineMessage(message: EngineMessage): PeerMessage {
 
 type EngineError = Error | null;
 
-/** The engine's view of the log (engine rule 8). */
+/**
+ * Implements the Raft engine's storage interface on top of the durable log. The engine's own in-memory
+ * storage is only suitable for tests.
+ */
 export class LogStorage {
   readonly #log: LogStore;
   readonly #initial: { readonly hardState: HardState; readonly confState: ConfState };
@@ -202,7 +226,10 @@ export class LogStorage {
     return [new pb.HardState({ ...hardState }), toEngineConfState(confState), null];
   }
 
-  /** During `task` the engine gets these entries instead of the log's. They must begin at the index that it asks for. */
+  /**
+   * Runs `task` while the Raft engine's log reads return `entries` instead of reading the log. The entries
+   * must start at the index that the engine requests.
+   */
   serving<Result>(entries: readonly Entry[], task: () => Result): Result {
     this.#served = entries;
     try {
@@ -212,7 +239,10 @@ export class LogStorage {
     }
   }
 
-  /** The engine passes eight times the size it means (it counts bits here). */
+  /**
+   * Returns the entries in [`lo`, `hi`) up to a size limit. The Raft engine passes `maxSize` in bits, so it
+   * is divided by 8.
+   */
   Entries(lo: number, hi: number, maxSize: number): [EngineEntry[], EngineError] {
     if (this.#served !== null)
       return [limitSize(this.#served.slice(0, hi - lo), maxSize / 8).map(toEngineEntry), null];
@@ -239,7 +269,10 @@ export class LogStorage {
     return [this.#log.firstIndex(), null];
   }
 
-  /** Never "temporarily unavailable": the port's test for that error is wrong, it would throw. */
+  /**
+   * Returns the newest snapshot, or an empty one. Never returns the "temporarily unavailable" error, because
+   * the Raft engine checks for it incorrectly and would throw.
+   */
   Snapshot(): [InstanceType<typeof pb.Snapshot>, EngineError] {
     return [this.snapshot === null ? new pb.Snapshot() : toEngineSnapshot(this.snapshot), null];
   }
@@ -253,13 +286,16 @@ function toEngineError(error: unknown): Error {
   throw error;
 }
 
-/** The engine's log lines are `printf` formats. */
+/** Substitutes values into a `printf`-style format string, which the Raft engine uses for its log lines. */
 function filledIn(format: string, facts: readonly unknown[]): string {
   let next = 0;
   return format.replace(/%[sdvox]/g, (place) => (next < facts.length ? String(facts[next++]) : place));
 }
 
-/** A panic of the engine stops the node, warnings are passed on, and other lines are dropped unformatted. */
+/**
+ * Returns a logger for the Raft engine. A panic throws and so stops the node, warnings and errors go to
+ * `onWarning`, and other lines are dropped without being formatted.
+ */
 function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof engineLogger.getLogger> {
   const fail = (format: string, ...facts: unknown[]): never => {
     throw invariantError(`consensus core: ${filledIn(format, facts)}`);
@@ -269,7 +305,10 @@ function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof e
   return { debugf: quiet, infof: quiet, warningf: warn, errorf: warn, fatalf: fail, panicf: fail };
 }
 
-/** `applied` is the last entry that the engine need not hand out again. */
+/**
+ * Creates the Raft engine. `applied` is the index of the last applied entry; the engine delivers only the
+ * committed entries after it.
+ */
 export function createEngine(options: EngineOptions, storage: LogStorage, applied: LogIndex): Engine {
   chanceOfNewCore = options.random;
   const engine = engineRawNode.RawNode.NewRawNode(
@@ -294,14 +333,21 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
   return engine;
 }
 
-/** While `isHeld`, the engine makes Readys without committed entries, and none for their sake (engine rule 11). */
+/**
+ * Patches the Raft engine to withhold committed entries while `isHeld` returns true: they neither appear in a
+ * Ready nor trigger one. The engine limits committed entries only by their size, however much work they
+ * cause, so the caller must be able to defer them.
+ */
 export function holdCommitted({ raft: { raftLog } }: Engine, isHeld: () => boolean): void {
   const { hasNextEnts, nextEnts } = raftLog;
   raftLog.hasNextEnts = () => !isHeld() && hasNextEnts.call(raftLog);
   raftLog.nextEnts = () => (isHeld() ? [] : nextEnts.call(raftLog));
 }
 
-/** Throws `invariant` for a change that the membership does not allow (engine rule 7). */
+/**
+ * Throws `invariant` if a change is invalid for the current membership. Call this before proposing or
+ * applying a change, because the Raft engine would swallow the error and install an empty membership.
+ */
 export function checkChange({ raft }: Engine, data: InstanceType<typeof pb.ConfChangeV2>): void {
   const [, , error] = new engineChanges.Changer(raft.prs, raft.raftLog.lastIndex()).simple(...data.changes);
   assertInvariant(error === null, `a change of membership that is not possible: ${String(error)}`);
@@ -311,12 +357,12 @@ interface Sized {
   readonly data: unknown;
 }
 
-/** Payload bytes of an entry; 0 for a membership change or an empty entry. */
+/** Returns the size of an entry's payload in bytes, or 0 for a membership change or an empty entry. */
 function payloadSize(entry: Sized): number {
   return entry.data instanceof Uint8Array ? entry.data.byteLength : 0;
 }
 
-/** The longest prefix within `bytesMax` payload bytes, but at least one entry. */
+/** Returns the longest prefix of `entries` that fits in `bytesMax` payload bytes, but at least one entry. */
 function limitSize<Item extends Sized>(entries: Item[], bytesMax: number): Item[] {
   let bytes = 0;
   for (let i = 0; i < entries.length; i += 1) {

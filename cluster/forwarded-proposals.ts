@@ -1,4 +1,7 @@
-/** The leader's queue of batches that followers have sent. A batch may be dropped: its submitter sends it until it is applied. */
+/**
+ * The leader's queue of command batches forwarded by followers. Dropping a batch is safe, because the
+ * follower resends it until it is applied.
+ */
 
 import type { RateLimitedLog } from "../common/rate-limited-log.js";
 import type { NodeId } from "./base/types.js";
@@ -6,19 +9,25 @@ import type { RaftCore } from "./raft-core.js";
 
 export interface ForwardedProposalsOptions {
   readonly core: Pick<RaftCore, "isLeader" | "canAppend" | "append">;
-  /** See `StateMachine.canRead`. */
+  /** Returns whether the state machine can decode the payload. See `StateMachine.canRead`. */
   readonly canRead: (payload: Uint8Array) => boolean;
   readonly warnings: Pick<RateLimitedLog, "warn">;
 }
 
-/** Bounds the queue while this node's disk stalls and followers keep resending. */
+/**
+ * The maximum size of the queue of forwarded batches. The queue grows when this node's disk stalls and
+ * followers keep resending.
+ */
 const RECEIVED_BYTES_MAX = 64 * 1024 * 1024;
-/** Entries in one append: the engine spreads them as arguments. */
+/**
+ * The maximum number of entries in one proposal. The Raft engine spreads them as arguments, and too many
+ * would overflow the stack.
+ */
 const APPEND_ENTRIES_MAX = 1_000;
 
 export class ForwardedProposals {
   readonly #options: ForwardedProposalsOptions;
-  /** Batches received since the last round. */
+  /** The batches received from followers and not yet appended to the log. */
   #received: Uint8Array[] = [];
   #receivedBytes = 0;
 
@@ -26,7 +35,10 @@ export class ForwardedProposals {
     this.#options = options;
   }
 
-  /** Queues a follower's batch. An unreadable batch is dropped: in the log it would stop every node. */
+  /**
+   * Queues a batch forwarded by a follower. Drops a batch that cannot be decoded, because applying it would
+   * stop every node.
+   */
   received(from: NodeId, payload: Uint8Array): void {
     const { core, canRead, warnings } = this.#options;
     if (!core.isLeader) return;
@@ -48,7 +60,8 @@ export class ForwardedProposals {
     const { core } = this.#options;
     const payloads = this.#received;
     if (payloads.length === 0) return;
-    // A new leader is usually ready long before a follower would send its batches again.
+    // Keep the queue while a new leader cannot append yet. It is usually ready long before the followers
+    // would resend their batches.
     if (core.isLeader && !core.canAppend) return;
     this.#received = [];
     this.#receivedBytes = 0;

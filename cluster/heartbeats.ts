@@ -1,6 +1,6 @@
 /**
- * Leaves out heartbeats to a member that gets appends and answers them, since these do all that a heartbeat does. To Raft this is a
- * lost message.
+ * Skips heartbeats to a member that is receiving and acknowledging appends, because an append does everything
+ * that a heartbeat does. This is safe because Raft tolerates message loss.
  */
 import {
   MSG_APPEND,
@@ -10,11 +10,17 @@ import {
   type PeerMessage,
 } from "./base/types.js";
 
-/** The answers may be to old appends while the new ones are stuck in their lane, so some heartbeats always leave. */
+/**
+ * The maximum number of consecutive heartbeats to skip. A member may be acknowledging old appends while new
+ * ones are stuck in the send queue, so some heartbeats must always be sent.
+ */
 const LEFT_OUT_MAX = 3;
 
 interface Member {
-  /** Both since the last heartbeat was due. */
+  /**
+   * Whether entries were sent to the member since the last heartbeat was due. `hasAnswered` is whether it
+   * acknowledged an append in the same period.
+   */
   wasSentEntries: boolean;
   hasAnswered: boolean;
   leftOut: number;
@@ -23,10 +29,13 @@ interface Member {
 export class Heartbeats {
   readonly #members = new Map<NodeId, Member>();
 
-  /** Takes every outgoing message; false for a heartbeat that need not leave. */
+  /**
+   * Returns false if the message is a heartbeat that can be skipped. Must be called for every outgoing Raft
+   * message.
+   */
   isNeeded({ kind, to, entries, context }: PeerMessage): boolean {
     if (kind === MSG_APPEND && entries.length > 0) this.#member(to).wasSentEntries = true;
-    // A context asks for the confirmation of a read.
+    // Never skip a heartbeat that has a context, because it confirms leadership for a linearizable read.
     if (kind !== MSG_HEARTBEAT || context !== "") return true;
     const member = this.#member(to);
     const isNeeded = !member.wasSentEntries || !member.hasAnswered || member.leftOut === LEFT_OUT_MAX;

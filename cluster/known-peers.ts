@@ -1,6 +1,7 @@
 /**
- * Admits or refuses peers, and remembers the address and tag from each handshake. A tag is drawn with the data directory: a
- * known id with another tag has lost its votes and entries, and is refused for good.
+ * Accepts or rejects peers, and records the address and tag from each handshake. A tag is a random value
+ * created with a node's data directory. A known node id with a different tag has lost its votes and log
+ * entries, and is rejected permanently.
  */
 import { ClusterError } from "./base/errors.js";
 import type { NodeId, Roster } from "./base/types.js";
@@ -13,27 +14,30 @@ export type Refusal = "wrong_cluster" | "member_removed" | "member_wiped" | "mem
 export class KnownPeers {
   readonly #met = new Map<NodeId, MetPeer>();
   readonly #roster: () => Roster;
-  /** Addresses from the settings, the join ticket or other members. */
+  /** Peer addresses learned from the configuration, from joining the cluster, or from other members. */
   readonly #contacts = new Map<NodeId, string>();
 
   constructor(roster: () => Roster) {
     this.#roster = roster;
   }
 
-  /** Records addresses learnt second hand: before the membership is known, or after members have moved. */
+  /**
+   * Records peer addresses that were learned indirectly. They are needed before the membership is known, and
+   * after members change address.
+   */
   expect(contacts: ReadonlyMap<NodeId, string>): void {
     for (const [id, address] of contacts) this.#contacts.set(id, address);
   }
 
-  /** `null` admits the peer. */
+  /** Returns the reason to reject a peer's connection, or `null` to accept it. */
   refusalOf({ id, tag, clusterId }: PeerIdentity): Refusal | null {
     const roster = this.#roster();
     if (roster.clusterId !== "" && clusterId !== "" && clusterId !== roster.clusterId) return "wrong_cluster";
     if (roster.removed.includes(id)) return "member_removed";
     const known = roster.members[id];
     if (known === undefined) {
-      // An entry that is not applied here yet may have added the peer, which may even be the leader that has to send that
-      // entry.
+      // Accept an unknown peer of the same cluster. An entry that this node has not applied yet may have
+      // added the peer, which may even be the leader that must send that entry.
       const isOurs = roster.clusterId === "" || clusterId === roster.clusterId;
       return isOurs || this.#contacts.has(id) ? null : "member_unknown";
     }
@@ -41,15 +45,19 @@ export class KnownPeers {
     return first !== "" && first !== tag ? "member_wiped" : null;
   }
 
-  /** Records the identity from a handshake in either direction, or this node's own. */
+  /**
+   * Records a node's address and data directory tag, from an inbound or outbound handshake or for this node
+   * itself.
+   */
   meet({ id, tag, address }: PeerIdentity): void {
     this.#met.set(id, { peer: address, tag });
   }
 
   /**
-   * The peers to dial: `members`, and admitted peers that the roster lacks so far, which could not be answered otherwise.
-   * Each gets all known addresses, that of its handshake first, because a stale roster can only be updated once a majority
-   * has connected.
+   * Returns the peers to dial and their addresses. Besides `members`, this includes accepted peers that are
+   * not in the roster yet, because this node could not respond to them otherwise. All known addresses of a
+   * peer are listed, starting with the one from its handshake, because a stale roster can only be updated
+   * once a majority has connected.
    */
   reachable(members: ReadonlyMap<NodeId, string>): ReadonlyMap<NodeId, readonly string[]> {
     const { members: known, removed } = this.#roster();
@@ -62,7 +70,10 @@ export class KnownPeers {
     return new Map([...told, ...met, ...members.keys()].map((id) => [id, addressesOf(id)]));
   }
 
-  /** `undefined` before the first handshake with the peer since this node started. */
+  /**
+   * Returns the address and tag from a peer's latest handshake, or `undefined` if there has been none since
+   * this node started.
+   */
   get(id: NodeId): MetPeer | undefined {
     return this.#met.get(id);
   }

@@ -1,6 +1,7 @@
 /**
- * Sends a lagging member the entries that are only on disk (engine rule 9). The engine's append to that member is put off until
- * an asynchronous read has the entries, one read at a time for each member.
+ * Sends a lagging member the log entries that are no longer in memory. On its own, the Raft engine would read
+ * them synchronously and would not limit the bytes in flight. This module defers the append until an
+ * asynchronous read has loaded the entries, with one read at a time per member.
  */
 
 import { isDamage } from "../common/errors.js";
@@ -12,7 +13,10 @@ export interface LogSenderOptions extends Pick<EngineOptions, "messageBytesMax" 
   readonly engine: Engine;
   readonly storage: LogStorage;
   readonly log: LogStore;
-  /** Runs a task as an input of the core: not after a stop, and an error stops the node. */
+  /**
+   * Runs a task like any other input to the Raft core: the task is skipped if the core has stopped, and an
+   * error in it stops the node.
+   */
   readonly input: (task: () => void) => void;
 }
 
@@ -21,7 +25,10 @@ export class LogSender {
   readonly #raft: Engine["raft"];
   readonly #engineAppend: Engine["raft"]["maybeSendAppend"];
   readonly #reading = new Set<NodeId>();
-  /** Each member's last read. It holds for one term, since only a leader's log is never overwritten. */
+  /**
+   * The entries most recently read from disk for each member. They are valid only in the term in which they
+   * were read, because the log may be overwritten once this node loses leadership.
+   */
   readonly #loaded = new Map<NodeId, { readonly term: Term; readonly entries: readonly Entry[] }>();
 
   constructor(options: LogSenderOptions) {
@@ -32,21 +39,26 @@ export class LogSender {
     raft.maybeSendAppend = (to, sendIfEmpty) => this.#append(to, sendIfEmpty);
   }
 
-  /** Frees the entries that no member waits for. */
+  /** Frees the entries read from disk that no longer need to be sent. */
   release(): void {
     for (const to of this.#loaded.keys()) if (this.#unsent(to).length === 0) this.#loaded.delete(to);
   }
 
-  /** True when a message was sent. */
+  /**
+   * Sends a member its next entries, or starts loading them if they are only on disk. Returns whether a
+   * message was sent.
+   */
   #append(to: NodeId, sendIfEmpty: boolean): boolean {
     const { log, storage, messageBytesMax, inflightMessagesMax } = this.#options;
     const progress = this.#raft.prs.progress.get(to);
     if (progress === undefined || !this.#isOnlyOnDisk(progress.next) || progress.IsPaused())
       return this.#engineAppend(to, sendIfEmpty);
     const { state, match, next } = progress;
-    // The engine counts only messages, but one entry can be far larger than `messageBytesMax`.
+    // Count the bytes in flight. The Raft engine counts only messages, but one entry can be far larger than
+    // `messageBytesMax`.
     const inflightBytes = state === StateReplicate ? log.bytes(match + 1) - log.bytes(next) : 0;
-    // A full window still lets an empty append through: its rejection reveals a lost one.
+    // When the in-flight limit is reached, still allow an empty append. If the member rejects it, the leader
+    // learns that an earlier append was lost.
     const isFull = inflightBytes >= messageBytesMax * inflightMessagesMax;
     const entries = isFull ? [] : this.#unsent(to);
     if (isFull || entries.length > 0)
@@ -60,7 +72,7 @@ export class LogSender {
     return index < this.#raft.raftLog.unstable.offset && index >= log.firstIndex() && !log.isCached(index);
   }
 
-  /** The loaded entries from the member's next one on. */
+  /** Returns the entries that were loaded from disk for a member and not yet sent to it. */
   #unsent(to: NodeId): readonly Entry[] {
     const next = this.#raft.prs.progress.get(to)?.next ?? 0;
     const loaded = this.#loaded.get(to);
@@ -78,7 +90,8 @@ export class LogSender {
     this.#reading.delete(to);
     input(() => {
       if (read.status === "rejected") {
-        // The damaged file will be cut off, and the member gets the entries from the next leader or in a snapshot.
+        // Ignore a corrupt log file that compaction removes. The member gets the entries from the next leader
+        // or in a snapshot.
         if (isDamage(read.reason) && (from < log.firstIndex() || log.repairs?.damaged().length)) return;
         throw read.reason;
       }

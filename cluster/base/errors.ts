@@ -1,6 +1,4 @@
-/**
- * Every error that replication can give, by stable code. Callers match on `code`, never on the text.
- */
+/** The stable codes of all replication errors. Callers match on the code, never on the message text. */
 import { asError, FatalError, isDiskFull } from "../../common/errors.js";
 
 export type ClusterErrorCode =
@@ -42,12 +40,15 @@ export class ClusterError extends Error {
   }
 }
 
-/** True for a damaged snapshot, as opposed to a failed read. */
+/** Returns whether `error` means that a snapshot is corrupt, as opposed to a read having failed. */
 export function isSnapshotDamage(error: unknown): error is ClusterError {
   return error instanceof ClusterError && error.code === "snapshot_corrupt";
 }
 
-/** Turns a system error into `disk_full` or `disk_failed`. An error of the program passes unchanged. */
+/**
+ * Wraps a system error in a `disk_full` or `disk_failed` error. A `ClusterError` or `FatalError` is returned
+ * unchanged.
+ */
 export function toDiskError(error: unknown, doing: string): Error {
   if (error instanceof ClusterError || error instanceof FatalError) return error;
   const detail = asError(error).message;

@@ -1,6 +1,6 @@
 /**
- * The values of replication: terms, indexes, entries, hard state, configuration, snapshot metadata. Plain frozen shapes;
- * nothing here knows the engine, the disk or what the bytes mean.
+ * The value types of Raft replication: terms, indexes, entries, hard state, membership and snapshot metadata.
+ * They are plain immutable data, independent of the Raft engine, the disk and the meaning of payloads.
  */
 
 /** A member's id: the decimal digits of a positive integer ("1", "2", ...). Never reused after a member is removed. */
@@ -12,16 +12,16 @@ export function isNodeId(value: unknown): value is NodeId {
   return typeof value === "string" && NODE_ID.test(value);
 }
 
-/** Number of the Raft group on this node. There is one group today, 0; every format carries the number. */
+/** The number of a Raft group. Only group 0 exists, but every format includes the number. */
 export type GroupId = number;
 
 /** Raft term: a safe integer, 0 before the first election. */
 export type Term = number;
 
-/** Position in the Raft log: a safe integer, the first entry after bootstrap has index 2. */
+/** The index of an entry in the Raft log, a safe integer. The first entry after bootstrap has index 2. */
 export type LogIndex = number;
 
-/** An entry holds a command of the application, or a change of membership (change-data.ts). */
+/** The kinds of Raft log entry: an application command, or a membership change (see change-data.ts). */
 export const EntryKind = { Command: 0, ConfChange: 1 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
@@ -40,44 +40,58 @@ export interface HardState {
   readonly commit: LogIndex;
 }
 
-/** A member's record in the roster. */
+/** A cluster member's address, data directory tag and intended role, as stored in the `Roster`. */
 export interface Member {
   /** The `host:port` that peers dial; "" for a node without a peer port. */
   readonly peer: string;
-  /** Drawn with the member's data directory: the same id with another tag has lost its disk. "" before the first handshake. */
+  /**
+   * A random value generated when the member's data directory was created, or "" before the first handshake.
+   * A node that presents the same id with a different tag has lost its disk.
+   */
   readonly tag: string;
-  /** A learner that wants a vote gets it when it has caught up. */
+  /** Whether the member should be a voter. If so, it is promoted from learner once it has caught up. */
   readonly wantsVote: boolean;
 }
 
-/** The members' identities and addresses; stored with the membership in log, snapshots and markers. */
+/**
+ * The identities and addresses of the cluster's members. The roster is stored with the Raft membership in log
+ * entries, snapshots and snapshot markers.
+ */
 export interface Roster {
-  /** The same for all members; a node with another cluster id is refused. */
+  /** The cluster's id, shared by all members. A node with a different cluster id is rejected. */
   readonly clusterId: string;
   readonly members: Readonly<Record<NodeId, Member>>;
-  /** Ids that were removed: never used again. */
+  /** The ids of removed members, which are never reused. */
   readonly removed: readonly NodeId[];
 }
 
-/** The membership as of some index (joint consensus: the outgoing half is empty outside a change). */
+/**
+ * The Raft membership at some log index. `votersOutgoing` is the old half of a joint consensus configuration,
+ * and is empty unless a change is in progress.
+ */
 export interface ConfState {
   readonly voters: readonly NodeId[];
   readonly learners: readonly NodeId[];
   readonly votersOutgoing: readonly NodeId[];
   readonly learnersNext: readonly NodeId[];
   readonly autoLeave: boolean;
-  /** Missing in data from before clustering; counts as empty then. */
+  /**
+   * The members' identities and addresses. Data written before clustering was supported has no roster, which
+   * is treated as an empty one.
+   */
   readonly roster?: Roster;
 }
 
-/** Where a snapshot stands: the last entry it covers, that entry's term, and the membership as of it. */
+/**
+ * A snapshot's metadata: the index and term of the last entry it covers, and the membership at that index.
+ */
 export interface SnapshotMeta {
   readonly index: LogIndex;
   readonly term: Term;
   readonly confState: ConfState;
 }
 
-/** The hard state and membership of a log that holds nothing yet. */
+/** The hard state of an empty log. */
 export const EMPTY_HARD_STATE: HardState = Object.freeze({ term: 0, vote: "", commit: 0 });
 export const EMPTY_CONF_STATE: ConfState = Object.freeze({
   voters: [],
@@ -89,7 +103,7 @@ export const EMPTY_CONF_STATE: ConfState = Object.freeze({
 
 export const EMPTY_ROSTER: Roster = Object.freeze({ clusterId: "", members: {}, removed: [] });
 
-/** One change of membership, held by an entry of kind `ConfChange`. One is under way at a time. */
+/** A membership change, stored in an entry of kind `ConfChange`. Only one change is in progress at a time. */
 export interface MembershipChange {
   readonly kind: "add-learner" | "promote" | "remove" | "update";
   readonly id: NodeId;
@@ -98,9 +112,10 @@ export interface MembershipChange {
 }
 
 /**
- * etcd's numbers of the messages between members: MsgApp, MsgAppResp, MsgVote, MsgVoteResp, MsgSnap, MsgHeartbeat,
- * MsgHeartbeatResp, MsgTimeoutNow, MsgPreVote, MsgPreVoteResp. Other kinds are local, or would let a peer bypass the checks
- * on proposals, reads and transfers.
+ * The Raft message types that members may send to each other, by etcd's numbers: MsgApp, MsgAppResp, MsgVote,
+ * MsgVoteResp, MsgSnap, MsgHeartbeat, MsgHeartbeatResp, MsgTimeoutNow, MsgPreVote and MsgPreVoteResp. Other
+ * types are local to a node, or would let a peer bypass the checks on proposals, reads and leadership
+ * transfers.
  */
 export const PEER_MESSAGE_KINDS: ReadonlySet<number> = new Set([3, 4, 5, 6, 7, 8, 9, 14, 17, 18]);
 export const MSG_APPEND = 3;
@@ -108,9 +123,8 @@ export const MSG_APPEND_RESPONSE = 4;
 export const MSG_HEARTBEAT = 8;
 
 /**
- * A message of the Raft protocol on its way to a peer, as the core gave it. `kind` is the core's own number (etcd's MessageType), one
- * of `PEER_MESSAGE_KINDS`.
- * Frozen by convention: it may be shared between sender and receiver within one process.
+ * A Raft protocol message between two peers. `kind` is etcd's MessageType, and one of `PEER_MESSAGE_KINDS`.
+ * Do not modify a message: a sender and a receiver in the same process may share it.
  */
 export interface PeerMessage {
   readonly kind: number;
@@ -121,11 +135,16 @@ export interface PeerMessage {
   readonly index: LogIndex;
   readonly entries: readonly Entry[];
   readonly commit: LogIndex;
-  /** Set in the offer of a snapshot; its bytes travel by themselves. */
+  /**
+   * The snapshot's metadata if this message offers a snapshot (MsgSnap). The files are transferred
+   * separately.
+   */
   readonly snapshot: SnapshotMeta | null;
   readonly reject: boolean;
   readonly rejectHint: LogIndex;
-  /** Context of a linearizable read or of a transfer, "" for none. */
+  /**
+   * The Raft context that identifies a linearizable read or a leadership transfer, or "" if there is none.
+   */
   readonly context: string;
 }
 
@@ -133,24 +152,27 @@ export interface PeerMessage {
 export interface Timers {
   every(periodMs: number, task: () => void): () => void;
   after(delayMs: number, task: () => void): () => void;
-  /** Never goes back. */
+  /** Returns the time in milliseconds on a clock that never goes backwards. */
   monotonicMs(): number;
 }
 
-/** The embedder's clock. */
+/** The timers and wall clock that the application provides to the Raft node. */
 export interface Ticker extends Timers {
-  /** Wall clock, in milliseconds since 1970, as reported to peers. May jump. */
+  /** Returns the wall-clock time that is reported to peers, in milliseconds since 1970. It may jump. */
   nowMs(): number;
 }
 
 export interface EngineLimits {
-  /** Ticks without a leader before an election, and between heartbeats. */
+  /** The election timeout: the number of ticks without contact from a leader before an election may start. */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
-  /** Payload bytes of one append to a peer, and of the entries applied in one round. */
+  /**
+   * The maximum payload bytes in one append message to a peer. `applyBytesMax` is the same limit for the
+   * entries applied from one Raft Ready.
+   */
   readonly messageBytesMax: number;
   readonly applyBytesMax: number;
-  /** Payload bytes proposed and not committed, past which proposals are dropped. */
+  /** The maximum payload bytes that may be proposed but not yet committed. Further proposals are dropped. */
   readonly uncommittedBytesMax: number;
   readonly inflightMessagesMax: number;
 }

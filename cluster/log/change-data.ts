@@ -1,6 +1,7 @@
 /**
- * The log format of a membership change: the JSON of the engine's change, with our `MembershipChange` as text in its
- * context. Entries from peers are validated here first, because an unreadable one would make the engine stop the node.
+ * The log format of a membership change: the Raft engine's change as JSON, with a JSON-encoded
+ * `MembershipChange` in its `context` field. Entries from peers are validated here first, because a malformed
+ * one would make the engine stop the node.
  */
 
 import { type Entry, isNodeId, type MembershipChange } from "../base/types.js";
@@ -8,7 +9,7 @@ import { fieldsOf, parseJson } from "./snapshot-meta.js";
 
 const DECODER = new TextDecoder();
 
-/** The engine's own kinds: add a voter, remove, update, add a learner. */
+/** The number of membership change types in the Raft engine: add voter, remove, update and add learner. */
 const ENGINE_KINDS = 4;
 const KINDS: ReadonlySet<unknown> = new Set<MembershipChange["kind"]>([
   "add-learner",
@@ -17,7 +18,10 @@ const KINDS: ReadonlySet<unknown> = new Set<MembershipChange["kind"]>([
   "update",
 ]);
 
-/** The change in an entry of kind `ConfChange`; `null` for an entry that the engine wrote itself. */
+/**
+ * Decodes the membership change in a `ConfChange` entry. Returns `null` if the Raft engine wrote the entry
+ * itself.
+ */
 export function changeOf(entry: Entry): MembershipChange | null {
   const { context } = JSON.parse(DECODER.decode(entry.data));
   return typeof context === "string" ? JSON.parse(context) : null;

@@ -1,17 +1,23 @@
 /**
- * Locks a data directory to one process by listening on a unix socket in it. Node has no flock; a socket serves as
- * well: the kernel stops listening the moment the process is gone, however it went, so a dead owner's socket refuses connections and
- * is known to be stale, whereas a pid in a file may be another process's by now (or a process of another container).
+ * Restricts a data directory to one process by listening on a Unix socket in it. Node has no flock, but a
+ * socket has the same key property: the kernel stops listening as soon as the process exits, for whatever
+ * reason. A dead owner's socket refuses connections and is known to be stale, whereas the pid in a pid file
+ * may have been reused or may belong to another container.
  *
- * Taking over a stale socket must not race with another that does the same. So no name is reused: each contender listens
- * on a socket with a name of its own, renames it to `lock-*.sock` only when it listens (a visible socket that refuses is therefore
- * dead for ever, and may be removed by any contender), and only then looks at all the others. Of two contenders the one that looks
- * last sees the other, so at most one holds. If both see each other, the lower name waits for the higher to leave.
+ * Two processes that take over a stale lock must not race, so socket names are never reused. Each contender:
  *
- * A file system without sockets (WSL's /mnt/c, SMB, exFAT) gets a flock on the file `lock` instead, which also ends with the process. A
- * contender of either kind first shows its own lock and then looks for the other kind, so the two exclude each other.
+ * 1. Listens on a socket with a unique name.
+ * 2. Renames the socket to `lock-*.sock`. A socket with such a name that refuses connections is therefore
+ *    permanently dead, and any contender may remove it.
+ * 3. Checks all other sockets. Of two contenders, the one that checks last sees the other, so at most one
+ *    gets the lock. If both see each other, the one with the lower name waits for the other to withdraw.
  *
- * Holds between processes of one machine, containers that share the directory included; not between machines on a network disk.
+ * On a file system without sockets (WSL's /mnt/c, SMB, exFAT), a flock on the file `lock` is used instead,
+ * which is also released when the process exits. A contender takes its own kind of lock before it checks for
+ * the other kind, so the two kinds exclude each other.
+ *
+ * The lock works between processes on one machine, including containers that share the directory. It does not
+ * work between machines that share a network disk.
  */
 
 import { spawn } from "node:child_process";
@@ -26,22 +32,31 @@ import { asError, systemCode } from "../../common/errors.js";
 import { isUnsupported, LOCAL_DISK_REMEDY } from "../../common/node-disk.js";
 import { ClusterError } from "../base/errors.js";
 
-/** A lock that is held. Dies with the process. */
+/** An acquired lock on a data directory. It is released automatically when the process exits. */
 export interface DirectoryLock {
   release(): Promise<void>;
 }
 
-/** The address of a unix socket has 108 bytes on Linux and 104 elsewhere, one of them the final NUL. */
+/**
+ * The maximum length of a Unix socket path. The limit is 108 bytes on Linux and 104 elsewhere, including the
+ * final NUL.
+ */
 const ADDRESS_BYTES_MAX = 103;
-/** A live contender answers at once; one that is stopped (SIGSTOP) keeps its lock. */
+/**
+ * How long to wait for a response on another process's lock socket. A running process responds immediately.
+ * After the timeout the lock counts as held, so a suspended process (SIGSTOP) keeps it.
+ */
 const ANSWER_TIMEOUT_MS = 1000;
 const ASK_AGAIN_MAX = 5;
 const VISIBLE = /^lock-[0-9a-f]{16}\.sock$/;
 const LOCK_FILE = "lock";
-/** The flag of macOS that takes a flock while opening; Node has no name for it. */
+/** The macOS `open` flag that takes an exclusive flock. Node has no constant for it. */
 const O_EXLOCK = 0x20;
 
-/** A contender sends its state to each caller, and again when the state changes. */
+/**
+ * The state of a process that is still trying to acquire the lock. A process sends `TRYING` or `HELD` on each
+ * connection to its lock socket, and again when its state changes.
+ */
 const TRYING = "t";
 const HELD = "h";
 
@@ -52,7 +67,10 @@ function lockedError(directory: string): ClusterError {
   );
 }
 
-/** Takes the lock of a directory that exists. Throws `directory_locked` when another process has it, `disk_failed`. */
+/**
+ * Locks an existing directory. Throws `directory_locked` if another process holds the lock, and `disk_failed`
+ * on any other error.
+ */
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const addresses = await SocketAddresses.open(resolve(directory));
   const contender = new Contender(addresses);
@@ -84,7 +102,10 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   }
 }
 
-/** Whether a process holds the lock, as far as its socket tells. Changes nothing, so a node can take the lock meanwhile. */
+/**
+ * Returns whether a process holds the directory's lock, judging only by the lock sockets. The check modifies
+ * nothing, so a node can acquire the lock concurrently.
+ */
 export async function isLocked(directory: string): Promise<boolean> {
   const names = (await readdir(directory).catch(() => [])).filter((name) => VISIBLE.test(name));
   if (names.length === 0) return false;
@@ -98,7 +119,11 @@ export async function isLocked(directory: string): Promise<boolean> {
   }
 }
 
-/** A socket on a file system without sockets was made from the other side of a shared folder. It refuses here even while its node runs. */
+/**
+ * Throws `directory_locked` if the directory contains a lock socket. Used on file systems without socket
+ * support, where the socket must have been created through another mount of a shared folder. Such a socket
+ * refuses connections even while its owner is running.
+ */
 async function refuseSockets(directory: string): Promise<void> {
   const name = (await readdir(directory)).find((each) => VISIBLE.test(each));
   if (name === undefined) return;
@@ -108,7 +133,10 @@ async function refuseSockets(directory: string): Promise<void> {
   );
 }
 
-/** Gives a descriptor that holds the flock until it is closed. The file is never removed: two processes could then lock two files. */
+/**
+ * Locks the directory's lock file, and returns a descriptor that holds the flock until it is closed. The file
+ * is never deleted, because two processes could then lock two different files.
+ */
 async function lockFile(directory: string): Promise<number> {
   const { O_CREAT, O_NONBLOCK, O_RDWR } = constants;
   const isMac = process.platform === "darwin";
@@ -134,7 +162,10 @@ async function lockFile(directory: string): Promise<number> {
   throw lockedError(directory);
 }
 
-/** False when another process has the lock. A flock belongs to the open file, so it stays with this process when flock(1) has ended. */
+/**
+ * Locks an open file by running flock(1). Returns false if another process holds the lock. A flock belongs to
+ * the open file, so this process keeps it after the child exits.
+ */
 async function flock(file: number): Promise<boolean> {
   const child = spawn("flock", ["-n", "3"], { stdio: ["ignore", "ignore", "pipe", file] });
   let complaint = "";
@@ -146,12 +177,19 @@ async function flock(file: number): Promise<boolean> {
   throw new Error(complaint.trim() || `flock ended with ${code ?? signal}`);
 }
 
-/** Drivers refuse a socket in many ways, exFAT over FUSE even with EIO. A real fault of these codes fails the lock file too. */
+/**
+ * Returns whether `error` may mean that the file system does not support Unix sockets. Drivers use many codes
+ * for this; exFAT over FUSE even uses EIO. A real fault with one of these codes makes the fallback lock file
+ * fail too.
+ */
 function lacksSockets(error: unknown): boolean {
   return isUnsupported(error) || ["EPERM", "EACCES", "EIO"].includes(systemCode(error));
 }
 
-/** Socket addresses in a directory whose path may be too long for one: then by way of a short name for it. */
+/**
+ * Builds the addresses of Unix sockets in a directory. If the directory's path is too long for a socket
+ * address, a short alias is used instead.
+ */
 class SocketAddresses {
   readonly directory: string;
   readonly #short: string;
@@ -186,7 +224,10 @@ class SocketAddresses {
   }
 }
 
-/** The state of another contender. */
+/**
+ * The result of probing another process's lock socket: the socket is stale ("dead"), the process holds or
+ * will hold the lock ("held"), or it closed the connection ("left").
+ */
 type Answer = "dead" | "held" | "left";
 
 class Contender {
@@ -200,7 +241,10 @@ class Contender {
     this.#addresses = addresses;
   }
 
-  /** Listens, and only then becomes visible. False where the file system has no sockets. */
+  /**
+   * Listens on a new lock socket, then renames it so that other processes can find it. Returns false if the
+   * file system does not support sockets.
+   */
   async listen(): Promise<boolean> {
     const { directory } = this.#addresses;
     const pending = this.#name.replace(".sock", ".pending");
@@ -215,7 +259,7 @@ class Contender {
       await once(server.listen(this.#addresses.of(pending)), "listening");
     } catch (error) {
       if (!lacksSockets(error)) throw error;
-      // Some drivers leave a regular file.
+      // Remove the regular file that some file system drivers leave behind when creating a socket fails.
       await unlink(join(directory, pending)).catch(() => undefined);
       return false;
     }
@@ -224,17 +268,18 @@ class Contender {
     return true;
   }
 
-  /** Takes the lock and returns true, unless another contender holds it or will. */
+  /** Acquires the lock and returns true, unless another process holds it or has priority. */
   async prevails(): Promise<boolean> {
     const { directory } = this.#addresses;
     for (const name of await readdir(directory)) {
       if (!VISIBLE.test(name) || name === this.#name) continue;
       let answer = await this.ask(name);
-      // A holder that is out of file descriptors drops its callers: only a socket that refuses is gone.
+      // Retry if the connection was closed, because a lock holder that is out of file descriptors drops
+      // connections. Only a refused connection proves that the owner is gone.
       for (let again = 0; answer === "left" && again < ASK_AGAIN_MAX; again += 1)
         answer = await this.ask(name);
       if (answer !== "dead") return false;
-      // A socket that refused is dead for good; another contender may have removed it already.
+      // Remove the stale socket. Ignore errors, because another process may have removed it already.
       await unlink(join(directory, name)).catch(() => undefined);
     }
     this.#state = HELD;
@@ -253,7 +298,10 @@ class Contender {
     await this.#addresses.close();
   }
 
-  /** Asks another contender for its state; waits if that contender is still trying and has the higher name. */
+  /**
+   * Asks the process behind the lock socket `name` for its state. If that process is still trying to acquire
+   * the lock and has the higher socket name, waits for its outcome.
+   */
   ask(name: string): Promise<Answer> {
     return new Promise((resolveAnswer) => {
       const socket = createConnection(this.#addresses.of(name));

@@ -1,10 +1,14 @@
 /**
- * How far the log was complete at some moment, in a small file beside the segments: without it, damage to the last frame could not be told
- * from a write that never finished, and acknowledged entries would be cut away in silence. It is written when nothing was appended
- * for a while, at the latest every second, and at a clean end, never on an append's way; later frames lack this protection
- * until then. Two slots, 4 KiB apart, written in turn, so that a torn write leaves the one before. Little-endian:
+ * The end mark is a small file next to the log segments that records the last frame known to be completely
+ * written. Without it, corruption of the last frame would look like an unfinished write, and acknowledged
+ * entries would be silently truncated.
  *
- *     u32 magic, u32 version, f64 sequence of the last complete frame, u32 CRC-32 of the 16 bytes before
+ * The mark is written when the log is idle, at least once a second under load, and at a clean shutdown. An
+ * append never waits for it, so newer frames are unprotected until the next write. The file has two slots, 4
+ * KiB apart, which are written alternately so that a torn write leaves the previous mark intact. Slot layout,
+ * little-endian:
+ *
+ *     u32 magic, u32 version, f64 sequence of the last complete frame, u32 CRC-32 of the first 16 bytes
  */
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
@@ -13,17 +17,17 @@ import { ClusterError } from "../base/errors.js";
 
 export const END_MARK_NAME = "end.mark";
 
-/** The version that is written, and the newest that is read. */
+/** The format version of the end mark file that this release writes, and the newest that it can read. */
 const END_MARK_VERSION = 1;
 
-/** "JNGE". */
+/** The magic number at the start of each slot of the end mark file. */
 const MAGIC_NUMBER = Buffer.from("JNGE", "latin1").readUInt32LE(0);
 const SLOT_BYTES = 20;
 const CHECKED_BYTES = 16;
 const SLOT_STEP = 4096;
 const FILE_BYTES = 2 * SLOT_STEP;
 
-/** A slot's bytes. */
+/** Encodes one slot of the end mark file, recording that the log is complete up to frame `sequence`. */
 export function encodeEndMark(sequence: number, version: number = END_MARK_VERSION): Buffer {
   const slot = Buffer.alloc(SLOT_BYTES);
   slot.writeUInt32LE(MAGIC_NUMBER, 0);
@@ -33,7 +37,10 @@ export function encodeEndMark(sequence: number, version: number = END_MARK_VERSI
   return slot;
 }
 
-/** The sequence that a slot holds; 0 for one that was never written, torn or damaged. Throws `log_version`. */
+/**
+ * Returns the frame sequence number in a slot of the end mark file, or 0 if the slot is unwritten, torn or
+ * corrupt. Throws `log_version` if the format is too new.
+ */
 export function decodeEndMark(slot: Buffer, path: string): number {
   if (slot.byteLength < SLOT_BYTES || slot.readUInt32LE(0) !== MAGIC_NUMBER) return 0;
   if (crc32(slot.subarray(0, CHECKED_BYTES)) !== slot.readUInt32LE(CHECKED_BYTES)) return 0;
@@ -55,7 +62,10 @@ async function readSlots(file: DiskFile, path: string): Promise<readonly [number
   return [slotAt(0), slotAt(SLOT_STEP)];
 }
 
-/** The last frame that is known to have been complete; 0 for none. Changes nothing. */
+/**
+ * Reads the end mark file without modifying it. Returns the sequence number of the last log frame known to
+ * have been completely written, or 0 if there is none.
+ */
 export async function provenSequence(disk: Disk, directory: string): Promise<number> {
   const path = join(directory, END_MARK_NAME);
   const file = await disk.open(path, "read");
@@ -69,7 +79,7 @@ export async function provenSequence(disk: Disk, directory: string): Promise<num
 export class EndMark {
   readonly #file: DiskFile;
   #sequence: number;
-  /** The slot of the next write: never the one with the newest valid mark. */
+  /** The slot of the file to write next. It is never the slot that holds the newest valid mark. */
   #slot: 0 | 1;
   #turn: Promise<void> = Promise.resolve();
 
@@ -79,7 +89,7 @@ export class EndMark {
     this.#slot = slots[0] === this.#sequence ? 1 : 0;
   }
 
-  /** Opens the log's mark, making it where there is none. `isThere`: the directory has the file. */
+  /** Opens the log's end mark file. Creates the file first if `isThere` is false. */
   static async open(disk: Disk, directory: string, isThere: boolean): Promise<EndMark> {
     const path = join(directory, END_MARK_NAME);
     if (!isThere) {
@@ -101,7 +111,10 @@ export class EndMark {
     }
   }
 
-  /** Writes down that the frame of this sequence and all before it are on the disk. Durable when it resolves. */
+  /**
+   * Records that all log frames up to and including `sequence` are on disk. Resolves once the record is
+   * durable.
+   */
   write(sequence: number): Promise<void> {
     const done = this.#turn.then(async () => {
       if (sequence <= this.#sequence) return;

@@ -1,12 +1,16 @@
 /**
- * Term and place of every entry since the log's base: three typed columns in chunks, 16 bytes an entry and no object. Contiguous
- * from `first` to `next - 1`; grows and is cut at the end, lets go at the front.
+ * An in-memory index of the term and file location of every uncompacted log entry. It uses chunks of three
+ * typed arrays, so an entry costs 16 bytes and no object. It covers the contiguous range from `first` to
+ * `next - 1`. Entries are added at the end, and can be removed from either end.
  */
 import { assertInvariant, invariantError } from "../../common/errors.js";
 import type { LogIndex, Term } from "../base/types.js";
 
 const CHUNK_ENTRIES = 4096;
-/** Places are multiples of 8, so 32 bits reach 32 GiB into a segment. */
+/**
+ * The unit of stored file offsets, in bytes. Frames are aligned to 8 bytes, so 32 bits can address 32 GiB of
+ * a segment.
+ */
 const PLACE_UNIT = 8;
 
 interface Chunk {
@@ -25,7 +29,7 @@ function newChunk(): Chunk {
 
 export class EntryIndex {
   #chunks: Chunk[] = [];
-  /** Index that slot 0 of the first chunk stands for; never above `#first`. */
+  /** The log index that corresponds to slot 0 of the first chunk. It is never greater than `#first`. */
   #origin: LogIndex;
   #first: LogIndex;
   #next: LogIndex;
@@ -36,17 +40,17 @@ export class EntryIndex {
     this.#next = first;
   }
 
-  /** The first index that is here; `next` when none is. */
+  /** The log index of the first indexed entry. It equals `next` if there are no entries. */
   get first(): LogIndex {
     return this.#first;
   }
 
-  /** One above the last index that is here. */
+  /** The log index that the next added entry will have. */
   get next(): LogIndex {
     return this.#next;
   }
 
-  /** Forgets everything; the next entry has index `first`. */
+  /** Removes all entries. The next entry added will have log index `first`. */
   reset(first: LogIndex): void {
     this.#chunks = [];
     this.#origin = first;
@@ -54,7 +58,10 @@ export class EntryIndex {
     this.#next = first;
   }
 
-  /** Adds entry `next`, which lies in the frame at `offset` (a multiple of 8) of segment number `segment`. */
+  /**
+   * Adds the next entry, which is stored in the frame at `offset` (a multiple of 8) in segment number
+   * `segment`.
+   */
   push(term: Term, segment: number, offset: number): void {
     const slot = this.#next - this.#origin;
     const at = Math.floor(slot / CHUNK_ENTRIES);
@@ -70,14 +77,14 @@ export class EntryIndex {
     this.#next += 1;
   }
 
-  /** Forgets entry `from` and all after it. */
+  /** Removes the entry at index `from` and all later entries. */
   cutFrom(from: LogIndex): void {
     assertInvariant(from >= this.#first && from <= this.#next, "the index is cut outside of what it holds");
     this.#next = from;
     this.#chunks.length = Math.ceil((from - this.#origin) / CHUNK_ENTRIES);
   }
 
-  /** Forgets entry `through` and all before it. */
+  /** Removes all entries up to and including index `through`. */
   dropThrough(through: LogIndex): void {
     assertInvariant(through < this.#next, "the index is dropped past what it holds");
     if (through < this.#first) return;
@@ -95,7 +102,7 @@ export class EntryIndex {
     return this.#read(index, (chunk, nth) => chunk.segments[nth]);
   }
 
-  /** Offset of the entry's frame in its segment. */
+  /** Returns the byte offset, within its segment file, of the frame that contains entry `index`. */
   offset(index: LogIndex): number {
     return this.#read(index, (chunk, nth) => chunk.places[nth]) * PLACE_UNIT;
   }

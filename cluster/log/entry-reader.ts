@@ -1,6 +1,7 @@
 /**
- * Old entries, read back from the segments: at once for this node's replay, asynchronously for a lagging member. Whole frames are read and both
- * checksums compared, so that damage that came after the start is found and not sent to a follower.
+ * Reads old log entries from the segment files: synchronously for this node's replay, and asynchronously for
+ * a lagging member. Whole frames are read and both checksums verified, so that corruption that occurred after
+ * startup is detected instead of being sent to a follower.
  */
 import { assertInvariant, DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";
@@ -13,7 +14,10 @@ import type { SegmentFile } from "./segment-file.js";
 const WINDOW_BYTES_MIN = 64 * 1024;
 const WINDOW_BYTES_MAX = 1024 * 1024;
 
-/** A budget of payload bytes: the first entry always fits. */
+/**
+ * Limits the total payload bytes of the entries in one read. The first entry is always allowed, whatever its
+ * size.
+ */
 export class ByteBudget {
   #left: number;
   #empty = true;
@@ -22,7 +26,7 @@ export class ByteBudget {
     this.#left = bytesMax;
   }
 
-  /** Takes `bytes` out of the budget; false when they do not fit. */
+  /** Deducts `bytes` from the budget. Returns false, and deducts nothing, if they do not fit. */
   take(bytes: number): boolean {
     if (!this.#empty && bytes > this.#left) return false;
     this.#empty = false;
@@ -32,8 +36,8 @@ export class ByteBudget {
 }
 
 /**
- * Adds entries `lo` to `hi` (excluded) to `out`, as many as the budget allows; true when all of them were. Entry data are views
- * of buffers made here. Throws `log_corrupt`.
+ * Reads the entries in [`lo`, `hi`) from disk into `out`, as far as `budget` allows. Returns whether all of
+ * them fit. The entries' data are views of newly allocated buffers. Throws `log_corrupt`.
  */
 export function readEntries(
   index: EntryIndex,
@@ -69,7 +73,10 @@ export function openSegment(segments: readonly SegmentFile[], number: number): S
   return segment;
 }
 
-/** The entries from `lo` on, of all frames in `segment` that begin within `bytes` of the first. Rejects with `log_corrupt`. */
+/**
+ * Asynchronously reads the entries from index `lo` onwards. Reads every frame of `segment` that starts within
+ * `bytes` of the frame containing `lo`. Rejects with `log_corrupt`.
+ */
 export async function loadEntries(
   index: EntryIndex,
   segment: SegmentFile,
@@ -78,7 +85,7 @@ export async function loadEntries(
 ): Promise<Entry[]> {
   const start = index.offset(lo);
   let { end } = segment;
-  // Noted beforehand, because the index may change during the read.
+  // Collect the frame locations first, because the entry index may change during the read.
   const frames: { readonly offset: number; readonly lo: LogIndex; hi: LogIndex }[] = [];
   for (let at = lo; at < index.next && index.segment(at) === segment.number; at += 1) {
     const offset = index.offset(at);
@@ -116,7 +123,10 @@ function recordAt(reader: FrameReader, segment: SegmentFile, offset: number): Re
   );
 }
 
-/** One above the last entry from `from` on that lies in the same frame: later ones may have been replaced. */
+/**
+ * Returns the exclusive end of the range of entries that starts at `from` and is stored in the same frame.
+ * The frame may contain further entries that have since been replaced.
+ */
 function endOfFrame(index: EntryIndex, record: RecordView, from: LogIndex, hi: LogIndex): LogIndex {
   const limit = Math.min(hi, record.firstIndex + record.count);
   const segment = index.segment(from);

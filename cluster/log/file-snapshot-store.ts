@@ -1,6 +1,7 @@
 /**
- * Snapshots on disk: a directory each, written aside as `tmp-*`, every file synced, listed in a manifest, renamed to `snapshot-*`
- * and the parent synced. Numbers count up; the highest is the newest, and the others go once it is durable.
+ * Stores snapshots on disk, one per directory. A snapshot is written to a `tmp-*` directory, where its files
+ * are synced and listed in a manifest. The directory is then renamed to `snapshot-*`, and the parent is
+ * synced. The highest number is the newest snapshot, and older ones are deleted once it is durable.
  */
 import { basename, join } from "node:path";
 import { crc32 } from "node:zlib";
@@ -34,7 +35,7 @@ import type {
 } from "./snapshot-store.js";
 
 export interface FileSnapshotStoreOptions {
-  /** The snapshots' own directory; created when it is not there. */
+  /** The directory reserved for snapshots. It is created if it does not exist. */
   readonly dir: string;
   readonly group: GroupId;
   readonly disk?: Disk;
@@ -52,7 +53,7 @@ export class FileSnapshotStore implements SnapshotStore {
   readonly #group: GroupId;
   readonly #disk: Disk;
   #serial = 0;
-  /** Serial of the newest finished one. */
+  /** The serial number of the newest completed snapshot. */
   #finished = 0;
   #latest: FileSnapshot | null = null;
   #onDamaged: (() => void) | null = null;
@@ -85,7 +86,8 @@ export class FileSnapshotStore implements SnapshotStore {
           this.#onDamaged();
           return null;
         });
-      // A directory renamed just before a crash may be there and not yet durable: until it is, the one before it is needed.
+      // Sync before deleting older snapshots. A snapshot renamed just before a crash may be visible but not
+      // yet durable.
       await this.#disk.syncDirectory(this.#dir);
       for (const name of names) {
         if (TEMPORARY.test(name)) await this.#remove(name);
@@ -96,7 +98,7 @@ export class FileSnapshotStore implements SnapshotStore {
     }
   }
 
-  /** The newest snapshot of a store that is not open. Changes nothing, and throws as `open` does. */
+  /** Returns the newest snapshot without opening or modifying the store. Throws the same errors as `open`. */
   async peek(): Promise<SnapshotSource | null> {
     const names = (await unlessMissing(this.#disk.list(this.#dir))) ?? [];
     const newest = names
@@ -168,7 +170,7 @@ export class FileSnapshotStore implements SnapshotStore {
       await this.#remove(aside).catch(() => undefined);
       throw error;
     }
-    // A snapshot that cannot be removed now is removed at the next start.
+    // Remove older snapshots. Ignore errors, because the next startup tries again.
     await this.#disk
       .list(this.#dir)
       .then((names) => this.#removeOlder(names))
@@ -176,7 +178,7 @@ export class FileSnapshotStore implements SnapshotStore {
     return this.#latest;
   }
 
-  /** Manifest, sync, rename, sync: from here on the snapshot is the newest. */
+  /** Writes the manifest and durably renames the temporary directory, which makes it the newest snapshot. */
   async #finish(aside: string, manifest: SnapshotManifest): Promise<FileSnapshot> {
     const name = directoryName(this.#serial);
     const file = await this.#disk.open(join(this.#dir, aside, MANIFEST_NAME), "create");
@@ -246,7 +248,8 @@ class FileSnapshot implements SnapshotSource {
   async linkTo(name: string, path: string): Promise<boolean> {
     const known = this.files.find((file) => file.name === name);
     assertInvariant(known !== undefined, `the snapshot has no file ${name}`);
-    // A linked file may have grown beyond the part that belongs to the snapshot.
+    // Do not link a file that has grown beyond its size in the snapshot, which a hard link to a live file can
+    // do.
     if ((await this.#with(known, (file) => file.size())) !== known.bytes) return false;
     try {
       return await tryLink(this.#disk, join(this.directory, name), path);
@@ -256,7 +259,7 @@ class FileSnapshot implements SnapshotSource {
   }
 
   async verify(pace?: Pace): Promise<void> {
-    // The manifest is in memory, but the next start reads it again.
+    // Verify the manifest on disk although it is cached in memory, because the next startup reads it again.
     await readManifest(this.#disk, this.directory, this.#group).catch((error: unknown) => {
       throw toDiskError(error, `reading ${this.directory}`);
     });
@@ -293,7 +296,7 @@ class FileSnapshot implements SnapshotSource {
 
 const CHUNK_BYTES = 1024 * 1024;
 
-/** Gives a file a second name; false where the disk cannot. */
+/** Creates a hard link. Returns false if the file system cannot create it. */
 async function tryLink(disk: Disk, from: string, to: string): Promise<boolean> {
   try {
     await disk.link(from, to);
@@ -316,7 +319,7 @@ const CANNOT_LINK = new Set([
   "ENOSYS",
 ]);
 
-/** A finished snapshot whose checksums can be continued. */
+/** The previous snapshot, whose checksums are reused for the files that a new snapshot shares with it. */
 interface PreviousSnapshot {
   readonly directory: string;
   readonly files: readonly SnapshotFile[];
@@ -329,7 +332,10 @@ interface Growing {
   unsyncedBytes: number;
 }
 
-/** Checksum of bytes `from` to `to` of a file, continued from `crc`. Calls `onChunk` with each piece, good until it resolves. */
+/**
+ * Returns the CRC-32 of a byte range of a file, with `range.crc` as the initial value. Passes each chunk read
+ * to `onChunk`; the chunk is valid until that call resolves.
+ */
 async function checksumOf(
   file: DiskFile,
   range: { readonly from: number; readonly to: number; readonly crc: number },
@@ -350,9 +356,9 @@ async function checksumOf(
 }
 
 /**
- * The files of one snapshot while it is taken, in a directory aside. Checksums are computed as the bytes pass, MiB by MiB;
- * those of linked files go on from the previous snapshot's where it had the same file, so that only the added bytes are
- * read.
+ * Writes the files of one snapshot to a temporary directory, computing their checksums 1 MiB at a time. If
+ * the previous snapshot contains the same hard-linked file, its checksum is extended, so only the appended
+ * bytes are read.
  */
 class SnapshotWriter implements SnapshotSink {
   readonly #disk: Disk;
@@ -360,7 +366,7 @@ class SnapshotWriter implements SnapshotSink {
   readonly #previous: PreviousSnapshot | null;
   readonly #growing = new Map<string, Growing>();
   readonly #linked = new Map<string, SnapshotFile>();
-  /** Serialises the calls. */
+  /** The last queued file operation. Each new operation waits for it, so that they run one at a time. */
   #turn: Promise<void> = Promise.resolve();
 
   constructor(disk: Disk, directory: string, previous: PreviousSnapshot | null) {
@@ -469,7 +475,10 @@ class SnapshotWriter implements SnapshotSink {
     }
   }
 
-  /** The previous snapshot's record of the same file. Those bytes never change, so their checksum still holds. */
+  /**
+   * Returns the previous snapshot's size and checksum for the same file, if it has that file. Linked files
+   * are append-only, so the checksum is still valid for that prefix.
+   */
   async #knownPart(name: string, path: string, bytes: number): Promise<SnapshotFile | undefined> {
     const known = this.#previous?.files.find((file) => file.name === name);
     if (this.#previous === null || known === undefined || known.bytes > bytes) return undefined;

@@ -1,24 +1,25 @@
 /**
- * Reads frames out of a segment file through a window, checking both checksums of each. Used by recovery, which walks whole
- * segments and reuses one window, and by reads of old entries, which keep views of the windows they read.
+ * Reads frames from a log segment file through a read buffer (the window), and verifies both checksums of
+ * each frame. Recovery scans whole segments and reuses one buffer. Reads of old entries retain views of the
+ * buffers, and so do not reuse them.
  */
 import { type DiskFile, readFully, readFullySync } from "../../common/disk.js";
 import { bodyChecks, FRAME_HEADER_BYTES, FRAME_MAGIC, readFrameHeader } from "./frame.js";
 import { ALIGNMENT } from "./record.js";
 
-/** A frame that was read and checked. `body` is a view of the window. */
+/** A log frame whose checksums have been verified. `body` is a view of the read buffer. */
 export interface ReadFrame {
   readonly sequence: number;
-  /** Header and body. */
+  /** The size of the frame, including its header. */
   readonly bytes: number;
   readonly body: Buffer;
 }
 
 export interface FrameReaderOptions {
-  /** Nothing at or beyond this position of the file is looked at. */
+  /** The file offset at which reading stops (exclusive). */
   readonly end: number;
   readonly windowBytes: number;
-  /** True: views are valid until the next call. False: views stay valid. */
+  /** Whether to reuse the read buffer. If true, a returned view is valid only until the next read. */
   readonly reuse: boolean;
 }
 
@@ -35,14 +36,17 @@ export class FrameReader {
     this.#options = options;
   }
 
-  /** Fills the window from `position` to the end without blocking, so that the frames there need no other read. */
+  /**
+   * Asynchronously buffers the file from `position` to the reader's end, so that reading those frames needs
+   * no blocking I/O.
+   */
   async load(position: number): Promise<void> {
     const target = Buffer.allocUnsafeSlow(this.#options.end - position);
     this.#window = target.subarray(0, await readFully(this.#file, target, position));
     this.#from = position;
   }
 
-  /** The frame at `position`, `null` when there is no whole and undamaged one. */
+  /** Returns the frame at file offset `position`, or `null` if there is no complete, valid frame there. */
   frame(position: number): ReadFrame | null {
     const header = readFrameHeader(this.#view(position, FRAME_HEADER_BYTES), 0, this.#seed);
     if (header === null) return null;
@@ -53,7 +57,10 @@ export class FrameReader {
     return { sequence: header.sequence, bytes, body };
   }
 
-  /** The frame length, header included, in a valid header of this sequence at `position`; 0 when there is none. */
+  /**
+   * Returns the frame size, including the header, that the frame header at `position` declares. Returns 0
+   * unless the header is valid and has the given sequence number.
+   */
   claimedBytes(position: number, sequence: number): number {
     const header = readFrameHeader(this.#view(position, FRAME_HEADER_BYTES), 0, this.#seed);
     if (header === null || header.sequence !== sequence) return 0;
@@ -61,9 +68,9 @@ export class FrameReader {
   }
 
   /**
-   * Position of the first undamaged frame header at or after `position` whose sequence is above `sequence`: a frame that was
-   * begun after frame `sequence` was finished. -1 when there is none. (Frames from an earlier use of the file have lower
-   * sequences.)
+   * Returns the offset of the first valid frame header at or after `position` with a sequence number above
+   * `sequence`, or -1 if there is none. Such a header proves that frame `sequence` was completely written.
+   * Stale frames in a recycled file have lower sequence numbers.
    */
   findLaterFrame(position: number, sequence: number): number {
     for (let at = position; at + FRAME_HEADER_BYTES <= this.#options.end; ) {
@@ -71,13 +78,16 @@ export class FrameReader {
       const found = findHeader(window, this.#seed, sequence);
       if (found >= 0) return at + found;
       if (window.byteLength <= FRAME_HEADER_BYTES) break;
-      // The last bytes again: a header may begin in them.
+      // Overlap the next read with the end of this one, because a header may span the boundary.
       at += Math.max(ALIGNMENT, window.byteLength - (window.byteLength % ALIGNMENT) - FRAME_HEADER_BYTES);
     }
     return -1;
   }
 
-  /** One above the last byte at or after `position` that is not zero; `position` when all are zero. */
+  /**
+   * Returns the offset just after the last non-zero byte at or after `position`, or `position` if all of
+   * those bytes are zero.
+   */
   endOfContent(position: number): number {
     let end = position;
     for (let at = position; at < this.#options.end; ) {
@@ -90,7 +100,10 @@ export class FrameReader {
     return end;
   }
 
-  /** `length` bytes from `position`, fewer at the end. `some`: accept fewer if the window already holds more than a header. */
+  /**
+   * Returns a view of `length` bytes at `position`, or fewer at the end of the file. If `some` is true and
+   * more than a frame header is already buffered, returns the buffered bytes without reading more.
+   */
   #view(position: number, length: number, some = false): Buffer {
     const wanted = Math.min(length, this.#options.end - position);
     const offset = position - this.#from;
@@ -116,7 +129,10 @@ export class FrameReader {
   }
 }
 
-/** Offset in `window`, a multiple of 8, of the first undamaged header with a higher sequence; -1 when there is none. */
+/**
+ * Returns the offset in `window` of the first valid, 8-byte-aligned frame header with a sequence number above
+ * `sequence`, or -1 if there is none.
+ */
 function findHeader(window: Buffer, seed: number, sequence: number): number {
   let at = window.indexOf(FRAME_MAGIC);
   while (at >= 0) {
@@ -131,7 +147,7 @@ function findHeader(window: Buffer, seed: number, sequence: number): number {
 
 const ZEROS = Buffer.alloc(64 * 1024);
 
-/** Offset of the last byte that is not zero, -1 when all are. */
+/** Returns the offset of the last non-zero byte, or -1 if all bytes are zero. */
 function lastNonZero(bytes: Buffer): number {
   for (let end = bytes.byteLength; end > 0; end -= ZEROS.byteLength) {
     const start = Math.max(0, end - ZEROS.byteLength);

@@ -1,10 +1,12 @@
 /**
- * A frame: one append, checksummed (pure). 24 bytes of header, then the body (record.ts), both multiples of 8, little-endian:
+ * Encodes and decodes log frames, without I/O. A frame stores one append as a 24-byte header and a body (see
+ * record.ts) that is padded to a multiple of 8 bytes. Header layout, little-endian:
  *
- *     u32 magic, u32 body length, f64 sequence, u32 CRC-32 of the body, u32 CRC-32 of the 20 bytes before
+ *     u32 magic, u32 body length, f64 sequence, u32 CRC-32 of the body, u32 CRC-32 of the first 20 bytes
  *
- * Both checksums start from the segment's seed (its random salt and its number), and the sequence counts every frame of the log, so
- * that a stale frame in a recycled segment never passes for a current one.
+ * Both checksums start from the segment's seed, which is derived from its random salt and its number. The
+ * sequence number counts all frames of the log. A stale frame in a recycled segment is therefore never
+ * mistaken for a current one.
  */
 import { crc32 } from "node:zlib";
 import { type MeasuredRecord, writeRecordHead } from "./record.js";
@@ -12,14 +14,20 @@ import { type MeasuredRecord, writeRecordHead } from "./record.js";
 export const FRAME_HEADER_BYTES = 24;
 const CHECKED_BYTES = 20;
 
-/** "JNGF": found by searching when a frame before it is broken. */
+/**
+ * The magic bytes at the start of every log frame. Recovery searches for them to find frames after a corrupt
+ * one.
+ */
 export const FRAME_MAGIC = Buffer.from("JNGF", "latin1");
 const MAGIC_NUMBER = FRAME_MAGIC.readUInt32LE(0);
 
-/** Entries at least this large are handed to the disk as they are; smaller ones are cheaper to copy into one buffer. */
+/**
+ * The entry size from which data is written to disk without being copied. Smaller entries are cheaper to copy
+ * into one buffer.
+ */
 const BY_REFERENCE_BYTES = 64 * 1024;
 const SCRATCH_BYTES = 64 * 1024;
-/** A scratch buffer larger than this is not kept. */
+/** The size of the largest scratch buffer that the encoder keeps for reuse. */
 const SCRATCH_KEPT_BYTES = 4 * 1024 * 1024;
 
 export interface FrameHeader {
@@ -28,7 +36,10 @@ export interface FrameHeader {
   readonly bodyCrc: number;
 }
 
-/** The frame header at `offset` of `bytes`; `null` when there is none, or not one of the segment that `seed` stands for. */
+/**
+ * Parses the frame header at `offset` in `bytes`. Returns `null` if there is no header whose checksum matches
+ * under the segment's `seed`.
+ */
 export function readFrameHeader(bytes: Buffer, offset: number, seed: number): FrameHeader | null {
   if (offset + FRAME_HEADER_BYTES > bytes.byteLength) return null;
   if (bytes.readUInt32LE(offset) !== MAGIC_NUMBER) return null;
@@ -46,13 +57,16 @@ export function bodyChecks(body: Buffer, header: FrameHeader, seed: number): boo
   return crc32(body, seed) === header.bodyCrc;
 }
 
-/** Turns records into frames. Holds the scratch buffer: one frame at a time, written before the next is encoded. */
+/**
+ * Encodes log records as frames. It reuses a scratch buffer, so each frame must be written before the next is
+ * encoded.
+ */
 export class FrameEncoder {
   #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES);
 
   /**
-   * The frame as buffers to be written one after the other: usually one. Large entries' data are in it by reference;
-   * everything is valid until the next call.
+   * Encodes a record as a frame, and returns the buffers to write in order (usually one). The data of large
+   * entries is referenced, not copied. The buffers are valid until the next call.
    */
   encode(measured: MeasuredRecord, sequence: number, seed: number): readonly Uint8Array[] {
     const scratch = this.#scratchFor(measured);
@@ -98,7 +112,10 @@ export class FrameEncoder {
   }
 }
 
-/** Checksum over the parts without the header that the first of them opens with. */
+/**
+ * Returns the CRC-32 of a frame's body: all of `parts`, except the frame header at the start of the first
+ * part.
+ */
 function bodyCrc(parts: readonly Uint8Array[], seed: number): number {
   let crc = seed;
   for (let i = 0; i < parts.length; i += 1) {

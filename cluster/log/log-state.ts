@@ -1,6 +1,7 @@
 /**
- * The log's state in memory: hard state, base, and term and place of each entry. Recovery and append drive it with the same
- * calls; it does no I/O. The tests' memory log shares the checks.
+ * The in-memory state of the Raft log: the hard state, the base (the last compacted index), and each entry's
+ * term and file location. It does no I/O. Recovery and appends update it through the same methods, and the
+ * in-memory log of the tests shares the validation functions.
  */
 import { assertInvariant, invariantError } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";
@@ -14,7 +15,7 @@ import {
 import { EntryIndex } from "./entry-index.js";
 import type { LogAppend } from "./log-store.js";
 
-/** The part of a log that its checks are about. */
+/** The properties of a Raft log that are needed to validate an append or a compaction. */
 export interface LogBounds {
   readonly hardState: HardState;
   readonly snapshot: SnapshotMeta | null;
@@ -25,7 +26,10 @@ function baseOf(snapshot: SnapshotMeta | null): LogIndex {
   return snapshot?.index ?? 0;
 }
 
-/** Refuses holes, entries below the base, a commit beyond the end. Throws `invariant`. */
+/**
+ * Throws `invariant` if appending `batch` would leave a gap in the log, overwrite a compacted entry, or put
+ * the commit index beyond the last entry.
+ */
 export function checkAppend(log: LogBounds, batch: LogAppend): void {
   const { entries, hardState, snapshot } = batch;
   const base = baseOf(snapshot ?? log.snapshot);
@@ -45,7 +49,10 @@ export function checkAppend(log: LogBounds, batch: LogAppend): void {
   if (commit > last) throw invariantError(`entry ${commit} is committed and the log ends at ${last}`);
 }
 
-/** True when there is something to compact; throws `invariant` for a marker that no snapshot of this log can have. */
+/**
+ * Returns whether compacting the log up to `marker` would remove any entries. Throws `invariant` if the
+ * marker is beyond the end of the log or has the wrong term.
+ */
 export function checkCompact(log: LogBounds, marker: SnapshotMeta, term: (index: LogIndex) => Term): boolean {
   if (marker.index <= baseOf(log.snapshot)) return false;
   assertInvariant(
@@ -56,7 +63,10 @@ export function checkCompact(log: LogBounds, marker: SnapshotMeta, term: (index:
   return true;
 }
 
-/** Throws `log_compacted` below `firstIndex - 1`, `log_unavailable` above `lastIndex`. */
+/**
+ * Checks that the log has the term of entry `index`. Throws `log_compacted` below `firstIndex - 1`, and
+ * `log_unavailable` above `lastIndex`.
+ */
 export function checkTerm(index: LogIndex, firstIndex: LogIndex, lastIndex: LogIndex): void {
   if (index < firstIndex - 1) {
     throw new ClusterError("log_compacted", `entry ${index} was compacted: the log begins at ${firstIndex}`);
@@ -66,7 +76,7 @@ export function checkTerm(index: LogIndex, firstIndex: LogIndex, lastIndex: LogI
   }
 }
 
-/** Throws `log_compacted` or `log_unavailable` when not all entries from `lo` to `hi` (excluded) are there. */
+/** Throws `log_compacted` or `log_unavailable` unless the log contains all entries in [`lo`, `hi`). */
 export function checkRange(lo: LogIndex, hi: LogIndex, firstIndex: LogIndex, lastIndex: LogIndex): void {
   if (lo > hi) throw invariantError(`entries from ${lo} to ${hi} were asked for`);
   if (lo < firstIndex) {
@@ -83,7 +93,10 @@ export function checkRange(lo: LogIndex, hi: LogIndex, firstIndex: LogIndex, las
 export class LogState implements LogBounds {
   hardState: HardState;
   snapshot: SnapshotMeta | null;
-  /** Entries above the base; while recovery reads the oldest segments it may begin higher. */
+  /**
+   * The terms and file locations of the uncompacted entries. While recovery reads the oldest segments, it may
+   * start later than `firstIndex`.
+   */
   readonly index: EntryIndex;
 
   constructor(
@@ -108,25 +121,28 @@ export class LogState implements LogBounds {
     return this.index.next - 1;
   }
 
-  /** Throws `log_compacted`, `log_unavailable`. */
+  /**
+   * Returns the term of entry `index`. Throws `log_compacted` or `log_unavailable` if the index is out of
+   * range.
+   */
   term(index: LogIndex): Term {
     checkTerm(index, this.firstIndex, this.lastIndex);
     return index === this.base ? (this.snapshot?.term ?? 0) : this.index.term(index);
   }
 
-  /** A snapshot was installed: nothing before it counts any more. */
+  /** Discards all entries, and restarts the log after an installed snapshot. */
   install(snapshot: SnapshotMeta): void {
     this.snapshot = snapshot;
     this.index.reset(snapshot.index + 1);
   }
 
-  /** The base moves up to `marker`; entries above it stay. */
+  /** Discards the entries up to and including `marker.index`, and keeps the later ones. */
   compact(marker: SnapshotMeta): void {
     this.snapshot = marker;
     this.index.dropThrough(marker.index);
   }
 
-  /** Entry `first` and all after it are about to be replaced. */
+  /** Discards the entry at index `first` and all later entries, so that they can be replaced. */
   cutFrom(first: LogIndex): void {
     if (first < this.index.first) this.index.reset(first);
     else this.index.cutFrom(first);

@@ -1,100 +1,135 @@
 /**
- * Port: the durable Raft log. One writer (the Ready loop), one append at a time; most reads are synchronous because the engine
- * asks for terms and entries in the middle of a step. Implementations: segment-log.ts (disk), and a memory twin in
- * test/support. One contract suite runs on both.
+ * The interface of the durable Raft log. It has one writer, the Ready loop, which makes one append at a time.
+ * Most reads are synchronous, because the Raft engine requests terms and entries while it processes a
+ * message. segment-log.ts implements it on disk and test/support in memory, and the same contract tests run
+ * on both.
  */
 import type { Pace } from "../../common/disk.js";
 import type { Entry, HardState, LogIndex, SnapshotMeta, Term } from "../base/types.js";
 
-/** The durable part of one Ready, written atomically as one checksummed frame. */
+/** The part of a Raft Ready that must be persisted. It is written atomically, as one checksummed frame. */
 export interface LogAppend {
-  /** New entries, contiguous. The first may be at or below `lastIndex()`: it and all after it are then replaced. */
+  /**
+   * The contiguous entries to append. If the first index is at or below `lastIndex()`, the existing entries
+   * from that index onwards are replaced.
+   */
   readonly entries: readonly Entry[];
-  /** Present when it changed. */
+  /** The new Raft hard state, if it changed. */
   readonly hardState?: HardState;
-  /** Present when a snapshot was installed: the log then restarts behind it, all earlier entries gone. */
+  /**
+   * The metadata of a newly installed snapshot, if any. The log discards its existing entries and restarts
+   * after the snapshot.
+   */
   readonly snapshot?: SnapshotMeta;
 }
 
 /** The log's state when it was opened. */
 export interface RecoveredLog {
   readonly hardState: HardState;
-  /** The newest snapshot marker: the log's base. `null` in a directory that was never bootstrapped. */
+  /**
+   * The snapshot metadata of the point up to which the log is compacted, or `null` if the log was never
+   * bootstrapped.
+   */
   readonly snapshot: SnapshotMeta | null;
   readonly firstIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** Bytes of an unfinished last write that were cut away (never acknowledged), 0 when there were none. */
+  /**
+   * The number of bytes truncated because the last write was incomplete, or 0. That write was never
+   * acknowledged.
+   */
   readonly tornBytes: number;
 }
 
-/** A running node has applied the entries of a damaged file, so it can do without them once a snapshot covers them. */
+/**
+ * Detects and removes corrupt log files on a running node. The node has already applied a file's entries, so
+ * the file can be deleted once a snapshot covers them.
+ */
 export interface LogRepairs {
-  /** From now on, `load` and `scrub` note the files that they find damaged, and call `listener`. */
+  /**
+   * Enables corruption tracking: from now on, `load` and `scrub` record each corrupt file that they find and
+   * call `listener`.
+   */
   onDamage(listener: () => void): void;
-  /** The paths of those files. */
+  /** Returns the paths of the log files found to be corrupt. */
   damaged(): readonly string[];
-  /** Reads every file once. */
+  /** Reads every log file once to check for corruption, throttled by `pace`. */
   scrub(pace: Pace): Promise<void>;
-  /** Stops appending to damaged files, and drops those that are compacted. False while one is left. */
+  /**
+   * Stops appending to corrupt log files, and deletes those whose entries are compacted. Returns false while
+   * any corrupt file remains.
+   */
   dropDamaged(): Promise<boolean>;
 }
 
 export interface LogStore {
-  /** A log without files has none. */
+  /** The operations that detect and remove corrupt log files. An in-memory log does not have them. */
   readonly repairs?: LogRepairs;
 
   /**
-   * Scans and checks the whole log; cuts a torn tail. Called once, before anything else.
-   * Throws `log_corrupt` on a bad record in the middle (never truncating it), `log_version` on a newer format.
+   * Scans and verifies the whole log, and truncates an incomplete last write. Must be called once, before any
+   * other method. Throws `log_corrupt` for a bad record in the middle of the log, which is never truncated,
+   * and `log_version` if the format is too new.
    */
   open(): Promise<RecoveredLog>;
 
-  /** Index of the first entry that can be read; `lastIndex() + 1` when there is none. */
+  /** Returns the index of the first readable entry, or `lastIndex() + 1` if the log has no entries. */
   firstIndex(): LogIndex;
 
-  /** Index of the last entry, or of the snapshot marker when no entry follows it. */
+  /** Returns the index of the last entry, or the last compacted index if the log has no entries. */
   lastIndex(): LogIndex;
 
-  /** Term of entry `index`, for `firstIndex() - 1` to `lastIndex()`. Throws `log_compacted` below, `log_unavailable` above. */
+  /**
+   * Returns the term of entry `index`, which must be between `firstIndex() - 1` and `lastIndex()`. Throws
+   * `log_compacted` below that range, and `log_unavailable` above it.
+   */
   term(index: LogIndex): Term;
 
   /**
-   * Entries `lo` (included) to `hi` (excluded), at least one, then as many as fit in `bytesMax` payload bytes.
-   * Throws `log_compacted` when `lo < firstIndex()`, `log_unavailable` when `hi > lastIndex() + 1`.
+   * Returns as many of the entries in [`lo`, `hi`) as fit in `bytesMax` payload bytes, but at least one.
+   * Throws `log_compacted` if `lo < firstIndex()`, and `log_unavailable` if `hi > lastIndex() + 1`.
    */
   entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly Entry[];
 
-  /** Whether `entries` reads from `index` on without the disk. */
+  /**
+   * Returns whether the entries from `index` onwards are in memory, so that reading them needs no disk
+   * access.
+   */
   isCached(index: LogIndex): boolean;
 
   /**
-   * Reads without blocking: entry `lo` and roughly `bytes` bytes after it, as they were at the call. Rejects with
-   * `log_compacted`, `log_unavailable`, `log_corrupt`, `disk_failed`.
+   * Asynchronously reads entry `lo` and roughly `bytes` bytes of following entries, as they were at the time
+   * of the call. Rejects with `log_compacted`, `log_unavailable`, `log_corrupt` or `disk_failed`.
    */
   load(lo: LogIndex, bytes: number): Promise<readonly Entry[]>;
 
   /**
-   * Makes `batch` durable: resolves after fsync. Rejects with `disk_full` or `disk_failed`; the node must then stop: every
-   * later append and compaction is refused, reads still give the acknowledged entries. Rejects with `invariant`, writing
-   * nothing, for a hole, an entry at or below the base, or a commit beyond the end.
+   * Appends `batch` to the log, and resolves after fsync.
+   *
+   * If it rejects with `disk_full` or `disk_failed`, the node must stop: all later appends and compactions
+   * fail, although reads still return the acknowledged entries. It rejects with `invariant`, and writes
+   * nothing, if the batch would leave a gap, overwrite a compacted entry, or commit beyond the last entry.
    */
   append(batch: LogAppend): Promise<void>;
 
   /**
-   * Lets go of entries up to and including `marker.index`, which a durable snapshot covers; keeps that entry's term.
-   * The marker becomes the log's base. Never past `lastIndex()`.
+   * Discards the entries up to and including `marker.index`, but remembers that entry's term. A durable
+   * snapshot must cover the entries, and `marker.index` must not exceed `lastIndex()`.
    */
   compact(marker: SnapshotMeta): Promise<void>;
 
-  /** Payload and framing bytes of the entries above the base, or only of those from `from` on. 0 when there are none. */
+  /**
+   * Returns the size, including framing, of all uncompacted entries, or only of those from index `from`
+   * onwards. Returns 0 if there are none.
+   */
   bytes(from?: LogIndex): number;
 
   /**
-   * Gives up the present files and the spares that once held entries, so that their bytes can leave the disk. The function that it
-   * returns drops those that are compacted, and says whether all are gone. A log without files lacks this.
+   * Stops using the current log files and any spare files that once held entries, so that their contents can
+   * be erased from disk. The returned function deletes the files that have been compacted, and reports
+   * whether all are gone. An in-memory log does not have this method.
    */
   retireFiles?(): Promise<() => Promise<boolean>>;
 
-  /** Finishes the current write and closes. Nothing may be called after. */
+  /** Waits for the current write and closes the log. No method may be called afterwards. */
   close(): Promise<void>;
 }

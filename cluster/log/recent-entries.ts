@@ -1,17 +1,23 @@
 /**
- * The newest entries, kept in memory so that a read near the head of the log never touches the disk. A contiguous run that
- * ends at the log's last entry (or is empty), bounded by bytes and by number.
+ * An in-memory cache of the newest log entries, so that reads near the end of the log need no disk access. It
+ * is either empty or holds a contiguous range that ends at the last entry, limited by size and by count.
  */
 import type { Entry, LogIndex } from "../base/types.js";
 
-/** Approximate memory of an entry besides its payload, so that many small entries are bounded too. */
+/**
+ * The approximate memory that a cached entry uses besides its payload. It makes small entries count towards
+ * the size limit.
+ */
 const ENTRY_OVERHEAD_BYTES = 128;
-/** More small entries would outlive the young generation, and their buffers with them. A member that lags further is served from disk. */
+/**
+ * The maximum number of cached entries. With more, small entries and their buffers would outlive the garbage
+ * collector's young generation. A member that lags further is served from disk.
+ */
 const ENTRIES_MAX = 256;
 
 export class RecentEntries {
   readonly #bytesMax: number;
-  /** Slots before `#head` were evicted. */
+  /** The cached entries in log order. The slots before `#head` have been evicted and are `undefined`. */
   #entries: (Entry | undefined)[] = [];
   #head = 0;
   #bytes = 0;
@@ -20,12 +26,12 @@ export class RecentEntries {
     this.#bytesMax = bytesMax;
   }
 
-  /** Index of the oldest entry that is kept; Infinity when none is. */
+  /** The log index of the oldest cached entry, or `Infinity` if the cache is empty. */
   get first(): LogIndex {
     return this.#entries[this.#head]?.index ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Adds the entry after the newest. */
+  /** Adds the next log entry to the cache, and evicts the oldest entries if a limit is exceeded. */
   push(entry: Entry): void {
     this.#entries.push(entry);
     this.#bytes += entry.data.byteLength + ENTRY_OVERHEAD_BYTES;
@@ -33,7 +39,7 @@ export class RecentEntries {
     if (this.#entries.length - this.#head > ENTRIES_MAX) this.#letGoOfOldest();
   }
 
-  /** Forgets entry `from` and all after it. */
+  /** Removes the entry at index `from` and all later entries from the cache. */
   cutFrom(from: LogIndex): void {
     const { first } = this;
     while (this.#entries.length > this.#head && first + (this.#entries.length - this.#head) > from) {
@@ -42,12 +48,12 @@ export class RecentEntries {
     }
   }
 
-  /** Forgets entry `through` and all before it. */
+  /** Removes all entries up to and including index `through` from the cache. */
   dropThrough(through: LogIndex): void {
     while (this.first <= through) this.#letGoOfOldest();
   }
 
-  /** The entry, which must be kept. */
+  /** Returns the entry at log index `index`, which must be in the cache. */
   at(index: LogIndex): Entry | undefined {
     return this.#entries[this.#head + (index - this.first)];
   }
