@@ -37,14 +37,14 @@ export const REQUEST_ERRORS = {
     reasons: ["TopicNameInvalid"],
     text: "the topic name is not valid: 1 to 1024 bytes of UTF-8 without control characters, '+' or '#', at most 128 levels, not beginning with '$'",
     manual:
-      "In a path, URL-encode it. [A bridge's state](mqtt.md#bridges) may begin with `$`; `$dead/` and `$alarms/` can only be read.",
+      "In a URL path, percent-encode the topic name. [A bridge's state topic](mqtt.md#bridges) may begin with `$`; `$dead/` and `$alarms/` can only be read.",
   },
   invalid_filter: {
     status: 400,
     reasons: ["TopicFilterInvalid"],
     text: "the topic filter is not valid: '#' only as the last level, '+' only as a whole level",
     manual:
-      "It may also be [too long or too deep](reference/limits.md), or a `$share/` filter that lacks its name or its filter.",
+      "The filter may also be [too long or too deep](reference/limits.md), or a `$share/` filter that lacks its name or its filter.",
   },
   invalid_request: {
     status: 400,
@@ -63,21 +63,21 @@ export const REQUEST_ERRORS = {
   login_required: {
     status: 401,
     reasons: ["NotAuthorized"],
-    text: "this node asks for a login: give a user name and password, or a token",
+    text: "this node requires authentication: give a user name and password, or a token",
     manual: "See [access](access.md). MQTT 3.1.1 gets CONNACK 5.",
   },
   login_failed: {
     status: 401,
     reasons: ["BadUserNameOrPassword", "NotAuthorized"],
     text: "the user name, password or token is not accepted; check it, or ask an administrator",
-    manual: "The same goes for a certificate. MQTT 3.1.1 gets CONNACK 4.",
+    manual: "A rejected client certificate also causes this error. MQTT 3.1.1 gets CONNACK 4.",
   },
   not_authorized: {
     status: 403,
     reasons: ["NotAuthorized"],
     text: "no grant allows this; `jangada access why` explains, `jangada grant` allows it",
     manual:
-      "A filter in `--deny-subscribe` gets this too. An MQTT client is disconnected with it if its client id belongs to another user's session, or if it loses its login or a right that it uses.",
+      "Subscribing to a filter in `--deny-subscribe` also causes this error. An MQTT client is disconnected with it if its client id belongs to another user's session, if its credentials are revoked, or if it loses a permission that it uses.",
   },
   user_exists: { status: 409, text: "a user of that name exists; change it, or choose another name" },
   user_not_found: { status: 404, text: "there is no such user; `jangada user ls` lists them" },
@@ -105,15 +105,15 @@ export const REQUEST_ERRORS = {
   rate_limited: {
     status: 429,
     reasons: ["MessageRateTooHigh", "ConnectionRateExceeded", "QuotaExceeded"],
-    text: "the user publishes or tries to log in faster than allowed; wait, or raise the rate with `jangada user limit`",
+    text: "the user publishes or tries to authenticate faster than allowed; wait, or raise the rate with `jangada user limit`",
     manual:
-      "Over MQTT, a publish of QoS 0 gets DISCONNECT 0x96, and a login after too many failed ones gets 0x9F.",
+      "Over MQTT, a publish of QoS 0 gets DISCONNECT 0x96, and a CONNECT after too many failed authentication attempts gets 0x9F.",
   },
   misdirected_request: {
     status: 421,
-    text: "this node does not answer to the name in Host: name it in --http-hosts, or ask for an address or localhost",
+    text: "this node does not accept the name in the Host header: name it in --http-hosts, or use an IP address or localhost",
     manual:
-      "This guards a node on loopback against DNS rebinding; see [proxies](reference/configuration.md#behind-a-reverse-proxy).",
+      "This check protects a node on loopback against DNS rebinding; see [proxies](reference/configuration.md#behind-a-reverse-proxy).",
   },
   topic_not_found: {
     status: 404,
@@ -141,7 +141,7 @@ export const REQUEST_ERRORS = {
   consumer_exists: {
     status: 409,
     text: "a consumer of that name exists; change it, or choose another name",
-    manual: "`PUT /consumers/NAME?replace=false` gives this.",
+    manual: "`PUT /consumers/NAME?replace=false` returns this error.",
   },
   consumer_changed: {
     status: 409,
@@ -191,7 +191,7 @@ export const REQUEST_ERRORS = {
   precondition_failed: {
     status: 412,
     reasons: ["ImplementationSpecificError"],
-    text: "the retained message is not as the condition asks, so nothing was changed; read it again, and decide anew",
+    text: "the retained message does not meet the condition, so nothing was changed; read it again before you retry",
     manual: "See [conditions](transactions.md).",
   },
   lease_lost: {
@@ -205,7 +205,7 @@ export const REQUEST_ERRORS = {
   // This error uses status 424. Browsers retry a 408, and on a 504 proxies retry or mark the node as down.
   no_reply: {
     status: 424,
-    text: "no reply came in time, and the request is not delivered any more, though it may have been; check that a responder is subscribed and answers to the Response Topic, name its own topic in ?reply=, or allow a longer ?timeout=",
+    text: "no reply came in time, and the request is not delivered any more, though it may have been; check that a responder is subscribed and replies to the Response Topic, name its own topic in ?reply=, or allow a longer ?timeout=",
   },
   client_not_connected: {
     status: 409,
@@ -231,7 +231,7 @@ export const REQUEST_ERRORS = {
     reasons: ["PacketTooLarge", "QuotaExceeded"],
     text: "the payload is larger than --max-payload-bytes allows",
     manual:
-      "Send less, or raise the setting. A batch above 8 MiB gets this too, as does a JSON body that is too large for its route or the node's spare heap.",
+      "Send a smaller payload, or raise the setting. A batch above 8 MiB also causes this error, as does a JSON body that is too large for its route or the node's free heap.",
   },
   batch_too_large: {
     status: 413,
@@ -243,7 +243,7 @@ export const REQUEST_ERRORS = {
     status: 507,
     reasons: ["QuotaExceeded"],
     text: "the node has reached its limit of topics; delete topics or raise --max-topics",
-    manual: "A user also gets this at its [fair share](storage.md#fair-shares).",
+    manual: "This error also occurs when a user reaches the [per-user quota](storage.md#fair-shares).",
   },
   too_many_connections: {
     status: 503,
@@ -266,7 +266,8 @@ export const REQUEST_ERRORS = {
     reasons: ["QuotaExceeded"],
     resend: "recoverable",
     text: "the quota of delayed messages is reached; wait until some are due, or cancel some with DELETE /delayed",
-    manual: "A user also gets this at its share of [the limit](reference/limits.md).",
+    manual:
+      "This error also occurs when a user reaches the per-user quota of [the limit](reference/limits.md).",
   },
   retention_full: {
     status: 507,
@@ -282,18 +283,18 @@ export const REQUEST_ERRORS = {
   },
   unsupported_media_type: {
     status: 415,
-    text: "this route does not take that content type",
-    manual: "The same goes for `Content-Encoding`. Use one that `detail` names.",
+    text: "this route does not accept that content type",
+    manual: "An unsupported `Content-Encoding` also causes this error. Use a value that `detail` lists.",
   },
   not_acceptable: {
     status: 406,
-    text: "this route cannot answer in the type that Accept asks for",
-    manual: "Leave `Accept` out.",
+    text: "this route cannot respond with the type that Accept asks for",
+    manual: "Omit the `Accept` header.",
   },
   member_unknown: {
     status: 404,
     text: "there is no member of that id; GET /cluster lists them",
-    manual: "In a node's log, it means that a peer does not know this node yet.",
+    manual: "In a node's log, this code means that a peer does not know this node yet.",
   },
   member_exists: {
     status: 409,
@@ -314,7 +315,7 @@ export const REQUEST_ERRORS = {
     status: 409,
     text: "the damaged messages were not given up; see jangada damage ls",
     manual:
-      "[Giving up](damage.md#giving-messages-up) is refused if `--yes` is missing, a member that may have a copy has not answered, or the damage has changed.",
+      "[Giving up](damage.md#giving-messages-up) is refused if `--yes` is missing, a member that may have a copy has not responded, or the damage has changed.",
   },
   transfer_failed: {
     status: 504,
@@ -345,7 +346,7 @@ export const REQUEST_ERRORS = {
     redirects: true,
     text: "the node cannot serve yet; retry after the Retry-After seconds",
     manual:
-      "It may lack a leader, an answer from its [login service](logins.md#when-the-service-fails), or the repair of [damaged messages](damage.md) that were asked for.",
+      "The node may be waiting for a leader, a response from its [login service](logins.md#when-the-service-fails), or the repair of [damaged messages](damage.md) that the client requested.",
   },
   overloaded: {
     status: 503,
@@ -353,15 +354,15 @@ export const REQUEST_ERRORS = {
     resend: "transient",
     text: "too many requests are waiting to be committed; retry after the Retry-After seconds",
     manual:
-      "Other causes are too many unread large answers, costly requests, or open requests on one connection. Publish in batches, and read the answers.",
+      "Other causes are too many unread large responses, expensive requests, or open requests on one connection. Publish in batches, and read the responses.",
   },
   disk_full: {
     status: 507,
     reasons: ["QuotaExceeded"],
     resend: "recoverable",
-    text: "the disk is full; writes are refused until there is room",
+    text: "the disk is full; writes are refused until there is free space",
     manual:
-      "This node's disk or those of a majority are [nearly full](storage.md#free-space), or the user has its [fair share](storage.md#fair-shares). Free disk space, delete topics or shorten their retention. If this member is paused, do that through another one. If it has stopped, start it again.",
+      "This node's disk or those of a majority are [nearly full](storage.md#free-space), or the user has reached the [per-user quota](storage.md#fair-shares). Free disk space, delete topics or shorten their retention. If this member is paused, do that through another one. If it has stopped, start it again.",
   },
   memory_full: {
     status: 507,
@@ -369,7 +370,7 @@ export const REQUEST_ERRORS = {
     resend: "recoverable",
     text: "the memory is full: new topics, retained and delayed messages, sessions and subscriptions are refused; delete some, or give the node more memory",
     manual:
-      "`detail` names what takes [the memory](storage.md#memory). A user also gets this at its [fair share](storage.md#fair-shares).",
+      "`detail` says what is using [the memory](storage.md#memory). This error also occurs when a user reaches the [per-user quota](storage.md#fair-shares).",
   },
   shutting_down: {
     status: 503,
@@ -383,7 +384,7 @@ export const REQUEST_ERRORS = {
     reasons: ["UnspecifiedError"],
     resend: "recoverable",
     text: "the node failed to do this; its log says why",
-    manual: "Report it with the log line, which has a `stack`.",
+    manual: "Report this as a bug, and include the log line with its `stack` field.",
   },
 } as const satisfies Record<string, ErrorRow>;
 
@@ -417,7 +418,7 @@ export const MQTT_ERRORS = {
   keep_alive_timeout: {
     reasons: ["KeepAliveTimeout"],
     manual:
-      "The client sent nothing for one and a half times its keep-alive (clause 3.1.2.10). Check the network, or raise the keep-alive. An MQTT 3.1.1 client is not told of `--max-keep-alive`, so set its keep-alive no higher than that.",
+      "The client sent nothing for one and a half times its keep-alive (clause 3.1.2.10). Check the network, or raise the keep-alive. An MQTT 3.1.1 client cannot be notified of `--max-keep-alive`, so set its keep-alive no higher than that.",
   },
   taken_over: {
     reasons: ["SessionTakenOver"],
@@ -451,7 +452,7 @@ export const MQTT_ERRORS = {
   login_expired: {
     reasons: ["MaximumConnectTime", "NotAuthorized"],
     manual:
-      "The token, the client certificate or the answer of the login service has expired. Connect with a new one.",
+      "The token, the client certificate or the access granted by the login service has expired. Reconnect with new credentials.",
   },
   kicked: {
     reasons: ["AdministrativeAction"],
@@ -474,7 +475,7 @@ export const TRANSPORT_ERRORS = {
   },
   tls_timeout: {
     text: "a TLS handshake was not finished in time: the client is silent, or its network is too slow",
-    manual: "It has 5 s; time spent waiting for the node does not count.",
+    manual: "The handshake timeout is 5 s; time spent waiting for the node does not count.",
   },
   tls_abandoned: {
     text: "a client left during the TLS handshake: check that it trusts the CA and connects to a name in the certificate, or raise its connect timeout",
@@ -556,4 +557,4 @@ export const PAUSED =
  * the state machine use it.
  */
 export const LOGIN_ENDED =
-  "the login has ended or the user is blocked: log in again, or ask an administrator";
+  "the credentials are no longer valid or the user is blocked: authenticate again, or ask an administrator";

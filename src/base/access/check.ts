@@ -65,7 +65,7 @@ function problemOfUser({ name, groups = [] }: Pick<User, "name"> & Partial<User>
   for (const group of groups) {
     if (!isGroupName(group)) return `${quoted(group)} is not a group's name: ${NAME_RULE}, beginning with @`;
     if (isImpliedGroup(group))
-      return `${group} cannot be joined: it is built in, and a client belongs to it depending on its login`;
+      return `${group} cannot be joined: it is built in, and a client belongs to it depending on whether it is authenticated`;
   }
   return null;
 }

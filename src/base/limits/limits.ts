@@ -770,7 +770,7 @@ export const limits = Object.freeze({
   shutdownMs: 10_000,
 });
 
-assertInvariant(limits.topicsMax <= limits.topicsInStateMax, "what a node takes, the state must take");
+assertInvariant(limits.topicsMax <= limits.topicsInStateMax, "topicsMax must not exceed topicsInStateMax");
 assertInvariant(limits.payloadBytesMax <= limits.batchBytesMax, "one payload must fit into a batch");
 assertInvariant(limits.batchBytesMax < limits.logSegmentBytes / 2, "a batch must fit into a log segment");
 assertInvariant(
@@ -779,7 +779,7 @@ assertInvariant(
 );
 assertInvariant(
   limits.historyBytesMax < limits.httpAnswerBytesMax / 2,
-  "a page must fit into the answers that stand",
+  "a history page must fit into the limit on unread responses",
 );
 assertInvariant(
   limits.batchBytesMax < limits.submitBytesMax,

@@ -129,7 +129,7 @@ function addLoopDelays(registry: Registry, take: () => Delays): void {
   };
   const gauges = DELAY_FIGURES.map((figure, at) => {
     const name = delayName(figure);
-    const help = `The event loop's delay while it was busy, since the last scrape: ${figure}`;
+    const help = `Event loop delay while the loop was busy, since the last scrape: ${figure}`;
     // A scrape collects the gauges in order, and the first one sets them all.
     return { figure, gauge: new Gauge({ name, help, registers: [registry], ...(at === 0 && { collect }) }) };
   });
@@ -182,13 +182,13 @@ export function createMetrics(): Metrics {
   const sums = (name: string, help: string): ((protocol: ProtocolName) => Total) =>
     sumsOf(readers.totals, name, help);
   const perProtocol = {
-    messagesIn: sums("messages_received", "Messages taken from publishers"),
-    bytesIn: sums("message_received_bytes", "Payload bytes taken from publishers"),
-    messagesOut: sums("messages_delivered", "Messages handed to subscribers' sockets"),
-    bytesOut: sums("message_delivered_bytes", "Bytes handed to subscribers' sockets"),
+    messagesIn: sums("messages_received", "Messages received from publishers"),
+    bytesIn: sums("message_received_bytes", "Payload bytes received from publishers"),
+    messagesOut: sums("messages_delivered", "Messages written to subscribers' sockets"),
+    bytesOut: sums("message_delivered_bytes", "Bytes written to subscribers' sockets"),
     connections: sums("connections_opened", "Connections opened"),
-    refused: counter("refused", "Requests, packets and connections refused, by code", ["edge", "code"]),
-    dropped: counter("messages_dropped", "Messages a subscriber did not get, by reason", ["edge", "reason"]),
+    refused: counter("refused", "Requests, packets and connections rejected, by code", ["edge", "code"]),
+    dropped: counter("messages_dropped", "Messages dropped before delivery, by reason", ["edge", "reason"]),
   };
   const droppedTotals = { mqtt: 0, http: 0 };
   return {
@@ -205,20 +205,20 @@ export function createMetrics(): Metrics {
       },
       droppedTotal: () => droppedTotals[protocol],
     }),
-    publishSeconds: timing("publish", "From submit to applied, per command"),
-    deliverySeconds: timing("delivery", "From commit to hand-over to live subscribers, per flush"),
-    logAppendSeconds: timing("log_append", "One durable append to the Raft log"),
+    publishSeconds: timing("publish", "Time from submitting a command until it is applied"),
+    deliverySeconds: timing("delivery", "Time from commit until delivery to live subscribers, per batch"),
+    logAppendSeconds: timing("log_append", "Duration of a durable append to the Raft log"),
     logAppends: counter("log_appends", "Durable appends to the Raft log"),
-    snapshots: counter("snapshots", "Snapshots taken"),
-    snapshotsInstalled: counter("snapshots_installed", "Snapshots from peers that were installed"),
-    leaderChanges: counter("raft_leader_changes", "Changes of leader, or to none, as this node saw them"),
+    snapshots: counter("snapshots", "Raft snapshots taken"),
+    snapshotsInstalled: counter("snapshots_installed", "Raft snapshots received from peers and installed"),
+    leaderChanges: counter("raft_leader_changes", "Leader changes seen by this node, including leader loss"),
     sessionMessagesLost: counter(
       "session_messages_lost",
-      "Messages that retention dropped here while a session or a share still needed them, at most",
+      "Upper bound on the messages that retention removed on this node while a session or shared subscription still needed them",
     ),
     wallClockJumps: counter(
       "wall_clock_jumps",
-      "How often this node's wall clock was set, by more than a second",
+      "Number of times that this node's wall clock jumped by more than a second",
     ),
     ...readers,
     loopDelays: (take) => addLoopDelays(registry, take),

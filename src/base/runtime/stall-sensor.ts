@@ -82,8 +82,18 @@ export class StallSensor {
     this.#reports = reports;
     const by = (figure: "count" | "seconds") => (): [string, number][] =>
       Array.from(this.#totals, ([cause, total]) => [cause, total[figure]]);
-    reports?.metrics.totals("stalls", "Stalls of 100 ms or more, by cause", "cause", by("count"));
-    reports?.metrics.totals("stall_seconds", "The time spent in stalls, by cause", "cause", by("seconds"));
+    reports?.metrics.totals(
+      "stalls",
+      "Event loop or disk stalls of 100 ms or more, by cause",
+      "cause",
+      by("count"),
+    );
+    reports?.metrics.totals(
+      "stall_seconds",
+      "Time spent in event loop or disk stalls, by cause",
+      "cause",
+      by("seconds"),
+    );
     reports?.metrics.loopDelays(() => this.#takeDelays());
   }
 

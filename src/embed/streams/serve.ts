@@ -27,7 +27,7 @@ export interface StreamRequest {
  */
 const WARNING_PAUSE_MS = 10_000;
 const NO_TOPICS =
-  "the function of a stream must return a topic, a list of them or { topics }, unless it throws or gives an answer of its own";
+  "the function of a stream must return a topic, a list of them or { topics }, unless it throws or sends its own response";
 
 /** When each warning was last logged, keyed by Jangada client and then by message. */
 const warnedAtMs = new WeakMap<Jangada, Map<string, number>>();
@@ -121,6 +121,6 @@ function optionsOf(choice: unknown): StreamOptions {
 function refusalOf(failure: unknown): JangadaError {
   if (!isJangadaError(failure)) throw failure;
   if (failure.status !== 401) return failure;
-  const message = "the broker has refused the app's login: check its token, or its user and password";
+  const message = "the broker has refused the app's credentials: check its token, or its user and password";
   return new JangadaError(failure.code, message, { status: 502, cause: failure });
 }
