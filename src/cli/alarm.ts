@@ -1,4 +1,7 @@
-/** `jangada alarm`: the rules that tell when a topic falls silent or has a wrong value. */
+/**
+ * `jangada alarm`: manages the rules that raise an alarm when a topic is silent or its value meets a
+ * condition.
+ */
 
 import type { Alarm, AlarmRule, Alarms, AlarmTopic } from "../../clients/js/src/alarms.js";
 import { formatSpan, quoted } from "../../common/format.js";
@@ -87,7 +90,10 @@ jangada sub '$alarms/#', or pass them on with a webhook: jangada consumer add --
   target: async (given) => clientOf(await logIn(given)).alarms,
 });
 
-/** As the arguments of `alarm set` after the name, so that a replaced rule can be put back. */
+/**
+ * Formats a rule as the arguments that follow `jangada alarm set NAME`, so that the user can restore a
+ * replaced rule.
+ */
 function ruleWords({ filter, silent, when, for: lasting, until, where }: AlarmRule): string {
   const flags = [
     ["silent", silent],
@@ -159,7 +165,8 @@ async function list(alarms: Alarms, [name]: readonly string[], given: AlarmOptio
 }
 
 async function remove(alarms: Alarms, [name = ""]: readonly string[], given: AlarmOptions): Promise<void> {
-  // Read first, so that the output can put a rule back. The removal tells of any failure.
+  // Fetch the rule before deleting it, so that the output shows how to restore it. Ignore errors here,
+  // because the deletion reports them.
   const rule = await alarms.get(name, { limit: 0 }).catch(() => null);
   await alarms.delete(name);
   await report(given, rule ?? { name }, [`removed ${name} ${rule === null ? "" : ruleWords(rule)}`]);

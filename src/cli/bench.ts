@@ -1,4 +1,4 @@
-/** `jangada bench`: measures committed publishes from this machine, and deletes its topic at the end. */
+/** `jangada bench`: measures the throughput and latency of committed publishes to a temporary topic. */
 
 import { Agent, request as send } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -35,9 +35,12 @@ const options = {
 
 const DEFAULTS = { clients: 50, time: 5_000, size: 100 } as const;
 const TAG_LENGTH = 8;
-/** Short, so that a stopped node does not hold up the exit. */
+/**
+ * Options for the requests that follow the measurement. The timeout is short, so that an unresponsive node
+ * does not delay the exit.
+ */
 const CLOSING = { answerMsMax: 5_000 } as const;
-/** Limits count by the second. */
+/** How long a rate-limited publisher waits before retrying. Rate limits are counted per second. */
 const LIMITED_WAIT_MS = 1_000;
 const BAR_WIDTH = 40;
 const UNCHECKED = "not checked";
@@ -78,7 +81,7 @@ ${optionsHelp(options)}`,
 };
 
 interface Run {
-  /** Ends the run early. */
+  /** Aborting this signal ends the benchmark early. */
   readonly signal: AbortSignal;
   readonly clients: number;
   readonly time: number;
@@ -86,14 +89,17 @@ interface Run {
 }
 
 interface Measured {
-  /** Milliseconds that each answer took. */
+  /** The latency of each acknowledged publish, in milliseconds. */
   readonly times: readonly number[];
-  /** Answers in each third of the planned time. */
+  /** The number of acknowledged publishes in each third of the planned duration. */
   readonly thirds: readonly number[];
   readonly elapsedMs: number;
 }
 
-/** Throws `ClientFailure` for the first message that is refused for good, or not answered. */
+/**
+ * Runs concurrent publishers and records their latencies. Throws `ClientFailure` as soon as a publish is
+ * rejected permanently or gets no response.
+ */
 async function measure(url: URL, { clients, time, size, signal }: Run): Promise<Measured> {
   const pool = { keepAlive: true, maxSockets: clients, noDelay: true, ...clientTls().options };
   const agent = url.protocol === "https:" ? new (await import("node:https")).Agent(pool) : new Agent(pool);
@@ -138,7 +144,10 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
   return { times, thirds, elapsedMs: performance.now() - begunMs };
 }
 
-/** Calls `node:http` directly, so that the timers and checks of other requests are not part of the measurement. */
+/**
+ * Publishes one message. Uses `node:http` directly, so that the timers and checks of the CLI's usual HTTP
+ * client are not measured.
+ */
 function publish({ url, headers: login }: Proof, payload: Buffer, agent: Agent): Promise<void> {
   return new Promise((resolve, reject) => {
     const headers = { ...login, "content-length": payload.length };
@@ -155,7 +164,10 @@ function publish({ url, headers: login }: Proof, payload: Buffer, agent: Agent):
   });
 }
 
-/** Compares the topic's count with the answers. A user may have the right to write and not to read. */
+/**
+ * Checks for lost messages by comparing the topic's message count with `acknowledged`. Returns `UNCHECKED` if
+ * the topic cannot be read, as for a user with only write permission.
+ */
 async function prove(base: URL, path: string, acknowledged: number): Promise<string> {
   try {
     const { nextOffset } = await call<Wire.Topic>(base, `GET ${path}`, { nextOffset: "number" }, CLOSING);
@@ -188,7 +200,7 @@ function report(
   ].join("\n");
 }
 
-/** A line for each doubling of the time. */
+/** Formats sorted latencies as a text histogram, with one line per power-of-two bucket. */
 function histogram(sorted: readonly number[]): string {
   const counts = new Map<number, number>();
   for (const ms of sorted) {

@@ -1,4 +1,6 @@
-/** `jangada cluster`: shows and changes the group's members and leader, over HTTP at any node. */
+/**
+ * `jangada cluster`: shows and changes the cluster's members and leader, through the HTTP API of any node.
+ */
 
 import type * as Wire from "../../clients/js/src/wire.js";
 import { parseCatchUp } from "../../cluster/catch-ups.js";
@@ -44,7 +46,7 @@ export const cluster: CliCommand = verbCommand({
   target: logIn,
 });
 
-/** The node id among the arguments. Throws `ConfigError`. */
+/** Returns the first argument as a node id. Throws `ConfigError` if it is invalid. */
 function idOf(args: readonly string[]): string {
   return checkValue(nodeNumber(), args[0], "ID");
 }
@@ -57,7 +59,10 @@ async function status(base: URL, _args: readonly string[], given: ClusterOptions
   await report(given, group, `${leaderLine(group)}\n${memberTable(group, knowsAll)}${edgeTable(group)}`);
 }
 
-/** One line: the answering node, the leader, the term and the indexes. */
+/**
+ * Formats a status line with the responding node, the leader, the Raft term, and the commit and applied
+ * indexes.
+ */
 export function leaderLine({ nodeId, leaderId, term, commitIndex, appliedIndex }: Wire.Cluster): string {
   const leader = leaderId === "" ? "no leader" : `leader ${textOf(leaderId)}`;
   const places = `term ${textOf(term)}, commit ${textOf(commitIndex)}, applied here ${textOf(appliedIndex)}`;
@@ -66,7 +71,10 @@ export function leaderLine({ nodeId, leaderId, term, commitIndex, appliedIndex }
 
 const COLUMNS = ["id", "role", "peer", "alive", "match", "lag"];
 
-/** A line for each member. `knowsAll`: the answer has every member's progress. */
+/**
+ * Formats the members as a table. `knowsAll` says whether the response includes every member's replication
+ * progress.
+ */
 export function memberTable(
   { members = [], commitIndex = 0 }: Partial<Wire.Cluster>,
   knowsAll: boolean,
@@ -74,7 +82,8 @@ export function memberTable(
   const hasWorkers = members.some(({ workers }) => workers > 0);
   const rows = members.map(({ id, role, peer, alive, matchIndex, catchUp, workers }) => {
     const lag = String(Math.max(0, commitIndex - matchIndex));
-    // A new leader reports index 0 for a member that is down, which must not look like an empty disk.
+    // Show the index as unknown if it is 0 and the member is down. A new leader reports 0 for such a member,
+    // which would look like an empty disk.
     const isKnown = knowsAll && (alive || matchIndex !== 0);
     const places = isKnown ? [textOf(matchIndex), lag] : ["-", "-"];
     if (hasWorkers) places.push(alive ? textOf(workers) : "-");
@@ -87,7 +96,10 @@ export function memberTable(
 
 const EDGE_COLUMNS = ["edge", "member", "clients", "lag", "version", "mqtt", "http", "since"];
 
-/** An empty line and a line for each edge; "" without edges, which an older node does not list. */
+/**
+ * Formats the edges as a table, preceded by an empty line. Returns "" if there are no edges or the node is
+ * too old to list them.
+ */
 export function edgeTable({ edges = [] }: Partial<Wire.Cluster>): string {
   if (edges.length === 0) return "";
   const rows = edges.map(({ name, member, clients, lag, version, mqtt, http, since }) => {
@@ -104,7 +116,7 @@ function tableOf(columns: readonly string[], rows: readonly (readonly string[])[
   return lines.map((line) => `${line.trimEnd()}\n`).join("");
 }
 
-/** A value of an answer as one word of a line. */
+/** Formats a response field for a table cell. A missing or empty value becomes "-". */
 function textOf(value: string | number | null): string {
   return oneLine(String(value ?? "")) || "-";
 }

@@ -1,4 +1,6 @@
-/** `jangada damage`: the damaged files of one running node. */
+/**
+ * `jangada damage`: lists a running node's corrupt files, and discards the messages that cannot be recovered.
+ */
 
 import type * as Wire from "../../clients/js/src/wire.js";
 import { toggle } from "../config/kinds.js";

@@ -1,6 +1,7 @@
 /**
- * The document of GET and PUT /access as a YAML file. The node checks its content. js-yaml builds values directly; the
- * parser of the settings keeps a syntax tree, which takes over fifty times the size of a file.
+ * Converts between a YAML file and the access document of `GET /access` and `PUT /access`. The node validates
+ * the content. This module uses js-yaml, which builds values directly, because the parser used for settings
+ * keeps a syntax tree that needs over fifty times the file's size in memory.
  */
 
 import yaml from "js-yaml";
@@ -16,7 +17,10 @@ import { oneLine } from "../base/output.js";
 const HEADER =
   "# Users and rights of a Jangada cluster. `jangada access apply FILE` also removes what is not listed here.\n";
 
-/** js-yaml leaves `a:,b` without quotes between braces, where it reads as two fields. It quotes whatever a type claims. */
+/**
+ * The schema for writing YAML. js-yaml would write a string such as `a:,b` unquoted inside braces, where it
+ * parses as two fields. Declaring an implicit type that matches such strings makes js-yaml quote them.
+ */
 const WRITTEN = yaml.DEFAULT_SCHEMA.extend({
   implicit: [new yaml.Type("!quoted", { kind: "scalar", resolve: (text) => /:[,[\]{}]/.test(text) })],
 });
@@ -25,7 +29,10 @@ function isDefault(value: unknown): boolean {
   return value === false || value === 0 || (Array.isArray(value) && value.length === 0);
 }
 
-/** One line for each user, grant and limit, so that a diff shows whole rules. */
+/**
+ * Formats the access document as YAML. Each user, grant and limit is on one line, so that a diff shows whole
+ * rules.
+ */
 export function accessFile(parts: Readonly<Record<string, readonly object[]>>): string {
   const texts = Object.entries(parts).map(([part, rows]) => {
     const short = rows.map((row) =>
@@ -42,9 +49,11 @@ export function accessFile(parts: Readonly<Record<string, readonly object[]>>): 
 
 export interface ParsedFile {
   readonly body: object;
-  /** For a value that is valid but probably not what was meant. */
+  /** Warnings about values that are valid but probably unintended. */
   readonly warnings: readonly string[];
-  /** The node's complaint, with the file, and the line of the entry that it names. */
+  /**
+   * Prefixes a validation error from the node with the file name and the line of the entry that it refers to.
+   */
   located(complaint: string): string;
 }
 
@@ -56,13 +65,19 @@ const CURLY_QUOTED = /^[“„‘].*[”“’]$/;
 const DEPTH_MAX = 32;
 
 const tagged = (name: string): yaml.Type => new yaml.Type(`tag:yaml.org,2002:${name}`, { kind: "scalar" });
-/** Every value is read as text, because the device 007 is not the number 7. */
+/**
+ * The schema for reading YAML. Every scalar is read as a string, so that a name such as 007 does not become
+ * the number 7.
+ */
 const SCHEMA = yaml.FAILSAFE_SCHEMA.extend({
   implicit: [new yaml.Type("tag:yaml.org,2002:merge", { kind: "scalar", resolve: (text) => text === "<<" })],
   explicit: ["int", "float", "bool", "null"].map(tagged),
 });
 
-/** JSON has quotes around every text, so its `null` is no name. */
+/**
+ * The schema for reading JSON. JSON quotes every string, so an unquoted `null` is a null value and not a
+ * name.
+ */
 const JSON_SCHEMA = SCHEMA.extend({
   implicit: [
     new yaml.Type("!null", { kind: "scalar", resolve: (text) => text === "null", construct: () => NONE }),
@@ -70,10 +85,16 @@ const JSON_SCHEMA = SCHEMA.extend({
 });
 const NONE = Symbol("null");
 
-/** Throws `ClientFailure` about the file, or about the line at which a list or an entry begins. */
+/**
+ * Throws a `ClientFailure` for a problem in the file. `at` is the line number to report, or the parsed list
+ * or entry whose first line to report.
+ */
 type Refuse = (problem: string, at?: object | number) => never;
 
-/** The value that a text stands for under its key. One that fits nothing stays text, for the node to refuse. */
+/**
+ * Converts a YAML string to the type that the field `key` expects. A string that cannot be converted is
+ * returned unchanged, for the node to reject.
+ */
 function typedText(key: string, text: string): unknown {
   if (LISTS.includes(key) && NULL.test(text)) return [];
   if (key === "passwordHash") return NULL.test(text) ? null : text;
@@ -84,8 +105,9 @@ function typedText(key: string, text: string): unknown {
 }
 
 /**
- * A copy with typed values. Aliases are written out, and aliases of aliases grow without bound, so the copy is measured.
- * `curly` gets the first entry with a value in curly quotes.
+ * Returns a deep copy of the parsed document, with strings converted to their fields' types. Copying expands
+ * YAML aliases, and nested aliases can grow without bound, so the size and depth are limited. The first entry
+ * that has a value in curly quotes is appended to `curly`.
  */
 function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[]): object {
   let values = 0;
@@ -100,7 +122,8 @@ function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[])
     if (typeof value === "string" && curly.length === 0 && CURLY_QUOTED.test(value)) curly.push(holder);
     if (typeof value === "string") return typedText(key, value);
     if (value === NONE) return LISTS.includes(key) ? [] : null;
-    // The last entry of a list was deleted.
+    // Treat a list key without a value as an empty list. This is what remains when a user deletes the last
+    // entry.
     if (value === null && LISTS.includes(key)) return [];
     if (value === null || typeof value !== "object")
       return refuse(`${key || "an entry"} has no value; ${QUOTES}`, holder);
@@ -112,10 +135,14 @@ function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[])
   return copy(root, "", root, 0) as object;
 }
 
-/** Every value follows a mark of the first kind, or is the key before one. A text is joined from pieces at those of the second. */
+/**
+ * Patterns whose match counts bound the YAML parser's memory use. The first matches the punctuation that
+ * precedes a value or follows a key. The second matches the places where the parser concatenates fragments of
+ * a string.
+ */
 const MARKS = [/[,:[{]|[-?](?=\s)/g, /[\n\\]|''/g] as const;
 
-/** Refuses before the parser fills the heap. */
+/** Rejects a file with too many values or lines up front, because parsing it would exhaust the heap. */
 function assertRoom(text: string, valuesMax: number, refuse: Refuse): void {
   for (const marks of MARKS.map((kind) => new RegExp(kind))) {
     let count = 0;
@@ -127,7 +154,10 @@ function assertRoom(text: string, valuesMax: number, refuse: Refuse): void {
   }
 }
 
-/** The file's one document. `lines` gets the line of each list and entry. */
+/**
+ * Parses `text`, which must contain a single YAML or JSON document. Records the first line of each list and
+ * entry in `lines`.
+ */
 function documentOf(text: string, valuesMax: number, lines: Map<object, number>, refuse: Refuse): unknown {
   const opened: number[] = [];
   let isRead = false;
@@ -154,19 +184,25 @@ function documentOf(text: string, valuesMax: number, lines: Map<object, number>,
   }
 }
 
-/** The parser's reason, with the usual mistake that the text shows there. */
+/**
+ * Describes a YAML syntax error. Names the likely mistake (a tab, a C-style comment or missing quotes) based
+ * on the text near `position`.
+ */
 function causeOf(reason: string, text: string, position: number): string {
   const start = text.lastIndexOf("\n", position - 1) + 1;
   if (/tab|indent|end of the stream/.test(reason) && /^ *\t/.test(text.slice(start, position + 1)))
     return "it is indented with a tab; use spaces";
-  // The parser stumbles after a comment, mostly in the next line.
+  // Search backwards for a C-style comment, because the parser usually fails only on the line after it.
   if (/(^|\s)\/[/*]/.test(text.slice(Math.max(0, start - 200), position + 2))) return "comments begin with #";
-  // An alias or a tag may be a secret that lacks its quotes.
+  // Remove the alias or tag name from the parser's message, because it may be an unquoted secret.
   const said = reason.replace(/ ("|!<).*/s, "");
   return /duplicated|nesting/.test(reason) ? said : `${said}; ${QUOTES}`;
 }
 
-/** Takes YAML or JSON. Throws `ClientFailure` `input_failed`, without an excerpt: a line may hold a secret. */
+/**
+ * Parses an access file in YAML or JSON. Throws `ClientFailure` with the code `input_failed`. The error has
+ * no excerpt of the file, because a line may contain a secret.
+ */
 export function parseAccessFile(text: string, file: string): ParsedFile {
   const lines = new Map<object, number>();
   const placed = (problem: string, line?: number): string =>

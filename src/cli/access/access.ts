@@ -1,4 +1,6 @@
-/** `jangada access`: explains a decision, and reads and writes all rules at once. */
+/**
+ * `jangada access`: explains an authorization decision, and exports, applies and imports all access rules.
+ */
 
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { ANONYMOUS, EVERYONE } from "../../base/access/model.js";
@@ -83,7 +85,7 @@ async function why(
 async function copyOut(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
   const parts = { ...(await clientOf(base).access.export()) };
   if (given["no-hashes"] === true) parts.users = parts.users.map(({ passwordHash, ...user }) => user);
-  // Loaded only here, so that other commands start without the YAML library.
+  // Import lazily, so that other commands start without loading the YAML library.
   const { accessFile } = await import("./access-file.js");
   await print(given.json === true ? `${JSON.stringify(parts)}\n` : accessFile(parts));
 }
@@ -120,7 +122,8 @@ async function fromMosquitto(base: URL, _args: readonly string[], given: AccessO
     passwords: passwords && (await fileText(passwords)),
     acl: acl && (await fileText(acl)),
     anonymous,
-    // In the body, which a node of an earlier release refuses. It would ignore a query, and import.
+    // Send `dryRun` in the body, where an older node rejects it. An older node would ignore a query parameter
+    // and perform the import.
     dryRun: given["dry-run"] || undefined,
   };
   const answer = await importAccess(base, body);

@@ -1,4 +1,4 @@
-/** The calls below /access that several commands make. */
+/** Calls to the `/access` routes that several commands share. */
 
 import type { Optional } from "../../../clients/js/src/consumer-types.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -8,7 +8,7 @@ import { call, clientOf, rowsOf } from "../remote/api.js";
 
 const USER = { name: "string", hasPassword: "boolean", groups: "array", blocked: "boolean" } as const;
 
-/** In the order of their names, in pages of `limit`. */
+/** Yields the users whose names start with `prefix`, sorted by name. Fetches `limit` users per request. */
 export function usersOf(
   base: URL,
   prefix?: string,
@@ -22,7 +22,7 @@ export function usersOf(
 }
 
 export async function findUser(base: URL, name: string): Promise<Wire.User | undefined> {
-  // A name sorts before all others that begin with it.
+  // The first result of a prefix search is enough, because an exact match sorts before all longer names.
   const { value } = await usersOf(base, name, 1).next();
   return value?.name === name ? value : undefined;
 }
@@ -41,12 +41,12 @@ export async function grantsTo(base: URL, subjects: readonly string[]): Promise<
   return lists.flat();
 }
 
-/** As the arguments of `jangada grant` and `jangada revoke`. */
+/** Formats a grant as shell-quoted arguments for `jangada grant` or `jangada revoke`. */
 export function grantWords({ to, right, filter }: Record<keyof Wire.Grant, string>): string {
   return [to, right, filter].map(quoted).join(" ");
 }
 
-/** A grant that an import of mosquitto's ACL suggests, as its effect and a command to paste. */
+/** Formats a grant suggested by a mosquitto ACL import: its effect, followed by the command that adds it. */
 export function offerText({ effect, to, rights, filter }: Wire.ImportDifference["offers"][number]): string {
   const endOfFlags = to.startsWith("-") || filter.startsWith("-") ? "-- " : "";
   return `${effect}: jangada grant ${endOfFlags}${grantWords({ to, right: rights.join(","), filter })}`;

@@ -1,4 +1,4 @@
-/** The files and passwords that the access commands read. */
+/** Reads files and passwords for the access control commands. */
 
 import { ConfigError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
@@ -9,17 +9,23 @@ import { askHidden } from "../base/hidden-input.js";
 import { inputOf, readAll } from "../base/input.js";
 import { oneLine } from "../base/output.js";
 
-/** The node takes 64 KiB of keys or of a password; certificates around keys are longer. */
+/**
+ * The size limit for key files and piped passwords. The node accepts 64 KiB of keys or password, but
+ * certificates are larger than the keys that they contain.
+ */
 const SMALL_FILE_BYTES_MAX = 256 * 1024;
 
-/** `-` is standard input. Throws `ClientFailure`. */
+/**
+ * Reads a file, or standard input if `path` is `-`. Throws `ClientFailure` if it is unreadable or exceeds
+ * `bytesMax`.
+ */
 export function fileBytes(path: string, bytesMax = SMALL_FILE_BYTES_MAX): Promise<Uint8Array> {
   const said = `${path === "-" ? "standard input" : oneLine(path)} is larger than ${formatBytes(bytesMax)}, the most that this command reads; check that it is the right file`;
   const refusal = (): ClientFailure => new ClientFailure("payload_too_large", said);
   return readAll(inputOf(path === "-" ? undefined : path).bytes, bytesMax, refusal);
 }
 
-/** From UTF-8 or UTF-16, with LF line ends. Other bytes become U+FFFD. */
+/** Reads a UTF-8 or UTF-16 text file and converts its line endings to LF. Invalid bytes become U+FFFD. */
 export async function fileText(
   path: string,
   bytesMax: number = limits.accessDocumentBytesMax,
@@ -27,7 +33,10 @@ export async function fileText(
   return yamlText(await fileBytes(path, bytesMax));
 }
 
-/** Asked for twice on a terminal, else the one line of standard input. Throws `ConfigError`. */
+/**
+ * Reads a new password for `user`: prompts twice on a terminal, and otherwise reads one line from standard
+ * input. Throws `ConfigError` if the input is invalid.
+ */
 export async function chosenPassword(user: string): Promise<string> {
   const answers = process.stdin.isTTY
     ? await askHidden([`New password of ${user}`, "Again"])

@@ -1,4 +1,4 @@
-/** `jangada grant` and `jangada revoke`. */
+/** `jangada grant` and `jangada revoke`: add and remove a user's or group's permissions on a topic filter. */
 
 import type { NewGrant } from "../../../clients/js/src/wire.js";
 import { type CliCommand, jsonOption, optionsHelp, readArguments } from "../base/command.js";

@@ -69,7 +69,10 @@ the first issuer is added, clients must log in.`,
   target: logIn,
 });
 
-/** Read here, so that the private part of a key never leaves this machine. */
+/**
+ * Extracts the verification keys from a key file. The CLI does this itself, so that private keys are never
+ * sent to the node.
+ */
 async function keysOf(file: string, algorithms: readonly string[]): Promise<unknown> {
   const { keysOfFile } = await import("../../services/security/issuers.js");
   try {
@@ -104,7 +107,8 @@ async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptio
   await noteClosed(base, answer);
   const admins = body.adminGroup ? `, and those with the group ${body.adminGroup} are administrators` : "";
   await report(given, { name, ...answer }, [`tokens of ${name} are accepted${admins}`]);
-  // The name of a group in LDAP has commas, and equals signs.
+  // Warn if the value looks like a list of groups. An LDAP group name also has commas, but only after an
+  // equals sign.
   if (/^[^=]*,/.test(body.adminGroup ?? ""))
     await warn(["--admin-group takes one group, so the comma counts as a part of its name"]);
   if (before !== undefined && admins === "")

@@ -1,4 +1,4 @@
-/** Groups and rights as people type them. */
+/** Parses group names and permissions from command-line arguments. */
 import { ANONYMOUS, EVERYONE, type Right, USERS } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
 
@@ -6,12 +6,15 @@ export function listOf(text: string): string[] {
   return text.split(",").flatMap((word) => word.trim() || []);
 }
 
-/** Where only a group can stand, its `@` may be left out. */
+/** Returns the group name with a leading `@`, which users may omit in arguments that accept only groups. */
 export function groupOf(word: string): string {
   return word.startsWith("@") ? word : `@${word}`;
 }
 
-/** Also takes mosquitto's `readwrite`. Throws `ConfigError`. */
+/**
+ * Parses a comma-separated list of `read` and `write`, or mosquitto's `readwrite`. Throws `ConfigError` for
+ * anything else.
+ */
 export function rightsOf(text: string): readonly Right[] {
   const words = new Set(listOf(text.toLowerCase().replace("readwrite", "read,write")));
   const rights = (["read", "write"] as const).filter((right) => words.has(right));
@@ -21,7 +24,10 @@ export function rightsOf(text: string): readonly Right[] {
   );
 }
 
-/** The subjects whose grants a user or the members of a group certainly have. `groups` are those that the user has joined. */
+/**
+ * Returns the users and groups whose grants always apply to the user or group `name`: `name` itself, the
+ * `groups` that it has joined, and the matching built-in groups.
+ */
 export function subjectsOf(name: string, groups: readonly string[] = []): readonly string[] {
   const hasLogin = name !== EVERYONE && name !== ANONYMOUS;
   return [...new Set([name, ...groups, ...(hasLogin ? [USERS] : []), EVERYONE])];

@@ -1,4 +1,4 @@
-/** `jangada user`: users, their passwords, groups and limits. */
+/** `jangada user`: manages users and their passwords, groups and limits. */
 
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { problemOfChange } from "../../base/access/check.js";
@@ -110,13 +110,19 @@ function change(base: URL, name: string, body: Wire.UserChange): Promise<Wire.Ch
   return call(base, "PATCH access/users", { name: "string", groups: "array" }, { query: { name }, body });
 }
 
-/** `undefined` lets the node generate one. */
+/**
+ * Returns the password to set: the user's input with `--ask`, `null` with `--no-password`, and otherwise
+ * `undefined`, which makes the node generate a password.
+ */
 async function passwordOf(name: string, given: UserOptions): Promise<string | null | undefined> {
   if (given.ask === true) return await chosenPassword(name);
   return given["no-password"] === true ? null : undefined;
 }
 
-/** A generated password stands alone on standard output, for `$(jangada user add NAME)`. */
+/**
+ * Prints the result of adding a user or changing a password. A generated password is the only text on
+ * standard output, so that `$(jangada user add NAME)` captures it.
+ */
 function reportPassword(given: UserOptions, answer: Wire.AddedUser, done: string): Promise<void> {
   if (answer.password !== undefined && given.json !== true)
     note(`${oneLine(done)}; the password is shown only this once`);
@@ -140,12 +146,13 @@ async function add(base: URL, [name = ""]: readonly string[], given: UserOptions
 }
 
 async function passwd(base: URL, [name = ""]: readonly string[], given: UserOptions): Promise<void> {
-  // Before the administrator types a password in vain.
+  // Check that the user exists before prompting for a password.
   await existing(base, name);
   const password = await passwordOf(name, given);
   const answer = await change(base, name, password === undefined ? { generatePassword: true } : { password });
   await reportPassword(given, answer, `${password === null ? "removed" : "changed"} the password of ${name}`);
-  // Logins by password and by token do not count for each other.
+  // Adding or removing a password can stop the user's delayed messages, because password and token
+  // authentication count as different identities.
   await warn(ofStoppedDelays(base));
 }
 
@@ -214,7 +221,8 @@ async function leave(
 ): Promise<void> {
   const group = groupOf(word);
   const { groups } = await existing(base, name);
-  // A mistyped group must not look like a right that was taken away.
+  // Fail if the user is not in the group, so that a typo does not look like a successful removal of
+  // permissions.
   if (!groups.includes(group))
     throw new ClientFailure(
       "invalid_request",

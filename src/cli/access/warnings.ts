@@ -1,4 +1,4 @@
-/** Warnings about changes that are valid but probably unintended. */
+/** Warnings about access rule changes that are valid but probably unintended. */
 
 import { JangadaError } from "../../../clients/js/src/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -15,7 +15,10 @@ import { subjectsOf } from "./names.js";
 
 type Warnings = AsyncIterable<string> | readonly string[];
 
-/** The change is committed by now, so a check that fails does not fail the command. */
+/**
+ * Prints the warnings that `checks` produce after a change. The change is already committed, so a failed
+ * check does not fail the command.
+ */
 export async function warn(...checks: readonly Warnings[]): Promise<void> {
   try {
     for (const check of checks) for await (const text of check) noteWarning(text);
@@ -30,7 +33,10 @@ export async function* ofOpenNode(base: URL): AsyncIterable<string> {
     yield "the node is still open, so this has no effect yet; jangada user add NAME closes it";
 }
 
-/** For each change that can take a right away. */
+/**
+ * Yields a warning if any schedule or delayed message is stopped. Call it after each change that can remove a
+ * permission.
+ */
 export async function* ofStoppedDelays(base: URL): AsyncIterable<string> {
   const query = { stopped: true, limit: 1 };
   const { delayed } = await call<Wire.DelayedPage>(base, "GET delayed", { delayed: "array" }, { query });
@@ -47,7 +53,10 @@ export async function noteClosed(base: URL, answer: { readonly closed: boolean }
   await warn(ofClosing(base));
 }
 
-/** A command without a login may not list the delayed messages once it has closed the cluster. */
+/**
+ * Warns about delayed messages that stopped because the cluster now requires authentication. A command
+ * without credentials can no longer list them, so it yields a general warning instead.
+ */
 async function* ofClosing(base: URL): AsyncIterable<string> {
   try {
     yield* ofStoppedDelays(base);
@@ -84,7 +93,10 @@ export function ofFilter({ to, rights, filter }: Wire.NewGrant): readonly string
   return mistakes.flatMap(([isMade, text]) => (isMade ? [text] : []));
 }
 
-/** Grants only add up, so revoking one does not forbid anything. */
+/**
+ * Yields a warning for each remaining grant that still allows some of what was revoked. Grants are additive,
+ * so revoking one does not deny access.
+ */
 export async function* ofRemainingGrants(
   base: URL,
   { to, rights, filter }: Wire.NewGrant,

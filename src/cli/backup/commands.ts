@@ -1,4 +1,7 @@
-/** `jangada backup`, `restore` and `recover`. Their work is loaded only when they run, so that the other commands start quickly. */
+/**
+ * `jangada backup`, `restore` and `recover`. Their implementations are imported lazily, so that other
+ * commands start quickly.
+ */
 import { resolve } from "node:path";
 import { asError, isDiskFull, systemCode } from "../../../common/errors.js";
 import { ConfigError } from "../../base/errors.js";
@@ -93,12 +96,16 @@ function fileOf(command: string, args: readonly string[]): string {
 }
 
 async function rootOf(given: Given<typeof directoryOptions>): Promise<string> {
-  // Passed as if it were the flag: an unreadable file must not lead to the default directory.
+  // Treat `JANGADA_CONFIG` like `--config`, so that an unreadable file is an error instead of a fallback to
+  // the default directory.
   const config = given.config ?? process.env["JANGADA_CONFIG"];
   return resolve((await namedDirectory(given["data-dir"], config)) ?? DEFAULT_DIRECTORY);
 }
 
-/** Gives exit code 0, or throws an error of the node's code or of the system as a `ClientFailure`. */
+/**
+ * Waits for `work` and returns exit code 0. Rethrows a Jangada or system error that has a code as a
+ * `ClientFailure`.
+ */
 async function done(work: Promise<void>): Promise<number> {
   try {
     await work;

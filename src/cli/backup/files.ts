@@ -1,4 +1,4 @@
-/** Backups as files and pipes: saves one from a node, and reads one. */
+/** Downloads a backup from a node to a file or a pipe, and reads and verifies backups. */
 
 import { randomBytes } from "node:crypto";
 import { createReadStream, rmSync } from "node:fs";
@@ -22,14 +22,17 @@ import { note, noteWarning, print } from "../base/output.js";
 import { open, withRetryAfter } from "../remote/http.js";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-/** One sync of gigabytes would stall the log of a node on the same disk. */
+/**
+ * The number of bytes to write between syncs. A single sync of gigabytes would stall the Raft log of a node
+ * on the same disk.
+ */
 const SYNC_STEP_BYTES = 4 * 1024 * 1024;
 
 export function described({ id, bytes }: BackupReader, { takenAt, nodeId }: BackupHeader): string {
   return `backup ${id}, ${approximateBytes(bytes)}, taken ${takenAt} at node ${nodeId}`;
 }
 
-/** The bytes of a file, or of standard input for `-`. */
+/** Yields the contents of a backup file, or of standard input if `file` is `-`. */
 export async function* inputOf(file: string): AsyncIterable<Uint8Array> {
   if (file === "-" && process.stdin.isTTY)
     throw new ConfigError("- reads the backup from standard input, but nothing is piped into it");
@@ -49,7 +52,8 @@ export async function save(base: URL, file: string): Promise<void> {
   if (file === "-") {
     if (process.stdout.isTTY)
       throw new ConfigError("a backup is binary: name a file, or pipe it into a program");
-    // A closed pipe ends the program with this code, and half a backup is a failure.
+    // Set a failure exit code in advance. A closed pipe exits with the current code, and a partial backup
+    // must not look like a success.
     process.exitCode = 1;
     note(
       `saved ${await take((bytes) => new Promise((resolve) => process.stdout.write(bytes, (error) => error ?? resolve())))}`,
@@ -63,7 +67,7 @@ export async function save(base: URL, file: string): Promise<void> {
   await print(`saved ${description}\n`);
 }
 
-/** Reads a whole backup and describes it. */
+/** Verifies a backup by reading all of it, and returns a one-line description. */
 async function checked(chunks: AsyncIterable<Uint8Array>): Promise<string> {
   const reader = new BackupReader(chunks);
   const header = await reader.header();
@@ -93,7 +97,10 @@ async function* download(base: URL, write: WriteBytes): AsyncIterable<Uint8Array
   }
 }
 
-/** Writes aside with mode 0600, and renames when `fill` has succeeded. */
+/**
+ * Writes a backup file atomically: `fill` writes to a temporary file with mode 0600, which is renamed to
+ * `name` on success.
+ */
 async function intoFile(name: string, fill: (write: WriteBytes) => Promise<string>): Promise<string> {
   const path = await replaceable(name);
   const aside = `${path}.${randomBytes(4).toString("hex")}.partial`;
@@ -141,7 +148,10 @@ async function keepIfOfOtherCluster(path: string, newPath: string): Promise<void
   );
 }
 
-/** An event id is a position, a hyphen, and the name of the cluster's message stream. */
+/**
+ * Returns the suffix of a backup's event id that identifies the cluster's message stream. An event id
+ * consists of a position, a hyphen and the stream's tag.
+ */
 const streamOf = ({ eventId }: BackupHeader): string => eventId.slice(eventId.indexOf("-"));
 const positionOf = ({ eventId }: BackupHeader): number => Number.parseInt(eventId, 10);
 
@@ -150,7 +160,10 @@ async function readHeader(path: string): Promise<BackupHeader> {
   return await new BackupReader(file).header().finally(() => file.destroy());
 }
 
-/** The path behind any symbolic link. Throws unless it is free, an empty file or an earlier backup. */
+/**
+ * Returns the path to write a backup to, with symbolic links resolved. Throws if `name` exists and is neither
+ * an empty file nor an earlier backup.
+ */
 async function replaceable(name: string): Promise<string> {
   const found = await stat(name).catch(() => null);
   if (found === null) return name;

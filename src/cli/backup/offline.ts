@@ -1,4 +1,4 @@
-/** The dialogue of `jangada restore` and `jangada recover`. */
+/** Runs `jangada restore` and `jangada recover`, including their prompts and output. */
 import { createInterface } from "node:readline";
 import { limits } from "../../base/limits/limits.js";
 import { systemClock } from "../../base/runtime/clock.js";
@@ -16,7 +16,10 @@ function contentsLine({ topics, sessions, eventId }: Contents): string {
   return `topics: ${topics}, sessions: ${sessions}, last event id: ${eventId}`;
 }
 
-/** The suggested age covers the backup's own and the default. */
+/**
+ * Returns advice on keeping retention from deleting the messages of a restored backup that is `ageMs` old.
+ * The suggested `--retention-age` covers the backup's age plus the default retention age.
+ */
 export function retentionAdvice(ageMs: number): string {
   const hours = Math.max(0, Math.floor(ageMs / HOUR_MS));
   const usual = limits.retentionAgeMs / HOUR_MS;

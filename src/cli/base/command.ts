@@ -1,4 +1,4 @@
-/** The interface of a command, and the parsing of its flags. */
+/** Defines the interface of a CLI command, and parses command-line flags. */
 
 import { ConfigError } from "../../base/errors.js";
 import { inColumns } from "../../config/columns.js";
@@ -8,35 +8,47 @@ import { note, noteWarning } from "./output.js";
 
 export interface CliCommand {
   readonly name: string;
-  /** The line after `jangada`, as help shows it. */
+  /** The usage line in the help, without the leading `jangada`. */
   readonly usage: string;
-  /** One sentence, lower case, no full stop. */
+  /** A one-sentence description for the help, in lower case and without a full stop. */
   readonly summary: string;
-  /** For completion: the flags, and either the subcommands or the names of the arguments. */
+  /**
+   * The command's flags. Shell completion uses them together with either `verbs` (subcommands) or `takes`
+   * (argument names).
+   */
   readonly options?: Options;
   readonly verbs?: Verbs;
   readonly takes?: readonly string[];
-  /** The help text after the usage and the summary. */
+  /** Returns the help text that follows the usage line and the summary. */
   details(): string;
-  /** Resolves with the exit code. Throws `ConfigError` (exit 2) and `ClientFailure` (exit 1). */
+  /**
+   * Runs the command and resolves with its exit code. Throws `ConfigError` (exit code 2) or `ClientFailure`
+   * (exit code 1).
+   */
   run(argv: readonly string[]): Promise<number>;
 }
 
-/** A command's subcommands with the names of their arguments, and the subcommands that take each flag. */
+/**
+ * Describes a command's subcommands: `words` has the argument names of each, and `onlyWith` maps a flag to
+ * the subcommands that accept it.
+ */
 export interface Verbs {
   readonly words: ReadonlyMap<string, { readonly takes: readonly string[] }>;
   readonly onlyWith: Readonly<Record<string, readonly string[]>>;
 }
 
-/** A flag of a client command. */
+/** The definition of one command-line flag. */
 export interface Option<Value> {
   readonly kind: Kind<Value>;
   readonly help: string;
-  /** Help begins a section with this title at this flag. */
+  /** The title of a help section that starts with this flag. */
   readonly heading?: string;
-  /** The value is a list, to which each use of the flag adds. Otherwise the last use counts, with a warning. */
+  /** Whether each use of the flag appends to a list. Otherwise the last use wins, with a warning. */
   readonly isRepeatable?: true;
-  /** It narrows or guards a change, so a second value is refused: the first one would be dropped. */
+  /**
+   * Whether repeating the flag with another value is an error. Set for flags that restrict or guard a change,
+   * where dropping the first value would be unsafe.
+   */
   readonly isGuard?: boolean;
 }
 
@@ -45,13 +57,13 @@ export const jsonOption: Option<boolean> = {
   help: "print lines of JSON, for use in programs",
 };
 
-/** A flag that may be given several times. */
+/** Defines a flag that may be given several times, and whose values are collected in a list. */
 export function repeatable<Value>(kind: Kind<Value>, help: string): Option<readonly Value[]> {
   const schema = kind.schema.transform((value) => [value]);
   return { kind: { ...kind, schema, format: String }, help, isRepeatable: true };
 }
 
-/** The flags of a client command by name. */
+/** The flag definitions of a command, keyed by flag name. */
 export type Options = Readonly<Record<string, Option<unknown>>>;
 
 /** The validated values of the flags that were given. */
@@ -59,7 +71,7 @@ export type Given<Table extends Options> = {
   readonly [Name in keyof Table]?: Table[Name] extends Option<infer Value> ? Value : never;
 };
 
-/** A command line of a client command. */
+/** A parsed command line: the validated flags and the positional arguments. */
 export interface Arguments<Table extends Options> {
   readonly options: Given<Table>;
   readonly positionals: readonly string[];
@@ -85,7 +97,10 @@ export function shapesOf(table: Options): ReadonlyMap<string, FlagShape> {
   );
 }
 
-/** Reads a client command's flags by their table. Throws `ConfigError` with one line. */
+/**
+ * Parses `argv` and validates its flags against the definitions in `table`. Throws `ConfigError` with a
+ * one-line message.
+ */
 export function readArguments<const Table extends Options>(
   argv: readonly string[],
   table: Table,
@@ -128,7 +143,7 @@ export function requireWith(given: object, flags: readonly string[], other: stri
 
 const FLAG_COLUMN = 27;
 
-/** The flags as help shows them. */
+/** Formats the flags and their descriptions for `--help`. */
 export function optionsHelp(table: Options): string {
   return Object.entries(table)
     .map(([name, { kind, help, heading }], at) => {

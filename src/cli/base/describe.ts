@@ -1,12 +1,15 @@
-/** Formats a node's answer for a terminal. */
+/** Formats a node's JSON response for display in a terminal. */
 
 import { formatBytes, formatDurationMs } from "../../config/units.js";
 import { oneLine } from "./output.js";
 
-/** Fields that are times, in milliseconds since 1970. */
+/** The names of the fields that contain timestamps, in milliseconds since the Unix epoch. */
 const TIMES: ReadonlySet<string> = new Set(["createdAt", "since", "endsAt", "at", "diedAt", "nextAttemptAt"]);
 
-/** One line a field; a nested field is written `retention.age`. */
+/**
+ * Formats an object as one `name: value` line per field. Nested fields get dotted names, such as
+ * `retention.age`.
+ */
 export function described(fields: object, prefix = ""): string {
   return Object.entries(fields)
     .map(([name, value]) => {
@@ -25,7 +28,7 @@ function valueText(name: string, value: unknown): string {
   return typeof value === "string" ? oneLine(value) : JSON.stringify(value);
 }
 
-/** Formats milliseconds since 1970; a value that is not a valid time stays a number. */
+/** Formats a Unix timestamp in milliseconds as ISO 8601, or as a plain number if it is not a valid date. */
 export function timeText(ms: number): string {
   const time = new Date(ms);
   return Number.isNaN(time.getTime()) ? String(ms) : time.toISOString();

@@ -1,7 +1,12 @@
-/** The failure of a client command: exit code 1 and one line with a stable code. */
+/**
+ * The error that makes a client command exit with code 1, after printing one line with a stable error code.
+ */
 import { JangadaError } from "../../../clients/js/src/errors.js";
 
-/** Codes that leave the request's outcome unknown; 502 and 504 without a code come from a proxy. */
+/**
+ * Error codes after which it is unknown whether the request took effect. `http_502` and `http_504` come from
+ * a proxy.
+ */
 const OPEN_OUTCOMES: ReadonlySet<string> = new Set([
   "outcome_unknown",
   "connection_lost",
@@ -10,7 +15,10 @@ const OPEN_OUTCOMES: ReadonlySet<string> = new Set([
   "http_504",
 ]);
 
-/** Codes of a request that was not done and may pass after a wait: the 429s, and a new cluster in its first second. */
+/**
+ * Error codes for a request that had no effect and may succeed after a wait: HTTP 429 responses, and
+ * `upgrade_pending`, which a new cluster returns in its first second.
+ */
 const TOO_EARLY: ReadonlySet<string> = new Set([
   "rate_limited",
   "quota_exceeded",
@@ -18,9 +26,13 @@ const TOO_EARLY: ReadonlySet<string> = new Set([
   "upgrade_pending",
 ]);
 
-/** `code` is the node's own, or `unreachable`, `connection_lost`, `no_answer`, `bad_answer`, `input_failed`, `output_unread`, `output_failed`, `exec_failed`. */
+/**
+ * An error of a client command. `code` is either the node's error code or one of the CLI's own, such as
+ * `unreachable`, `connection_lost`, `no_answer`, `bad_answer`, `input_failed`, `output_unread`,
+ * `output_failed` or `exec_failed`.
+ */
 export class ClientFailure extends JangadaError {
-  /** The node asks to wait, or the outcome is unknown: a retry may succeed. */
+  /** Whether a retry may succeed, because the node asked the client to wait or the outcome is unknown. */
   readonly retryable: boolean;
 
   constructor(

@@ -1,4 +1,4 @@
-/** Questions on the terminal whose answers are not shown. */
+/** Prompts for passwords on the terminal without echoing the input. */
 import { openSync, writeSync } from "node:fs";
 import { ReadStream } from "node:tty";
 import { stripVTControlCharacters } from "node:util";
@@ -9,12 +9,13 @@ const CTRL_C = "\u0003";
 const CTRL_D = "\u0004";
 const CTRL_U = "\u0015";
 const ERASE: readonly string[] = ["\u007f", "\b"];
-/** The exit code of a shell's child after SIGINT. */
+/** The conventional exit code of a process that was interrupted by SIGINT. */
 const INTERRUPTED = 130;
 
 /**
- * An answer for each question; `null` without a terminal. It uses the terminal itself, since standard input may be a payload and standard
- * error a file. Throws `ConfigError` when the input ends early.
+ * Prompts with each question and returns the lines typed, without echoing them. Returns `null` if there is no
+ * terminal. Uses `/dev/tty` directly, because standard input may carry a payload and standard error may be
+ * redirected. Throws `ConfigError` if the input ends early.
  */
 export async function askHidden(questions: readonly string[]): Promise<readonly string[] | null> {
   let descriptor: number;
@@ -42,12 +43,18 @@ export async function askHidden(questions: readonly string[]): Promise<readonly 
   }
 }
 
-/** Without arrow keys and the marks around pasted text. */
+/**
+ * Yields the characters typed on the terminal, without escape sequences such as arrow keys and bracketed
+ * paste markers.
+ */
 async function* keysOf(terminal: ReadStream): AsyncGenerator<string> {
   for await (const text of terminal) yield* stripVTControlCharacters(String(text)).replace(/\r\n?/g, "\n");
 }
 
-/** Not `node:readline`, which does not erase on a terminal that calls itself dumb. */
+/**
+ * Reads one line, handling Backspace and Ctrl-U, or returns `CTRL_C` if interrupted. `node:readline` is not
+ * used because it ignores Backspace when `TERM` is `dumb`.
+ */
 async function lineOf(keys: AsyncGenerator<string>): Promise<string> {
   const typed: string[] = [];
   for (;;) {

@@ -3,14 +3,17 @@ import { createReadStream, fstatSync, openSync } from "node:fs";
 import { asError } from "../../../common/errors.js";
 import { ClientFailure } from "./failure.js";
 
-/** Where payloads come from. */
+/** An open file or standard input from which payloads are read. */
 export interface Input {
   readonly bytes: AsyncIterable<Uint8Array>;
-  /** Bytes; `null` for a pipe or a terminal. */
+  /** The size of the input in bytes, or `null` for a pipe or a terminal. */
   readonly length: number | null;
 }
 
-/** A file, or standard input without a path. Throws `ClientFailure` `input_failed` for a file that cannot be read. */
+/**
+ * Opens a file, or standard input if `path` is undefined. Throws `ClientFailure` with the code `input_failed`
+ * if the file cannot be read.
+ */
 export function inputOf(path: string | undefined): Input {
   const descriptor = path === undefined ? process.stdin.fd : opened(path);
   const found = fstatSync(descriptor);
@@ -30,30 +33,36 @@ function opened(path: string): number {
   throw new ClientFailure("input_failed", `${path} is a directory`);
 }
 
-/** Lines joined for one request, and how many they are. */
+/** A batch of input lines, concatenated to form the body of one request. */
 export interface LineBatch {
   readonly body: Uint8Array;
   readonly lines: number;
-  /** Input consumed since the previous batch, including blank and skipped lines. */
+  /** The number of input bytes consumed since the previous batch, including blank and skipped lines. */
   readonly inputBytes: number;
 }
 
-/** When a batch is sent. */
+/** The limits that determine how input lines are split into batches. */
 export interface BatchLimits {
   readonly linesMax: number;
-  /** A batch is cut before a line that would take it above this; a longer line goes alone. */
+  /** The maximum size of a batch. A line that is longer than this is sent in a batch of its own. */
   readonly bytesMax: number;
-  /** A longer line is refused. */
+  /** The maximum size of one line. A longer line is an error. */
   readonly lineBytesMax: number;
-  /** A batch that is not full is sent when nothing more came for so long; `null` waits for full ones and the end. */
+  /**
+   * How long the input may be idle before a partial batch is sent. With `null`, a batch is sent only when it
+   * is full or the input ends.
+   */
   readonly idleMs: number | null;
-  /** So many lines at the beginning are left out (0). Blank ones do not count. */
+  /** The number of non-blank lines to skip at the start of the input. The default is 0. */
   readonly linesSkipped?: number;
 }
 
 const LINE_FEED = 0x0a;
 
-/** All of a stream as one payload. Throws `ClientFailure` `payload_too_large` above `bytesMax`. */
+/**
+ * Reads a whole stream into one buffer. Throws `ClientFailure` with the code `payload_too_large` if it
+ * exceeds `bytesMax`.
+ */
 export async function readAll(
   input: AsyncIterable<Uint8Array>,
   bytesMax: number,
@@ -73,7 +82,7 @@ function tooLarge(bytesMax: number): ClientFailure {
   return new ClientFailure("payload_too_large", `no node takes more than ${bytesMax} bytes at once`);
 }
 
-/** Gathers whole lines until a batch is full. Empty lines are left out. */
+/** Splits input chunks into lines and collects them in batches. Blank lines are skipped. */
 class LineGatherer {
   readonly #limits: BatchLimits;
   #partial: Uint8Array[] = [];
@@ -92,7 +101,7 @@ class LineGatherer {
     return this.#lines.length > 0;
   }
 
-  /** Takes a chunk; gives the batches that it filled. */
+  /** Consumes a chunk of input, and yields each batch that becomes full. */
   *take(chunk: Uint8Array): Generator<LineBatch> {
     let start = 0;
     for (let end = chunk.indexOf(LINE_FEED); end !== -1; end = chunk.indexOf(LINE_FEED, start)) {
@@ -103,7 +112,7 @@ class LineGatherer {
     if (start < chunk.length) this.#keepPartial(chunk.subarray(start));
   }
 
-  /** The remaining batches at the end of the input, including a last line without a line feed. */
+  /** Yields the remaining batches at the end of the input, including a last line without a line feed. */
   *end(): Generator<LineBatch> {
     if (this.#partialBytes > 0) {
       this.#keepPartial(Uint8Array.of(LINE_FEED));
@@ -112,7 +121,7 @@ class LineGatherer {
     if (this.hasLines) yield this.flush();
   }
 
-  /** The gathered lines. */
+  /** Returns the collected lines as a batch, and starts a new batch. */
   flush(): LineBatch {
     const batch = {
       body: Buffer.concat(this.#lines),
@@ -152,8 +161,9 @@ class LineGatherer {
 const IDLE = Symbol("idle");
 
 /**
- * Lines of a stream in batches, in order. The stream is read no faster than batches are taken. Throws `ClientFailure`
- * `payload_too_large` for a line above `lineBytesMax`.
+ * Yields the lines of a stream in batches, in order. Applies backpressure: the stream is read only as fast as
+ * batches are consumed. Throws `ClientFailure` with the code `payload_too_large` for a line longer than
+ * `lineBytesMax`.
  */
 export async function* lineBatches(
   input: AsyncIterable<Uint8Array>,
@@ -171,7 +181,7 @@ export async function* lineBatches(
     }
     if (chunk.done === true) break;
     next = chunks.next();
-    // The await above reports an input error; until then the rejection must not count as unhandled.
+    // Prevent an unhandled rejection. The next iteration awaits this promise and reports any input error.
     next.catch(() => undefined);
     yield* gatherer.take(chunk.value);
   }

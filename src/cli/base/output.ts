@@ -1,6 +1,6 @@
 /**
- * Standard output and standard error. Writing waits for a slow reader, also at exit. A closed pipe ends the
- * program quietly; any other write error is a failure.
+ * Writes to standard output and standard error. Writes wait for a slow reader, also at exit. A closed pipe
+ * ends the program quietly, and any other write error is a failure.
  */
 
 import { once } from "node:events";
@@ -9,8 +9,8 @@ import { escaped } from "../../../common/format.js";
 import { ClientFailure } from "./failure.js";
 
 /**
- * How long the exit waits for a stalled reader, such as a pager. Long, because giving up loses output and
- * waiting costs nothing.
+ * How long the process waits at exit for a stalled reader, such as a pager. The timeout is long because
+ * giving up loses output, while waiting costs nothing.
  */
 const UNREAD_MS_MAX = 3_600_000;
 
@@ -34,7 +34,10 @@ export function deferOutputErrors(): void {
   defersOutputErrors = true;
 }
 
-/** `jangada sub ... | head -1` closes the pipe: that is an end, not an error. Anything else, as a full disk, is a failure. */
+/**
+ * Exits after a write error on standard output. A closed pipe, as in `jangada sub ... | head -1`, exits
+ * quietly. Any other error, such as a full disk, is reported and exits with code 1.
+ */
 function endBroken(error: NodeJS.ErrnoException, isDone = false): never {
   if (error.code === "EPIPE") process.exit();
   const reason = `standard output cannot be written: ${error.message}`;
@@ -42,7 +45,10 @@ function endBroken(error: NodeJS.ErrnoException, isDone = false): never {
   process.exit(1);
 }
 
-/** Writes and, when the reader is slow, waits until it has read. Text for a terminal is escaped; a pipe gets it as it is. */
+/**
+ * Writes to standard output, and waits for it to drain if the reader is slow. Control characters in strings
+ * are escaped only if the output is a terminal.
+ */
 export async function print(bytes: string | Uint8Array): Promise<void> {
   const safe = typeof bytes === "string" && process.stdout.isTTY ? escaped(bytes) : bytes;
   if (broken !== undefined || process.stdout.write(safe)) return;
@@ -52,8 +58,8 @@ export async function print(bytes: string | Uint8Array): Promise<void> {
 }
 
 /**
- * As `print`, but waits until the system has taken these very bytes. "unread": the reader has gone, or `signal` was
- * aborted first.
+ * Writes to standard output like `print`, but waits until the operating system has accepted these bytes.
+ * Resolves with "unread" if the reader closed the pipe or `signal` was aborted first.
  */
 export function printThrough(
   bytes: string | Uint8Array,
@@ -70,7 +76,7 @@ export function printThrough(
   });
 }
 
-/** Text from elsewhere, fit for one line of a terminal: control characters are gone. */
+/** Replaces control characters with spaces, so that untrusted text is safe to print on one line. */
 export function oneLine(text: string): string {
   return text.replace(/\p{Cc}+/gu, " ");
 }
@@ -79,7 +85,7 @@ export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
-/** One line for people, on standard error. */
+/** Prints a human-readable message on standard error. */
 export function note(text: string): void {
   process.stderr.write(`jangada: ${escaped(text)}\n`);
 }
@@ -88,7 +94,10 @@ export function noteWarning(text: string): void {
   note(`warning: ${oneLine(text)}`);
 }
 
-/** Prints the value with `--json`, else the text or the lines; the cells of a line that is a list are separated by tabs. */
+/**
+ * Prints a command's result: `value` as JSON with `--json`, and otherwise `lines`. A line given as an array
+ * is printed as tab-separated cells.
+ */
 export function report(
   given: { readonly json?: boolean },
   value: object,
@@ -99,26 +108,29 @@ export function report(
   return print(lines.map((line) => `${[line].flat().map(oneLine).join("\t")}\n`).join(""));
 }
 
-/** The line about a command that failed. */
+/** Prints the error code and message of a failed command on standard error. */
 export function noteFailure({ code, message }: JangadaError): void {
   note(`${code}: ${message}`);
 }
 
-/** Exits after flushing: `process.exit` alone discards output that a full pipe has not taken. */
+/**
+ * Flushes the output and exits with `code`. `process.exit` alone would discard output that is still buffered
+ * for a full pipe.
+ */
 export async function endWith(code: number): Promise<never> {
-  // Also applies if the pipe breaks now, so that a departing reader cannot turn a failure into success.
+  // Set the exit code before flushing, so that a pipe that closes now cannot turn a failure into a success.
   process.exitCode = code;
   const isDone = defersOutputErrors && code === 0;
   defersOutputErrors = false;
   endWithin(UNREAD_MS_MAX);
   await Promise.all([process.stdout, process.stderr].map(written));
-  // The event may be still to come.
+  // Also check `errored`, because the stream may not have emitted its `error` event yet.
   const error = broken ?? process.stdout.errored;
   if (error) endBroken(error, isDone);
   process.exit();
 }
 
-/** Exits with a failure after `delayMs` milliseconds if unread output still holds the process. */
+/** Exits with a failure after `delayMs` if the process is still waiting for its output to be read. */
 export function endWithin(delayMs: number): void {
   setTimeout(() => {
     noteFailure(new ClientFailure("output_unread", "the output is not being read; the end of it is lost"));
@@ -126,7 +138,7 @@ export function endWithin(delayMs: number): void {
   }, delayMs);
 }
 
-/** Resolves when the system has taken all that was written so far, or will never take it. */
+/** Resolves when everything written to `stream` so far has been flushed, or the write has failed. */
 function written(stream: NodeJS.WriteStream): Promise<void> {
   return new Promise((resolve) => {
     if (stream.writableLength === 0) resolve();
@@ -134,7 +146,10 @@ function written(stream: NodeJS.WriteStream): Promise<void> {
   });
 }
 
-/** Ends with an empty line. The last column is unpadded, so that a long name there moves no column. */
+/**
+ * Formats rows as a right-aligned table, followed by an empty line. The last column is not padded, so a long
+ * name in it does not shift the other rows.
+ */
 export function table(titles: readonly string[], rows: readonly (readonly string[])[]): string {
   if (rows.length === 0) return "";
   const all = [titles, ...rows];

@@ -5,16 +5,22 @@ import { print } from "./output.js";
 const BAR_WIDTH = 20;
 const SHOWN_EVERY_MS = 100;
 const CLEAR_LINE = "\r\u001b[K";
-/** The remaining time is not estimated before this. */
+/** How long to wait before showing an estimate of the remaining time. */
 const ESTIMATE_AFTER_MS = 1_000;
 
-/** Messages published, and the finished share of the input (0 to 1) if its size is known. */
+/**
+ * The number of messages published so far, and the completed fraction of the work (0 to 1, or `null` if the
+ * total is unknown).
+ */
 export interface Progress {
   readonly published: number;
   readonly share: number | null;
 }
 
-/** Shows `progress` until `end`, if standard error is a terminal. */
+/**
+ * Redraws a progress line periodically until `end()` is called. Shows nothing unless standard error is a
+ * terminal.
+ */
 export class ProgressLine {
   readonly #progress: () => Progress;
   readonly #timer: NodeJS.Timeout | undefined;
@@ -25,7 +31,7 @@ export class ProgressLine {
     if (process.stderr.isTTY) this.#timer = setInterval(() => this.#show(), SHOWN_EVERY_MS).unref();
   }
 
-  /** Prints on standard output, above the progress when both are the same terminal. */
+  /** Prints `text` on standard output, and redraws the progress line below it. */
   async printAbove(text: string): Promise<void> {
     this.#clear();
     await print(text);
@@ -47,7 +53,10 @@ export class ProgressLine {
   }
 }
 
-/** The line after `elapsedMs` milliseconds. */
+/**
+ * Formats the progress line: the message count and rate, plus a bar and the remaining time if the total is
+ * known.
+ */
 export function progressText({ published, share }: Progress, elapsedMs: number): string {
   const rate = formatNumber(Math.round((published * 1_000) / Math.max(elapsedMs, 1)));
   const done = `${formatNumber(published)} published, ${rate}/s`;

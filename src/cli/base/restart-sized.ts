@@ -1,16 +1,30 @@
-/** An installed command cannot pass options to Node, so `jangada serve` replaces its process with one that has them. */
+/**
+ * Re-executes `jangada serve` with Node.js options that suit the available memory and CPUs, because an
+ * installed command cannot pass options to Node.js itself.
+ */
 import { readdirSync, readlinkSync } from "node:fs";
 import { usableCores } from "../../base/runtime/cores.js";
 import { givenMemory } from "../../base/runtime/given-memory.js";
 import { sizedStart } from "../../base/runtime/sized-start.js";
 
-/** Since Node 22.15. It keeps the process id, and closes all descriptors but the standard ones. */
+/**
+ * The type of `process.execve`, available since Node 22.15. The call keeps the process id, and closes all
+ * file descriptors except the standard streams.
+ */
 type Execve = (file: string, argv: readonly string[], env: NodeJS.ProcessEnv) => never;
 
-/** What would be lost: a debugger's connection, permissions, the right to low ports, and a file that is named by its descriptor. */
+/**
+ * Matches arguments and environment variables that rule out re-executing the process, which would lose a
+ * debugger connection, Node.js permissions, authbind's access to privileged ports, or a file passed by
+ * descriptor.
+ */
 const TIES = /--inspect|--(?:experimental-)?permission|AUTHBIND_LIB|\/(?:dev|proc\/self)\/fd\//;
 
-/** Returns if the process has its options, or has to stay as it is. To be called before any standard stream is used, which changes its mode. */
+/**
+ * Replaces this process with one that has the Node.js options from `sizedStart`. Returns only if the options
+ * are already set or the process cannot be replaced. Call it before using any standard stream, because that
+ * changes the stream's mode.
+ */
 export function restartSized(): void {
   const { execve } = process as { execve?: Execve };
   const { execPath, execArgv, argv, env } = process;
@@ -27,11 +41,15 @@ export function restartSized(): void {
   try {
     execve(execPath, [execPath, ...start.execArgv, ...argv.slice(1)], start.env);
   } catch {
-    // A thread or a sandbox may not do this, and the node runs without the options too.
+    // Ignore the error: `execve` may be forbidden in a thread or a sandbox, and the node also works without
+    // the options.
   }
 }
 
-/** Such as a secret or a script's lock. On Linux, Node's own descriptors begin with its event loop, and none is a file yet. */
+/**
+ * Returns whether the process inherited an extra file descriptor, such as a secret or a script's lock. On
+ * Linux, Node's own descriptors start with that of its event loop, and none of them is a file at this point.
+ */
 function hasInheritedFile(): boolean {
   const targetOf = (descriptor: string): string => {
     try {

@@ -1,4 +1,7 @@
-/** Subcommands (`cluster add`, `sessions rm`): finds the verb and validates its arguments and flags. */
+/**
+ * Implements commands with subcommands (verbs), such as `cluster add`: selects the subcommand, and validates
+ * its arguments and flags.
+ */
 
 import { ConfigError } from "../../base/errors.js";
 import type { Advice } from "../../config/flags.js";
@@ -7,28 +10,43 @@ import { type CliCommand, type Given, type Options, optionsHelp, readArguments }
 
 /** A subcommand. `Target` is what it works on: a node's address, or a folder. */
 export interface Verb<Flags, Target = URL> {
-  /** Names of the arguments; a name in brackets may be left out, and one with `...` repeated. */
+  /**
+   * The names of the positional arguments. A name in brackets is optional, and a name with `...` may be
+   * repeated.
+   */
   readonly takes: readonly string[];
-  /** Any other flag is refused, so that no verb can take a new `--dry-run` and ignore it. */
+  /**
+   * The flags that this subcommand accepts, besides the shared flags. All others are rejected, so that a
+   * subcommand cannot silently ignore a new flag such as `--dry-run`.
+   */
   readonly flags?: readonly (keyof Flags & string)[];
-  /** Replaces the error about a surplus argument, which quotes it, where that argument may be a secret. */
+  /**
+   * A custom error message for too many arguments. Set it if the extra argument may be a secret, because the
+   * default message quotes that argument.
+   */
   readonly tooMany?: string;
-  /** The exit code is 0, unless it resolves with another. */
+  /** Runs the subcommand. Resolves with the exit code, or with nothing for exit code 0. */
   run(target: Target, args: readonly string[], given: Flags): Promise<void> | Promise<number>;
 }
 
 interface VerbCommand<Table extends Options, Target> extends Pick<CliCommand, "name" | "usage" | "summary"> {
   readonly options: Table;
   readonly verbs: NoInfer<Readonly<Record<string, Verb<Given<Table>, Target>>>>;
-  /** The text between the summary and the flags. */
+  /** The help text between the summary and the list of flags. */
   readonly help: string;
   readonly advice?: Advice;
-  /** Throws `ConfigError`. It runs before `target`, which may ask for a password. */
+  /**
+   * Validates the command line, and throws `ConfigError` if it is invalid. Runs before `target`, which may
+   * prompt for a password.
+   */
   check?(verb: string, args: readonly string[], given: NoInfer<Given<Table>>): void;
   target(given: NoInfer<Given<Table>>): Target | Promise<Target>;
 }
 
-/** Unless a verb names one of these, it goes with every verb. They choose the node, the login and the output. */
+/**
+ * The flags that select the node, the credentials and the output format. Every subcommand accepts them,
+ * except that a flag which some subcommands list in `flags` is limited to those.
+ */
 const SHARED: readonly string[] = ["url", "user", "data-dir", "config", "ca", "cert", "cert-key", "json"];
 
 export function verbCommand<Table extends Options, Target>(command: VerbCommand<Table, Target>): CliCommand {
@@ -64,7 +82,7 @@ export function verbCommand<Table extends Options, Target>(command: VerbCommand<
   return { name, usage, summary, options, verbs: { words, onlyWith }, details, run };
 }
 
-/** Throws `ConfigError`. */
+/** Throws `ConfigError` unless the number of `args` fits the argument names in `takes`. */
 export function checkCount(command: string, takes: readonly string[], args: readonly string[]): void {
   const surplus = takes.at(-1)?.includes("...") ? undefined : args[takes.length];
   if (surplus !== undefined) throw new ConfigError(`${command}: too many arguments: ${surplus}`);

@@ -1,11 +1,14 @@
-/** `jangada certs`: a private CA in a folder. It needs no node. */
+/**
+ * `jangada certs`: manages a private certificate authority (CA) in a local folder. It needs no running node.
+ */
 
 import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
 import { join } from "node:path";
 import type { CliCommand, Given } from "../base/command.js";
 import { note, oneLine, print } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
-// Unless this module is loaded first, `toLegacyObject` leaves it without `createSecureContext` for the whole process.
+// Load `node:tls` before `toLegacyObject` is called. Otherwise the module lacks `createSecureContext` for the
+// rest of the process.
 import "node:tls";
 import { quoted } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
@@ -22,7 +25,10 @@ import type { Holder } from "./issue.js";
 import { checkUser, clientGroups, fileNameOf, namesIn, serverNames } from "./names.js";
 
 const DEFAULTS = { dir: "certs", names: "localhost,127.0.0.1,::1", days: 365 } as const;
-/** Apple's systems refuse a server's certificate of more than 825 days. Ours begin a day early, and both end days count. */
+/**
+ * The maximum validity of a server certificate. Apple systems reject more than 825 days. Two are subtracted
+ * because certificates are backdated by a day, and both the first and the last day count.
+ */
 const SERVER_DAYS_MAX = 823;
 
 const options = {
@@ -72,7 +78,10 @@ overwrites a CA or a key.`,
   target: (given) => given.dir ?? DEFAULTS.dir,
 });
 
-/** Some devices that need RSA take no key above 2048 bits, not even the CA's. */
+/**
+ * Generates an RSA or P-256 private key. RSA keys have 2048 bits, because some devices accept no larger key,
+ * even for the CA.
+ */
 function newKey(isRsa: boolean): KeyObject {
   return isRsa
     ? generateKeyPairSync("rsa", { modulusLength: 2_048 }).privateKey
@@ -116,7 +125,8 @@ async function renew(directory: string, [user]: readonly string[], given: CertsO
     return await write(directory, { names }, given);
   }
   const subject = old?.toLegacyObject().subject;
-  // A file system that ignores letter case may have found another user's file.
+  // Check the common name, because a case-insensitive file system may have returned another user's
+  // certificate.
   if (subject?.CN !== user)
     throw certsFailure(
       `${stem}.pem is missing or another user's; check --dir, or make it with jangada certs client`,

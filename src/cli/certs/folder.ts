@@ -1,4 +1,7 @@
-/** The files of a private CA. A `stem` is the path of a pair without `.pem` and `.key`. Every function throws `ClientFailure`. */
+/**
+ * Reads and writes the files of a private CA. A `stem` is the path of a certificate and its key without the
+ * `.pem` or `.key` extension. Errors are thrown as `ClientFailure`.
+ */
 import { createPrivateKey, type KeyObject, randomUUID, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -60,7 +63,11 @@ export function refuseExisting(stem: string, remedy: string): void {
   if (found !== undefined) throw certsFailure(`${found} exists and is not overwritten; ${remedy}`);
 }
 
-/** A key is never replaced, so of two commands at once only one goes on. A certificate is replaced in one step, since a node may be reading it. */
+/**
+ * Writes a certificate and, if given, its new key. An existing key is never overwritten, so only one of two
+ * concurrent commands can create it. The certificate is replaced atomically, because a node may be reading
+ * it.
+ */
 export function writePair(stem: string, pem: string, newKey: KeyObject | undefined): void {
   const draft = join(dirname(stem), `.${randomUUID()}`);
   try {

@@ -8,7 +8,7 @@ const ECDSA = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const RSA = { name: "RSASSA-PKCS1-v1_5", hash: "SHA-256" };
 const DAY_MS = 86_400_000;
 const CA_DAYS = 20 * 365;
-/** RFC 5280, A.1. */
+/** The maximum length of a certificate's common name (RFC 5280, A.1). */
 const COMMON_NAME_LENGTH_MAX = 64;
 
 export interface Authority {
@@ -20,9 +20,9 @@ export type Holder =
   | { readonly names: readonly string[] }
   | { readonly user: string; readonly groups: readonly string[] };
 
-/** The certificate of a new CA, as PEM. */
+/** Returns a self-signed certificate for a new CA, in PEM format. */
 export function issueAuthority(key: KeyObject): Promise<string> {
-  // Browsers confuse two CAs of one name.
+  // Add a random suffix, because browsers confuse two CAs with the same name.
   const name = nameOf(`Jangada CA ${randomBytes(4).toString("hex")}`);
   return signed(key, key, {
     subject: name,
@@ -35,12 +35,16 @@ export function issueAuthority(key: KeyObject): Promise<string> {
   });
 }
 
-/** A certificate for a server or for a client, never for both, as PEM. It ends with its CA at the latest. */
+/**
+ * Issues a certificate in PEM format, valid for either server or client authentication. It expires no later
+ * than its CA.
+ */
 export function issue(authority: Authority, holder: Holder, key: KeyObject, days: number): Promise<string> {
   const ca = new x509.X509Certificate(authority.pem);
   const keyId = ca.getExtension(x509.SubjectKeyIdentifierExtension)?.keyId;
   const isServer = "names" in holder;
-  // In the cipher suites without ECDHE, the client encrypts a secret for the server's RSA key.
+  // Allow key encipherment for an RSA server key: in cipher suites without ECDHE, the client encrypts a
+  // secret with that key.
   const encipherment = isServer && key.asymmetricKeyType === "rsa" ? x509.KeyUsageFlags.keyEncipherment : 0;
   return signed(key, authority.key, {
     subject: isServer
@@ -64,7 +68,10 @@ function alternativeNames(names: readonly string[]): x509.Extension {
   );
 }
 
-/** The string type is named, or the library would read quotes, backslashes and a leading `#` as syntax. */
+/**
+ * Builds a distinguished name with the groups as O attributes. Values are passed as `utf8String`, because the
+ * library would otherwise parse quotes, backslashes and a leading `#` as syntax.
+ */
 function nameOf(commonName: string, groups: readonly string[] = []): x509.Name {
   return new x509.Name([
     ...groups.map((utf8String) => ({ O: [{ utf8String }] })),
@@ -87,9 +94,9 @@ async function signed(key: KeyObject, signer: KeyObject, fields: Fields): Promis
   const algorithm = signer.asymmetricKeyType === "rsa" ? RSA : ECDSA;
   const certificate = await x509.X509CertificateGenerator.create({
     ...fields,
-    // Positive, and without a leading zero (RFC 5280, 4.1.2.2).
+    // The `01` prefix makes the serial number positive and avoids a leading zero byte (RFC 5280, 4.1.2.2).
     serialNumber: `01${randomBytes(15).toString("hex")}`,
-    // For devices whose clock is behind or runs in local time.
+    // Backdate the certificate by a day, for devices whose clock is behind or set to local time.
     notBefore: new Date(Date.now() - DAY_MS),
     publicKey,
     signingKey: await webcrypto.subtle.importKey("pkcs8", pkcs8, algorithm, false, ["sign"]),

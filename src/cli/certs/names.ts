@@ -1,4 +1,7 @@
-/** The names in a certificate: as they are typed, as a certificate has them, and as file names. */
+/**
+ * Parses and validates the host, user and group names for certificates, and converts user names to file
+ * names.
+ */
 import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
@@ -8,14 +11,20 @@ import { ConfigError } from "../../base/errors.js";
 import { groupOf, listOf } from "../access/names.js";
 import { oneLine } from "../base/output.js";
 
-/** Characters of a CN or an O (RFC 5280, A.1). */
+/** The maximum number of characters in a certificate's CN or O attribute (RFC 5280, A.1). */
 const FIELD_LENGTH_MAX = 64;
-/** RFC 1035, 2.3.4, and the underscore of container names. */
+/**
+ * Matches a DNS name within the length limits of RFC 1035, 2.3.4. Underscores are allowed because container
+ * names use them.
+ */
 const DNS_NAME = /^(?=.{1,253}$)(\*\.)?[\w-]{1,63}(\.[\w-]{1,63})*$/;
 
 const quoted = (text: string): string => oneLine(JSON.stringify(text));
 
-/** DNS names in lower-case ASCII, and IP addresses. Throws `ConfigError`. */
+/**
+ * Parses the value of `--names` into IP addresses and lower-case ASCII DNS names. Throws `ConfigError` if a
+ * name is invalid.
+ */
 export function serverNames(list: string): readonly string[] {
   const names = list.split(/[\s,]+/).flatMap((typed) => (typed === "" ? [] : serverName(typed)));
   if (names.length === 0) throw new ConfigError("flag --names: needs at least one name");
@@ -32,13 +41,13 @@ function serverName(typed: string): string {
   const name = /[/\\?#%]/.test(typed) ? "" : domainToASCII(typed).replace(/\.$/, "");
   if (/^\*(\.[^.]*)?$|.\*|\*[^.]/.test(name))
     throw refusal("is a wildcard that clients refuse; it needs the form *.example.org");
-  // The conversion reads "10.1" as 10.0.0.1.
+  // Also reject a name that became an IP address: `domainToASCII` converts "10.1" to 10.0.0.1.
   if (!DNS_NAME.test(name) || isIP(name))
     throw refusal("is not a host name or an IP address; leave out the scheme, the port and the path");
   return name;
 }
 
-/** The DNS names and IP addresses of the subjectAltName extension. */
+/** Returns the DNS names and IP addresses in a certificate's subjectAltName extension. */
 export function namesIn({ subjectAltName = "" }: X509Certificate): readonly string[] {
   return subjectAltName.split(", ").flatMap((entry) => {
     const name = /^(?:DNS|IP Address):(.*)/.exec(entry)?.[1] ?? "";
@@ -46,7 +55,7 @@ export function namesIn({ subjectAltName = "" }: X509Certificate): readonly stri
   });
 }
 
-/** Throws `ConfigError`. */
+/** Throws `ConfigError` unless `name` is a valid user name that fits in a certificate's common name. */
 export function checkUser(name: string): void {
   if (!isUserName(name) || [...name].length > FIELD_LENGTH_MAX)
     throw new ConfigError(
@@ -54,7 +63,10 @@ export function checkUser(name: string): void {
     );
 }
 
-/** Without their `@`. Throws `ConfigError`. */
+/**
+ * Parses the value of `--groups` into group names without the leading `@`. Throws `ConfigError` for an
+ * invalid or built-in group.
+ */
 export function clientGroups(list: string): readonly string[] {
   return [...new Set(listOf(list).map(groupOf))].map((group) => {
     if (BUILT_IN_GROUPS.includes(group))
@@ -68,7 +80,10 @@ export function clientGroups(list: string): readonly string[] {
   });
 }
 
-/** Percent-encodes all that a file system or a shell could read as more than text. */
+/**
+ * Converts a user name to a file name by percent-encoding characters that may be special to a file system or
+ * a shell.
+ */
 export function fileNameOf(user: string): string {
   return user.replace(/^[.-]|[^\p{L}\p{M}\p{N}_.@-]/gu, (sign) =>
     Buffer.from(sign).toString("hex").toUpperCase().replace(/../g, "%$&"),

@@ -1,4 +1,7 @@
-/** A room of the chat over MQTT 5.0. The session is kept while the program runs, so that nothing is missed when a node dies and another is found. */
+/**
+ * A chat room client that uses MQTT 5.0. Its session is persistent while the program runs, so no message is
+ * missed when it fails over to another node.
+ */
 import { connect } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
@@ -12,29 +15,32 @@ import { tlsCause } from "../tls/tls-failure.js";
 
 export interface RoomEvents {
   readonly said: (said: Said) => void;
-  /** A user's presence payload, for `People`. */
+  /** Called with a user's name and presence payload when a presence message arrives. */
   readonly here: (name: string, word: string) => void;
   readonly connected: (isConnected: boolean) => void;
 }
 
 export interface RoomOptions {
-  /** `mqtt://host:port` or `mqtts://host:port` of each node that will do. */
+  /** The `mqtt://host:port` or `mqtts://host:port` URLs of the nodes to try, in order. */
   readonly urls: readonly string[];
   readonly room: string;
   readonly name: string;
-  /** Must be unique. */
+  /** The MQTT client id, which must be unique. */
   readonly clientId: string;
 }
 
 const SESSION_SECONDS = 3_600;
-/** MQTT 5.0, 2.4. */
+/** The lowest reason code that indicates a failure (MQTT 5.0, 2.4). */
 const FIRST_FAILURE_CODE = 0x80;
 const TRY_AGAIN_MS = 500;
-/** How long leaving waits for outstanding acknowledgements. */
+/** How long `leave()` waits for outstanding acknowledgements. */
 const LEAVE_MS_MAX = 2_000;
 
 export class ChatRoom {
-  /** Rejects with `ClientFailure` when a node refuses the login or the room. */
+  /**
+   * A promise that rejects with `ClientFailure` when a node rejects the credentials or denies access to the
+   * chat room.
+   */
   readonly refused: Promise<never>;
   readonly #client: MqttClient;
   readonly #options: RoomOptions;
@@ -55,8 +61,8 @@ export class ChatRoom {
   }
 
   /**
-   * Resolves once the client is subscribed. A user who may not hold a presence enters without. Throws `ClientFailure` when no
-   * node accepts the client.
+   * Connects and subscribes to a chat room. If the user may not publish a presence, retries without presence.
+   * Throws `ClientFailure` if no node accepts the client.
    */
   static async enter(options: RoomOptions, events: RoomEvents, isPresent = true): Promise<ChatRoom> {
     const client = clientOf(options, isPresent);
@@ -75,17 +81,20 @@ export class ChatRoom {
     return room;
   }
 
-  /** Whether the user's grants cover the list of who is here. */
+  /** Whether the user may read the presence topics, which list the chat room's participants. */
   get hasList(): boolean {
     return this.#hasList;
   }
 
-  /** Whether the user should appear in that list. */
+  /** Whether the user can expect to see their own name in the list of participants. */
   get isListed(): boolean {
     return this.#isListed;
   }
 
-  /** Resolves when the message is committed. While the client is disconnected, messages queue in order. */
+  /**
+   * Publishes a chat message, and resolves when it is committed. While the client is disconnected, messages
+   * are queued in order.
+   */
   async say(said: Said): Promise<void> {
     const topic = saidTopic(this.#options.room);
     const heard = this.#client.publishAsync(topic, JSON.stringify(said), { qos: 1 });
@@ -98,8 +107,8 @@ export class ChatRoom {
   }
 
   /**
-   * Clears the session, if a node answers soon. Throws `ClientFailure` if a message is still
-   * unacknowledged.
+   * Disconnects and ends the session, waiting at most `LEAVE_MS_MAX`. Throws `ClientFailure` if a message is
+   * still unacknowledged.
    */
   async leave(): Promise<void> {
     this.#client.off("connect", this.#found);
@@ -115,12 +124,16 @@ export class ChatRoom {
     await this.#client.endAsync(false, { properties: { sessionExpiryInterval: 0 } });
   }
 
-  /** Retained messages come only for a subscription that is new (`rh`). */
+  /**
+   * Subscribes to the chat room's messages and presence topics. With Retain Handling 1 (`rh`), retained
+   * messages are sent only if the subscription is new.
+   */
   async #subscribe(): Promise<void> {
     const { room } = this.#options;
     const filters = [saidTopic(room), hereTopic(room, "+")];
     this.#client.on("packetreceive", this.#granted);
-    // The library rejects when any filter is refused. `refused` has the case in which that matters.
+    // Ignore the error that the library throws if any filter is denied. Only a denied message topic matters,
+    // and `refused` reports that.
     await this.#client.subscribeAsync(filters, { qos: 1, rh: 1 }).catch(() => undefined);
     this.#client.off("packetreceive", this.#granted);
   }
@@ -131,11 +144,15 @@ export class ChatRoom {
 
   readonly #found = (): void => {
     this.#isConnected = true;
-    // A kept session that has lost the right to read is only silent; a SUBACK tells, through `refused`.
+    // Subscribe again to detect a lost read permission. A resumed session would silently receive nothing,
+    // whereas a failed SUBACK rejects `refused`.
     void this.#subscribe().then(() => this.#events.connected(true));
   };
 
-  /** Also called for every node that is tried in vain. */
+  /**
+   * Handles a closed connection. Reports the disconnection only once, although every failed reconnection
+   * attempt also calls this handler.
+   */
   readonly #lost = (): void => {
     if (this.#isConnected) this.#events.connected(false);
     this.#isConnected = false;
@@ -146,7 +163,8 @@ function refusalOf(client: MqttClient, room: string): Promise<never> {
   return new Promise((_, reject) => {
     client.on("packetreceive", (packet) => {
       const refusal = mqttRefusal(
-        // The room works without its list, which is the second filter.
+        // Ignore the result for the second filter (presence), because the chat works without the list of
+        // participants.
         packet.cmd === "suback" ? ({ ...packet, granted: packet.granted.slice(0, 1) } as Packet) : packet,
         `the room, which needs read,write on chat/${room}/#`,
         client.options,
@@ -156,7 +174,7 @@ function refusalOf(client: MqttClient, room: string): Promise<never> {
   });
 }
 
-/** Resolves when a node has taken the client. Throws `ClientFailure` when all have been tried. */
+/** Resolves when a node accepts the connection. Rejects with `ClientFailure` after every URL has failed. */
 function connected(client: MqttClient, urls: readonly string[]): Promise<void> {
   return new Promise((resolve, reject) => {
     let tried = 0;
@@ -178,7 +196,10 @@ function connected(client: MqttClient, urls: readonly string[]): Promise<void> {
   });
 }
 
-/** Tries the nodes in turn, each with the login for it: a local secret belongs to one node. */
+/**
+ * Creates an MQTT client that tries the nodes in turn. Credentials are looked up for each attempt, because a
+ * local secret is valid for only one node.
+ */
 function clientOf(options: RoomOptions, isPresent: boolean): MqttClient {
   let tries = 0;
   return new mqtt.MqttClient(
@@ -206,7 +227,8 @@ function connectOptions({ room, name, clientId }: RoomOptions, isPresent: boolea
     clean: false,
     resubscribe: false,
     reconnectPeriod: TRY_AGAIN_MS,
-    // A node that is starting or stopping refuses: the next one may not.
+    // Retry after a failed CONNACK: this node may be starting or stopping, and the next one may accept the
+    // client.
     reconnectOnConnackError: true,
     properties: { sessionExpiryInterval: SESSION_SECONDS, ...(isPresent && { userProperties }) },
   };

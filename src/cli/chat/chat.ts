@@ -1,4 +1,4 @@
-/** `jangada chat`: a room in the terminal. Messages appear above the input line. */
+/** `jangada chat`: a chat client for the terminal. Messages appear above the input line. */
 
 import { userInfo } from "node:os";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
@@ -33,16 +33,19 @@ const options = {
   url: { ...urlOption, help: "the HTTP address from which earlier messages are loaded (or set JANGADA_URL)" },
 };
 
-/** Some of the messages may be repeats, or no chat messages. */
+/**
+ * The number of history messages to fetch. It exceeds the number shown, because some may be duplicates or not
+ * chat messages.
+ */
 const HISTORY_MESSAGES = 5 * LAST_MESSAGES.terminal;
-/** How long entering waits for the user's own presence. */
+/** How long to wait for the user's own presence message after joining a chat room. */
 const OWN_PRESENCE_MS_MAX = 2_000;
 const HISTORY_PAGE = 1_000;
-/** Short, because the chat works without its history. */
+/** The timeout for history requests. It is short because the chat also works without its history. */
 const HISTORY_SILENCE_MS_MAX = 5_000;
 const NO_LIST = "* the list needs the right to read chat/ROOM/here/+";
 const ID_LENGTH = 12;
-/** A level of a topic: whole, and no wildcard. */
+/** Matches a single topic level of up to 64 characters, without wildcards or control characters. */
 const ONE_LEVEL = /^[^/+#\p{Cc}]{1,64}$/u;
 
 export const chat: CliCommand = {
@@ -70,7 +73,8 @@ ${optionsHelp(options)}`,
     }
     const named = given.mqtt ?? process.env["JANGADA_MQTT_URL"] ?? mqtt;
     const hasUrl = Boolean(given.url || process.env["JANGADA_URL"] || mqtt);
-    // The default of the other address may be another program, which must not get the password or the token.
+    // Require both addresses or neither. Another program may be listening on the remaining default address,
+    // and must not receive the password or token.
     if (identity.by !== "directory" && hasUrl !== (named !== undefined))
       throw new ConfigError("with a login, chat needs both --mqtt and --url, or neither");
     actAs(identity);
@@ -87,7 +91,10 @@ ${optionsHelp(options)}`,
   },
 };
 
-/** Throws `ConfigError` if the account has no name, as in a container run with an arbitrary uid. */
+/**
+ * Returns the name of the operating system account. Throws `ConfigError` if it has none, as in a container
+ * run with an arbitrary uid.
+ */
 function userName(): string {
   try {
     return userInfo().username;
@@ -105,12 +112,16 @@ function mqttUrls(list: string): readonly string[] {
   return urls;
 }
 
-/** The end of a room's history; empty if the room is new or the node does not answer. An older node gives all of it, in pages. */
+/**
+ * Returns a chat room's most recent messages, or an empty list if the room is new or a request fails. Follows
+ * pagination, because an older node returns the whole history.
+ */
 async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
   const get = <Answer extends object>(rest: string, query: Query = {}): Promise<Answer> =>
     call(base, `GET ${topicPath(saidTopic(room), rest)}`, {}, { query, answerMsMax: HISTORY_SILENCE_MS_MAX });
   try {
-    // A linearizable read, so that the node has caught up: the history route does not wait for that.
+    // Make a linearizable read first, so that the node is up to date. The history route does not wait for the
+    // node to catch up.
     await get("");
     let said: readonly Said[] = [];
     let after: string | undefined;
@@ -127,7 +138,7 @@ async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
   }
 }
 
-/** The room's people, its messages and the input line. */
+/** The chat's terminal interface: shows participants and messages, and reads the input line. */
 class ChatTerminal {
   readonly #name: string;
   readonly #seen = new Seen();
@@ -143,11 +154,11 @@ class ChatTerminal {
   }
 
   /**
-   * Resolves when the user has left. Throws `ClientFailure` if entering fails or a message was not
+   * Runs the chat until the user leaves. Throws `ClientFailure` if joining fails or a message was not
    * acknowledged.
    */
   async run(options: RoomOptions, history: URL): Promise<void> {
-    // Loaded only here, so that other commands start without the MQTT library.
+    // Import lazily, so that other commands start without loading the MQTT library.
     const { ChatRoom } = await import("./chat-room.js");
     const meanwhile: Said[] = [];
     let hear = (said: Said): void => void meanwhile.push(said);
@@ -164,7 +175,8 @@ class ChatTerminal {
       note(
         "you are not in the room's list yet: that needs a leader, and all nodes upgraded to a release with presence",
       );
-    // Read after subscribing, so that no message falls between history and the live stream.
+    // Read the history after subscribing, so that no message is missed between the history and the live
+    // stream.
     const before = (await saidBefore(history, options.room)).filter((said) => this.#seen.isNew(said));
     for (const said of before.slice(-LAST_MESSAGES.terminal)) this.#tell(said);
     hear = (said) => this.#hear(said);
@@ -175,7 +187,8 @@ class ChatTerminal {
 
   /** Publishes typed lines until the user leaves. */
   async #type(room: ChatRoom): Promise<void> {
-    // Created right before the loop: readline drops lines that arrive before the iteration starts.
+    // Create the readline interface just before the loop, because it drops lines that arrive before the
+    // iteration starts.
     const { stdin, stdout } = process;
     const lines = createInterface({ input: stdin, output: stdin.isTTY ? stdout : undefined, prompt: "> " });
     this.#lines = lines;
@@ -187,7 +200,7 @@ class ChatTerminal {
     for await (const line of lines) {
       if (line === "/quit") break;
       if (line === "/who") this.#show(room.hasList ? `here: ${this.#people.names.join(", ")}` : NO_LIST);
-      // Not awaited, so that the user can leave while no node answers.
+      // Do not await the publish, so that the user can still quit while no node responds.
       else if (line.trim() !== "")
         room
           .say({ id: systemRandom.tag(ID_LENGTH), from: this.#name, text: line })
@@ -205,7 +218,7 @@ class ChatTerminal {
     this.#show(`${from}: ${words}`);
   }
 
-  /** Prints above the input line and preserves it. */
+  /** Prints `line` above the prompt, preserving what the user has typed so far. */
   #show(line: string): void {
     const { stdout } = process;
     if (stdout.isTTY) {

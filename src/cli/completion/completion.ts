@@ -1,6 +1,7 @@
 /**
- * `jangada completion`: a script that makes a shell call `jangada completion SHELL -- LINE` at each Tab. The answer is a candidate per line. Topic
- * names come from any client, so no script evaluates them (`compgen -W` would).
+ * `jangada completion`: prints a script that makes the shell run `jangada completion SHELL -- LINE` on each
+ * Tab, which prints one candidate per line. Any client can choose topic names, so the scripts never evaluate
+ * candidates (as `compgen -W` would).
  */
 
 import { parseArgs } from "node:util";
@@ -66,13 +67,18 @@ const SCRIPTS: ReadonlyMap<string, string> = new Map([
   ["fish", FISH],
 ]);
 
-/** zsh and fish quote candidates themselves. bash inserts them as they are, in place of `replaced`: the line's end after a quote, `=` or `:`. */
+/**
+ * Trims and escapes completion candidates for bash. Unlike zsh and fish, bash inserts them verbatim in place
+ * of `replaced`, the end of the line after a quote, `=` or `:`.
+ */
 function forBash(candidates: readonly string[], line: string, replaced: string): readonly string[] {
   const kept = splitLine(line.slice(0, line.length - replaced.length));
   return candidates.map((word) => escapedForBash(word.slice(kept.last.length), kept.quote));
 }
 
-/** `commands` is a function because the list includes this command. */
+/**
+ * Creates the `completion` command. `commands` is a function because the list of commands includes this one.
+ */
 export function completionOf(commands: () => readonly CliCommand[]): CliCommand {
   const names = [...SCRIPTS.keys()];
   return {
@@ -97,9 +103,11 @@ export function completionOf(commands: () => readonly CliCommand[]): CliCommand 
       }
       const found = await candidatesFor(commands(), splitLine(line, shell === "fish"));
       if (found === "files") return FILES;
-      // A name that turns the text around it would make the typed line look like another.
+      // Drop candidates with characters such as bidirectional overrides, which could disguise the command
+      // line.
       const plain = found.filter((word) => escaped(word) === word);
-      // fish inserts a leading ~ unquoted and then expands it: such a name needs its quote typed first.
+      // In fish, offer names that start with `~` only after an opening quote. Otherwise fish inserts the `~`
+      // unquoted and expands it.
       const safe =
         shell === "fish" && /\s~?$/.test(line) ? plain.filter((word) => !word.startsWith("~")) : plain;
       const words = shell === "bash" ? forBash(safe, line, replaced) : safe;
@@ -109,7 +117,10 @@ export function completionOf(commands: () => readonly CliCommand[]): CliCommand 
   };
 }
 
-/** The shell is blocked while the node is asked. */
+/**
+ * The timeout for fetching completion candidates. It is short because the shell is blocked during the
+ * request.
+ */
 const SILENCE_MS_MAX = 2_000;
 const FILE_PLACEHOLDERS: readonly string[] = ["DIR", "FILE", "PATH"];
 
@@ -117,7 +128,10 @@ interface Listing {
   readonly path: string;
   readonly rows: string;
   readonly field: string;
-  /** The parameters that the route knows; it would log any other. */
+  /**
+   * The query parameters that the route accepts. No others are sent, because the node logs unknown
+   * parameters.
+   */
   readonly takes?: readonly string[];
   readonly adjust?: (names: readonly string[]) => readonly string[];
 }
@@ -130,7 +144,10 @@ const TOPICS: Listing = {
 };
 const USERS: Listing = { path: "access/users", rows: "users", field: "name", takes: ["limit", "prefix"] };
 const CONSUMERS: Listing = { path: "consumers", rows: "consumers", field: "name", takes: ["limit"] };
-/** By the name of the argument, as usage has it. */
+/**
+ * The route that lists completion candidates for each kind of argument, keyed by the argument's name in the
+ * usage text.
+ */
 const LISTINGS: Readonly<Record<string, Listing>> = {
   TOPIC: TOPICS,
   FILTER: TOPICS,
@@ -151,7 +168,10 @@ const LISTINGS: Readonly<Record<string, Listing>> = {
   ISSUER: { path: "access/issuers", rows: "issuers", field: "name" },
 };
 
-/** Whole words that begin with the last one, or "files" where the shell should offer its own. */
+/**
+ * Returns the completion candidates for the last word of `line`, or "files" if the shell should complete file
+ * names.
+ */
 export async function candidatesFor(
   commands: readonly CliCommand[],
   line: TypedLine,
@@ -209,13 +229,14 @@ async function within(
   if (FILE_PLACEHOLDERS.includes(argument)) return "files";
   const listing = LISTINGS[argument === "WHO" && last.startsWith("@") ? "GROUP" : argument];
   if (listing === undefined) return choicesOf(argument);
-  // An error message would land in the line that the user is typing.
+  // Ignore errors, because a message would corrupt the line that the user is typing.
   const names = await namesAt(given, listing, last).catch(() => []);
-  // Any client can name a topic "--url=...": before `--` the command would take it for a flag.
+  // Offer names that start with `-` only after `--`. Any client can name a topic "--url=...", which would be
+  // parsed as a flag.
   return names.filter((name) => !takesFlags || !name.startsWith("-"));
 }
 
-/** The literal words of a placeholder such as `earliest|ID`. */
+/** Returns the literal (lower-case) choices of a placeholder, such as `earliest` for `earliest|ID`. */
 function choicesOf(placeholder: string): readonly string[] {
   return placeholder.split("|").filter((word) => /^[a-z,]+$/.test(word));
 }
@@ -229,7 +250,8 @@ async function namesAt(
   const query = Object.fromEntries(Object.entries(all).filter(([name]) => takes.includes(name)));
   const asked = { query, answerMsMax: SILENCE_MS_MAX };
   const page = await call<Pick<Wire.TopicPage, "next">>(await logIn(given, false), `GET ${path}`, {}, asked);
-  // From a part of the names the shell would insert a common beginning that the others do not have.
+  // Offer nothing if the list is incomplete. The shell would insert a common prefix that the missing names
+  // may not have.
   if (page.next) return [];
   const names = rowsIn<Record<string, unknown>>(page, rows, {}).map((row) => String(row[field]));
   return adjust?.(names) ?? names;

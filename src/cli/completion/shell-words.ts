@@ -1,15 +1,18 @@
-/** Shell quoting for completion: splits a half-typed line, and escapes text for it. Nothing is expanded or run. Pure. */
+/**
+ * Pure functions for shell completion that split a partial command line into words, and escape text to insert
+ * into it. Nothing is expanded or executed.
+ */
 
 export interface TypedLine {
-  /** The finished words, without their quoting. */
+  /** The complete words before the cursor, with quoting removed. */
   readonly words: readonly string[];
-  /** The word at the cursor; "" after a space. */
+  /** The partial word at the cursor, or "" if the cursor follows a space. */
   readonly last: string;
   /** The quotation mark that is open at the cursor, or "". */
   readonly quote: string;
 }
 
-/** What a backslash escapes within each kind of quotes. */
+/** The characters that a backslash escapes inside quotes in bash and zsh, keyed by quotation mark. */
 const ESCAPED_IN: Readonly<Record<string, string>> = { '"': '$`"\\' };
 const ESCAPED_IN_FISH: Readonly<Record<string, string>> = { '"': '$"\\', "'": "'\\" };
 
@@ -37,12 +40,16 @@ export function splitLine(line: string, isFish = false): TypedLine {
   return { words, last: word ?? "", quote };
 }
 
-/** `text` as bash has to insert it after the open `quote`, so that the command receives exactly that text. */
+/**
+ * Escapes `text` for insertion into a bash command line after the open `quote` ("" if none), so that the
+ * command receives exactly that text.
+ */
 export function escapedForBash(text: string, quote: string): string {
   if (quote === "") return text.replace(/[^\w%+,./\-\P{ASCII}]/gu, "\\$&");
   // History expansion (!) can be escaped only outside double quotes.
   const inner =
     quote === "'" ? text.replaceAll("'", "'\\''") : text.replace(/[$`"\\]/g, "\\$&").replaceAll("!", '"\\!"');
-  // Readline takes a quotation mark at either end of the text for the opening or closing one.
+  // Double a quotation mark at either end of the text, because Readline treats it as the opening or closing
+  // quote.
   return `${inner.startsWith(quote) ? quote : ""}${inner}${inner.endsWith(quote) ? quote : ""}`;
 }

@@ -1,4 +1,7 @@
-/** The flags of a bridge, and the fields that they become. The files that they name are read here, and their text goes to the node. */
+/**
+ * Defines the flags for MQTT bridges, and converts them to consumer settings. The CLI reads the files that
+ * the flags name, and sends their contents to the node.
+ */
 
 import { readFile } from "node:fs/promises";
 import * as z from "zod";
@@ -20,12 +23,15 @@ export function isBrokerAddress(address: string | undefined): boolean {
 
 const DIRECTIONS = ["out", "in", "both"] as const;
 
-/** The words of a mapping. Double quotes hold a word with spaces, or an empty one. */
+/**
+ * Parses a `--map` value of the form `PATTERN DIRECTION LOCAL REMOTE`. A word that is empty or contains
+ * spaces must be in double quotes.
+ */
 function mappingOf(written: unknown): unknown {
   const found = [...String(written).matchAll(/"([^"]*)"|\S+/g)];
   const [pattern, way = "out", ...rest] = found.map(([word, quoted]) => quoted ?? word);
   const [, direction = way, outage] = /^(.*):(drop|keep)$/.exec(way) ?? [];
-  // A line that was copied from mosquitto.conf has a QoS before the prefixes.
+  // Skip the QoS that precedes the prefixes in a line copied from mosquitto.conf.
   const prefixes = rest.length % 2 === 1 && /^[012]$/.test(rest[0] ?? "") ? rest.slice(1) : rest;
   if (prefixes.length !== 0 && prefixes.length !== 2) return undefined;
   return {
@@ -117,7 +123,7 @@ export const bridgeSettings = {
   },
 };
 
-/** The field of each flag. */
+/** Maps each bridge flag to its field in the consumer settings. */
 export const BRIDGE_FIELDS = {
   prefix: "prefix",
   "local-prefix": "localPrefix",
@@ -142,7 +148,10 @@ export const BRIDGE_FIELDS = {
 
 type Flags = Given<typeof bridgeSettings>;
 
-/** Throws `ConfigError` for a file that cannot be used. */
+/**
+ * Converts the bridge flags to fields of the request body. Throws `ConfigError` if a named file is unreadable
+ * or invalid.
+ */
 export async function bridgeBodyOf(given: Flags): Promise<ConsumerSettings> {
   const fields = Object.entries(BRIDGE_FIELDS).map(([flag, field]) => [field, given[flag as keyof Flags]]);
   const { "remote-password-file": passwordFile } = given;
@@ -153,7 +162,7 @@ export async function bridgeBodyOf(given: Flags): Promise<ConsumerSettings> {
   return {
     ...Object.fromEntries(fields),
     password: passwordFile && (await passwordIn(passwordFile)),
-    // The node takes PEM alone, and these files may be DER.
+    // Convert the files to PEM: they may be in DER format, which the node does not accept.
     ca: ca && certificatesIn(ca).join(""),
     cert: cert && certificatesIn(cert).join(""),
     key: key && keyIn(key).export({ type: "pkcs8", format: "pem" }),
@@ -173,10 +182,13 @@ async function fileOf(given: Flags, flag: `remote-${"ca" | "cert" | "key"}`): Pr
   return { ...(await readTlsFile(`--${flag}`, named)), keySetting: "--remote-key" };
 }
 
-/** The file may be a pipe, such as /dev/stdin. An editor or `echo` ends it with a line end, which is no part of the password. */
+/**
+ * Reads a password from a file or a pipe, such as /dev/stdin. Strips the trailing newline that an editor or
+ * `echo` adds.
+ */
 async function passwordIn(file: string): Promise<string> {
   const bytes = await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
-    // The value is not repeated, since it may be the password itself.
+    // Omit the file name from the error, because the user may have passed the password itself.
     throw new ConfigError(
       `flag --remote-password-file: the file cannot be read (${code}); name a file that holds the password`,
     );

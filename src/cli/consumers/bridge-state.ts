@@ -1,4 +1,7 @@
-/** What the commands say about a bridge: whether its link came up, its row in a list, and its settings without pages of PEM. */
+/**
+ * Formats bridges for the `consumer` commands: the connection status, the columns in a list, and the settings
+ * with certificates summarized.
+ */
 
 import { X509Certificate } from "node:crypto";
 import { setTimeout as wait } from "node:timers/promises";
@@ -6,10 +9,13 @@ import type { Consumer } from "../../../clients/js/src/consumer-types.js";
 import { note, noteWarning, oneLine, print } from "../base/output.js";
 import { clientOf } from "../remote/api.js";
 
-/** A refusal comes sooner. A firewall that drops the packets takes longer, and the command does not wait for that. */
+/**
+ * How long to wait for a bridge to connect. This is enough to see a refused connection, but not a timeout
+ * caused by a firewall that drops packets.
+ */
 const WAIT_SECONDS = 5;
 const POLL_MS = 100;
-/** A bridge has no use for these. */
+/** The consumer fields that do not apply to bridges, and are hidden when a bridge is shown. */
 const UNUSED: ReadonlySet<string> = new Set(["body", "order", "backoffSeconds", "waitingPulls"]);
 
 type Bridge = Consumer & Required<Pick<Consumer, "link">>;
@@ -18,21 +24,24 @@ export function isBridge(consumer: Consumer): consumer is Bridge {
   return Boolean(consumer.link);
 }
 
-/** The bridge once its link is up or has failed, or after a few seconds. */
+/** Polls a bridge until it connects, fails, or `WAIT_SECONDS` have passed, and returns its latest state. */
 export async function awaitLink(base: URL, changed: Bridge): Promise<Bridge> {
   const deadline = performance.now() + WAIT_SECONDS * 1_000;
   const { consumers } = clientOf(base);
   let bridge = changed;
   while (bridge.state === "active" && !bridge.link.connected && performance.now() < deadline) {
     await wait(POLL_MS);
-    // The change is made, so a failure to look at it must not fail the command.
+    // Ignore polling errors: the change is already committed, so they must not fail the command.
     const now = await consumers.get(changed.name).catch(() => bridge);
     if (isBridge(now)) bridge = now;
   }
   return bridge;
 }
 
-/** A link that is not up is no failure of the command: the other broker may start later, and the messages wait for it. */
+/**
+ * Prints a bridge's connection status. A failed connection does not fail the command, because the remote
+ * broker may start later and messages are kept until then.
+ */
 export async function noteLink(bridge: Bridge, isJson: boolean): Promise<void> {
   const { name, state, to, lastError } = bridge;
   const { connected, protocol, since } = bridge.link;
@@ -49,12 +58,13 @@ export async function noteLink(bridge: Bridge, isJson: boolean): Promise<void> {
     );
   else {
     if (!isJson) await print(`connected over MQTT ${protocol}\n`);
-    // A subscription that was refused leaves the link up.
+    // Show an error that occurred after connecting, such as a rejected subscription, which leaves the
+    // connection open.
     if (at >= Number(since)) noteWarning(message);
   }
 }
 
-/** In `consumer ls`, after the filters that go out. */
+/** Returns the bridge-specific columns of `consumer ls`, which follow the outgoing filters. */
 export function bridgeColumns(bridge: Bridge): string[] {
   const link = bridge.link.connected ? "connected" : "not connected";
   return [`bridged to ${bridge.to}`, link, `received ${bridge.received}`];
@@ -67,7 +77,7 @@ export function shownBridge(bridge: Bridge): object {
   );
 }
 
-/** The first certificate's name and end. */
+/** Summarizes PEM text as the first certificate's subject and expiry date. Returns other values unchanged. */
 function summaryOf(pem: unknown): unknown {
   const blocks = typeof pem === "string" ? pem.split("-----BEGIN CERTIFICATE-----").length - 1 : 0;
   if (blocks === 0) return pem;

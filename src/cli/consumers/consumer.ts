@@ -1,4 +1,7 @@
-/** `jangada consumer`: manages the named cursors that workers pull from, or that the cluster pushes. */
+/**
+ * `jangada consumer`: manages consumers, which deliver messages to pulling workers, webhooks or remote
+ * brokers.
+ */
 
 import type { Consumer } from "../../../clients/js/src/consumer-types.js";
 import { CONSUMER } from "../../../clients/js/src/consumers.js";
@@ -22,7 +25,7 @@ import { awaitLink, bridgeColumns, isBridge, noteLink, shownBridge } from "./bri
 import { discard, listJobs, redrive, showJob } from "./jobs.js";
 import { bodyOf, settings } from "./settings.js";
 
-/** What `--unset` takes, and the field of each. */
+/** Maps each name that `--unset` accepts to the consumer field that it clears. */
 const REMOVABLE = {
   to: "to",
   as: "as",
@@ -129,7 +132,10 @@ export const consumer: CliCommand = verbCommand({
   target: logIn,
 });
 
-/** A new secret stands alone on standard output, so that a script can keep it. */
+/**
+ * Prints the result of a change to a consumer. A new webhook secret is the only text on standard output, so
+ * that a script can capture it.
+ */
 async function reportChange(given: ConsumerOptions, answer: Consumer, line: string): Promise<void> {
   const { secret } = answer;
   if (typeof secret === "string" && given.json !== true)
@@ -137,7 +143,10 @@ async function reportChange(given: ConsumerOptions, answer: Consumer, line: stri
   await report(given, answer, [typeof secret === "string" ? secret : line]);
 }
 
-/** A wrong address or password should show now, and not in tomorrow's overview. */
+/**
+ * Prints the result of `consumer add` or `set`. For a bridge, also waits for the connection attempt, so that
+ * a wrong address or password is reported immediately.
+ */
 async function reportSettings(
   base: URL,
   given: ConsumerOptions,
@@ -158,7 +167,7 @@ async function add(
 ): Promise<void> {
   if (filters.some(mayHaveLostItsDollar)) note(`warning: ${QUOTING_HINT}`);
   const content = json({ filters, from: given.from, ...(await bodyOf(given)) });
-  // Only the status tells whether the consumer is new.
+  // Use the low-level `open`, because only the HTTP status says whether the consumer was created or replaced.
   const { head, body } = await withRetryAfter(() =>
     open(base, { method: "PUT", path: consumerPath(name), ...content }),
   );

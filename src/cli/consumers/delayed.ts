@@ -1,4 +1,4 @@
-/** `jangada delayed`: the messages that wait to be published. */
+/** `jangada delayed`: lists and cancels delayed messages and schedules. */
 
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { ConfigError } from "../../base/errors.js";
@@ -11,7 +11,9 @@ import { verbCommand } from "../base/verbs.js";
 import { call, rowsOf } from "../remote/api.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 
-/** Cancelling a million messages takes a thousand commits. */
+/**
+ * The timeout for `delayed clear`. It is long because cancelling a million messages takes a thousand commits.
+ */
 const CLEARING_MS_MAX = 600_000;
 
 const options = {
@@ -62,7 +64,7 @@ async function list(base: URL, [filter]: readonly string[], given: DelayedOption
   const shape = { topic: "string", key: "string", due: "number" } as const;
   for await (const row of rowsOf<Wire.DelayedMessage>(base, { path: "delayed", query }, shape)) {
     const { topic, key, due, bytes, user, every, cron, zone, stopped } = row;
-    // A node of an older release ignores the parameter.
+    // Filter here too, because an older node ignores the `stopped` query parameter.
     if (given.stopped && !stopped) continue;
     const cells = [topic, key, timeText(due), formatBytes(bytes)];
     if (user) cells.push(`user ${user}`);

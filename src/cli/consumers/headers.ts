@@ -1,4 +1,7 @@
-/** The flags for a webhook's headers. No message here repeats a line, which holds a secret. */
+/**
+ * Parses the flags for a webhook's HTTP headers. Error messages never quote a header line, because it may
+ * contain a secret.
+ */
 import { readFile } from "node:fs/promises";
 import { ConfigError } from "../../base/errors.js";
 import { yamlText } from "../../config/encoding.js";
@@ -16,7 +19,10 @@ export const headerSettings = {
   },
 };
 
-/** Throws `ConfigError`. The node checks the names and the values. */
+/**
+ * Returns the headers from `--header` and `--header-file`, if any. Throws `ConfigError` for a malformed line
+ * or a duplicate name. The node validates the names and values.
+ */
 export async function headersOf(
   given: Given<typeof headerSettings>,
 ): Promise<Record<string, string> | undefined> {
@@ -38,7 +44,7 @@ function split(line: string, subject: string): [string, string] {
   return [line.slice(0, colon).trim(), line.slice(colon + 1)];
 }
 
-/** The file may be a pipe, such as /dev/stdin. */
+/** Reads one `NAME: VALUE` header per line from a file or a pipe, such as /dev/stdin. */
 async function headersIn(file: string): Promise<[string, string][]> {
   const bytes = await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
     throw new ConfigError(

@@ -1,4 +1,4 @@
-/** The verbs of `jangada consumer` for jobs that have failed: lists, and acts on one job or on all dead letters. */
+/** The `jangada consumer` subcommands that list, show, redrive and discard failed jobs and dead letters. */
 
 import { JOB } from "../../../clients/js/src/consumers.js";
 import { consumerPath } from "../../../clients/js/src/pulling.js";
@@ -9,14 +9,18 @@ import { counted, report } from "../base/output.js";
 import type { Verb } from "../base/verbs.js";
 import { call, clientOf, rowsOf } from "../remote/api.js";
 
-/** The node may have to read a million dead letters to find one by its message's id. */
+/**
+ * Request options with a long timeout, because the node may scan a million dead letters to find one by
+ * message id.
+ */
 const SEARCH = { answerMsMax: 120_000 } as const;
 const ACT = { ...SEARCH, body: {} } as const;
 
 type Run = Verb<{ readonly json?: boolean; readonly all?: boolean }>["run"];
 
 function jobPath(name: string, id: string, act = ""): string {
-  // A URL would resolve these as steps of its path, and reach the route for all dead letters.
+  // Reject "", "." and "..". URL normalization could turn the path into the route that acts on all dead
+  // letters.
   if (/^\.{0,2}$/.test(id))
     throw new ConfigError(`${JSON.stringify(id)} is no id; jangada consumer dead ${name} lists the ids`);
   return consumerPath(name, `/jobs/${encodeURIComponent(id)}${act}`);
@@ -54,7 +58,7 @@ export const redrive: Run = async (base, [name = "", ...ids], given) => {
 };
 
 export const discard: Run = async (base, [name = "", ...ids], given) => {
-  // A script whose list of ids comes out empty must not discard everything.
+  // Require either ids or `--all`, so that a script with an empty list of ids does not discard everything.
   if (ids.length > 0 === (given.all === true))
     throw new ConfigError("consumer discard needs either ids, or --all for all dead letters");
   for (const path of ids.map((id) => jobPath(name, id, "/discard"))) {

@@ -1,4 +1,4 @@
-/** A consumer's settings as flags, and as the body of a request. */
+/** Defines the flags for a consumer's settings, and converts them to a request body. */
 
 import * as z from "zod";
 import type { ConsumerSettings } from "../../../clients/js/src/consumer-types.js";
@@ -23,7 +23,10 @@ function rate(): Kind<number> {
   };
 }
 
-/** The node checks the rest, and its refusal does not repeat a password. */
+/**
+ * Returns the value type of `--to`, which only requires a URL scheme. The node validates the rest, and its
+ * error does not reveal a password in the URL.
+ */
 function destination(): Kind<string> {
   const expected =
     "a URL that begins with http:// or https:// for a webhook, or with mqtt://, mqtts://, ws:// or wss:// for a bridge";
@@ -80,7 +83,10 @@ export const settings = {
   ...bridgeSettings,
 };
 
-/** JSON leaves out the settings that were not given. */
+/**
+ * Converts the flags to consumer settings. Flags that were not given become `undefined`, which JSON
+ * serialization omits.
+ */
 export async function bodyOf(given: Given<typeof settings>): Promise<ConsumerSettings> {
   const [to, ...fallbacks] = given.to ?? [];
   return {

@@ -1,4 +1,7 @@
-/** `jangada doctor --check-data`: has every stored byte read, by the node if it runs, and otherwise by this process. */
+/**
+ * `jangada doctor --check-data`: verifies all stored data. A running node checks its own files, and this
+ * process checks those of a stopped node.
+ */
 
 import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -49,7 +52,8 @@ export async function* examineDirectory(
     if (isEmpty) yield warning(`${root} has no data to check`);
   } catch (error) {
     if (systemCode(error) === "") throw error;
-    // A running node changes its files, so it has to read them itself.
+    // If a running node holds the directory's lock, ask that node to check the files, because it keeps
+    // changing them.
     const node = systemCode(error) === "directory_locked" ? await runningNode(root, "") : undefined;
     if (node !== undefined) yield* examineFilesAt(await logInAt(`http://${node.http}`));
     else yield bad(`${root} was not checked: ${asError(error).message}`);
