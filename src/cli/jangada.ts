@@ -1,11 +1,13 @@
 #!/usr/bin/env node
-/** The entry point. */
+/** The entry point of the `jangada` executable. */
 import { endOnBrokenOutput, endWith } from "./base/output.js";
 import { restartSized } from "./base/restart-sized.js";
 
-// Without a listener Node opens its debugger, through which every user of this machine could run code in this process.
+// Ignore SIGUSR1. By default it starts Node's debugger, through which any local user could run code in this
+// process.
 process.on("SIGUSR1", () => undefined);
-// The doctor reports the heap that a node would get. Flags without a command start a node.
+// Apply the Node.js options for `serve`, which is also the default command, and for `doctor`, which reports
+// the heap size that a node would get.
 if (/^(?:serve$|doctor$|--(?!help$|version$))/.test(process.argv[2] ?? "serve")) restartSized();
 endOnBrokenOutput();
 const { runProgram } = await import("./program.js");

@@ -1,4 +1,7 @@
-/** `jangada presence`: whether the cluster publishes the comings and goings of MQTT clients. */
+/**
+ * `jangada presence`: shows or sets whether the cluster publishes a message when an MQTT client connects or
+ * disconnects.
+ */
 
 import type * as Wire from "../../clients/js/src/wire.js";
 import { ConfigError } from "../base/errors.js";

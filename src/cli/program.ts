@@ -1,4 +1,7 @@
-/** The list of commands and their help. Runs the command that the arguments name, and turns an error into one line and an exit code. */
+/**
+ * Dispatches the command line to a command, prints help, and turns errors into a one-line message and an exit
+ * code.
+ */
 
 import { JangadaError } from "../../clients/js/src/errors.js";
 import { ConfigError, FatalError } from "../base/errors.js";
@@ -37,7 +40,7 @@ import { ticket } from "./ticket.js";
 import { top } from "./top/top.js";
 import { topics } from "./topics.js";
 
-/** 0: success; 1: failure; 2: wrong usage. */
+/** Runs the CLI and resolves with the exit code: 0 for success, 1 for a failure, or 2 for a usage error. */
 export function runProgram(argv: readonly string[]): Promise<number> {
   return main(argv).catch(failed);
 }
@@ -46,7 +49,8 @@ async function main(argv: readonly string[]): Promise<number> {
   const [word = "serve", ...rest] = argv;
   if (word === "--help" || word === "-h") return help([]);
   if (word === "--version" || word === "-v" || word === "version") {
-    // Scripts compare the standard output, so it has the version alone.
+    // Print only the release version on standard output, because scripts compare it. The cluster version goes
+    // to standard error.
     const failure = await new Promise((written) => process.stdout.write(`${version()}\n`, written));
     if (!failure) process.stderr.write(`behaviour ${NEWEST_BEHAVIOUR}\n`);
     return 0;
@@ -77,7 +81,7 @@ function failed(error: unknown): number {
   return 1;
 }
 
-/** Every command, in the order of help. */
+/** All commands, in the order in which the help lists them. */
 const COMMANDS: readonly CliCommand[] = [
   serve,
   pub,
@@ -112,7 +116,7 @@ const COMMANDS: readonly CliCommand[] = [
   completionOf(() => COMMANDS),
 ];
 
-/** Throws `ConfigError` with the nearest word. */
+/** Returns the command named `word`. Throws `ConfigError` with a suggestion if there is none. */
 export function commandNamed(word: string): CliCommand {
   const command = COMMANDS.find(({ name }) => name === word);
   if (command !== undefined) return command;
@@ -128,7 +132,10 @@ export function commandNamed(word: string): CliCommand {
   throw new ConfigError(`unknown command ${JSON.stringify(word)}${advice} (jangada --help lists them)`);
 }
 
-/** Throws `ConfigError` for `jangada --url URL topics ls`, which would otherwise be read as flags of `serve`. */
+/**
+ * Throws `ConfigError` if a command name follows flags, as in `jangada --url URL topics ls`. The line would
+ * otherwise be parsed as flags of `serve`.
+ */
 function refuseLateCommand(argv: readonly string[]): void {
   const takesValue = (flag = ""): boolean =>
     flag.startsWith("--") && Boolean(serve.options?.[flag.slice(2)]?.kind?.placeholder);
@@ -138,7 +145,7 @@ function refuseLateCommand(argv: readonly string[]): void {
   if (late !== undefined) throw new ConfigError(`the command comes before its flags: jangada ${late} ...`);
 }
 
-/** Prints help on the program or on one command; the exit code is 0. */
+/** Prints the help for the program or for one command, and returns exit code 0. */
 export function help(words: readonly string[]): number {
   const [word] = words;
   process.stdout.write(word === undefined ? programHelp() : commandHelp(commandNamed(word)));

@@ -1,4 +1,7 @@
-/** `jangada doctor`: examines this machine for the settings that `serve` would have, and the node that is running. */
+/**
+ * `jangada doctor`: checks whether this machine can run a node with the given settings, and checks the health
+ * of a running node.
+ */
 
 import { hasCode } from "../../../clients/js/src/errors.js";
 import { ConfigError } from "../../base/errors.js";
@@ -22,13 +25,13 @@ import { EXAMINATIONS, type Finding } from "./examinations.js";
 import { examineNode } from "./node-examination.js";
 
 const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", warning: "hm  ", bad: "bad " };
-/** Another program on the port may never answer. */
+/** The timeout for probing whether a node is listening. Another program on the port may never respond. */
 const PROBE_MS_MAX = 3_000;
 
 const dataOptions = {
   "check-data": { kind: toggle(), help: "also read every file of the data directory, and report damage" },
 };
-/** The flags that go with --url. */
+/** The flags that may be combined with `--url`. */
 const remoteOptions = { ...nodeOptions, ...dataOptions };
 
 const options = {
@@ -94,10 +97,10 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
   );
   if (config === "help") return;
   yield* warnings;
-  // A password or a token is sent only once the port has shown itself to be a node's.
+  // Probe without a password or token. They are sent only after the port is known to belong to a node.
   actAs({ by: "directory", directory: config.dataDir });
   const own = await ownNode(config);
-  // The node's own ports are not in its way, and port 0 is not examined.
+  // If the node is already running, its ports are rightly in use. Set them to 0, which the port check skips.
   const settings =
     own === null ? config : { ...config, mqttPort: 0, httpPort: 0, peerPort: 0, mqttsPort: 0, httpsPort: 0 };
   for (const examine of EXAMINATIONS) yield* await examine(settings);
@@ -106,7 +109,8 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     const running = own && localUrl(config.host, config.httpsPort);
     yield* examineFiles(config, caFile(given), running ? endpointOf(running).host : undefined);
   }
-  // Here the TLS flags may be meant for the files alone, so a plain address does not refuse them.
+  // Drop the TLS flags for plain HTTP requests instead of rejecting them, because they may be meant only for
+  // checking the certificate files.
   const { ca, cert, "cert-key": key, ...plain } = given;
   if (checksData) yield* examineDirectory(config.dataDir, (url) => logIn({ ...plain, url }));
   if (own !== null) yield* await examineNode(await logIn({ ...plain, url: own.href }), config.host);
@@ -115,7 +119,8 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     yield* await certificateAt(named);
     if (await runsAt(named)) yield* await examineNode(named);
   } else if (flags.every(({ name }) => name in remoteOptions)) {
-    // The node of this directory was started with flags that this command lacks.
+    // Look the node up in its data directory, because it may have been started with flags that this command
+    // was not given.
     const node = await runningNode(config.dataDir, joinPeer({ host: config.host, port: config.httpPort }));
     if (node !== undefined) yield* await examineNode(await logIn({ ...plain, url: `http://${node.http}` }));
   }
@@ -127,19 +132,28 @@ async function certificateAt(base: URL): Promise<readonly Finding[]> {
   return await examineServed(base);
 }
 
-/** `null` for an IPv6 address with a zone, which a URL cannot hold. */
+/**
+ * Returns the URL at which this machine reaches a listener, or `null` for an IPv6 address with a zone, which
+ * a URL cannot represent.
+ */
 function localUrl(host: string, port: number): URL | null {
   const url = `http://${localAddress(joinPeer({ host, port }))}/`;
   return URL.canParse(url) ? new URL(url) : null;
 }
 
-/** The address of the node that runs with this HTTP port and node id, if one does. */
+/**
+ * Returns the URL of the local node that is running with this HTTP port and node id, or `null` if there is
+ * none.
+ */
 async function ownNode({ host, httpPort, nodeId, tlsCert }: ServeConfig): Promise<URL | null> {
   const url = httpPort === 0 ? null : localUrl(plainHost(host, tlsCert !== null), httpPort);
   return url !== null && (await runsAt(url, nodeId)) ? url : null;
 }
 
-/** A node that is still starting, or that asks for a login, does not give its id, and counts as the wanted one. */
+/**
+ * Returns whether a node (with `nodeId`, if given) is running at `base`. A node that is still starting or
+ * requires authentication does not reveal its id, and is assumed to match.
+ */
 function runsAt(base: URL, nodeId?: string): Promise<boolean> {
   return clusterOf(base, true, PROBE_MS_MAX).then(
     (group) => nodeId === undefined || group.nodeId === nodeId,

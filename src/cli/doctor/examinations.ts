@@ -1,4 +1,7 @@
-/** The checks of this machine for `jangada doctor`. Each gives findings: good, a warning, or an obstacle. */
+/**
+ * The checks that `jangada doctor` runs on the local machine. Each returns findings rated good, warning or
+ * bad.
+ */
 import { mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { dirname, join, resolve } from "node:path";
@@ -17,7 +20,7 @@ import { loadLmdb } from "../../store/state/lmdb-binary.js";
 
 export interface Finding {
   readonly verdict: "good" | "warning" | "bad";
-  /** One line. */
+  /** A one-line description of the finding. */
   readonly text: string;
 }
 
@@ -29,7 +32,7 @@ export const bad = (text: string): Finding => ({ verdict: "bad", text });
 
 const MIB = 1024 * 1024;
 const FLEET_MEMORY_BYTES = 512 * MIB;
-/** As package.json says. */
+/** The minimum Node.js version as major and minor. It must match `engines` in package.json. */
 const NODE_MIN = [20, 15] as const;
 
 const program: Examination = async () => {
@@ -100,7 +103,7 @@ const ports: Examination = async (config) => {
   );
 };
 
-/** `null` if the port can be bound, else the system's error code. */
+/** Tries to listen on a port. Resolves with `null` on success, and otherwise with the system error code. */
 function listenTrouble(host: string, port: number): Promise<string | null> {
   return new Promise((done) => {
     const probe = createServer();
@@ -109,7 +112,10 @@ function listenTrouble(host: string, port: number): Promise<string | null> {
   });
 }
 
-/** A share of the connection limit, so that the node's own files alone cause no warning. */
+/**
+ * The fraction of `--max-connections` that the open file limit must allow. It is below 1 so that the node's
+ * own files alone do not trigger a warning.
+ */
 const NEARLY_ALL = 0.9;
 
 const files: Examination = async (config) => {
@@ -125,7 +131,7 @@ const files: Examination = async (config) => {
   ];
 };
 
-/** The directory or its nearest existing ancestor. */
+/** Returns `directory` if it exists, and otherwise its nearest existing ancestor. */
 async function existing(directory: string): Promise<string> {
   const isThere = await stat(directory).then(
     () => true,
@@ -138,7 +144,8 @@ const room: Examination = async ({ dataDir, retentionBytes, sessionBacklogBytes,
   const directory = await existing(resolve(dataDir));
   const free = (await diskSpace(directory))?.freeBytes;
   if (free === undefined) return [warning(`the file system of ${directory} does not report its free space`)];
-  // Stored messages, the sessions' backlog, and the log while a member catches up.
+  // Estimate the space needed for stored messages, session backlogs, and the Raft log kept while a member
+  // catches up.
   const wanted = retentionBytes + sessionBacklogBytes + 8 * snapshotLogBytes;
   const text = `${approximateBytes(free)} free at ${directory}`;
   return [
@@ -151,7 +158,7 @@ const WRITE_BYTES = 4_096;
 const QUICK_MS = 5;
 const SLOW_MS = 50;
 
-/** Opens a scratch data directory as a node would, and times writes in it. */
+/** Checks the disk by opening a temporary data directory as a node would, and timing durable writes in it. */
 const disk: Examination = async ({ dataDir, nodeId }) => {
   const directory = await existing(resolve(dataDir));
   let scratch: string;
@@ -181,7 +188,10 @@ function speedOf(times: number[]): Finding {
     : bad(`${text}: too slow for a broker`);
 }
 
-/** Milliseconds of each of some durable writes to a new file, made as the log makes them. */
+/**
+ * Makes durable writes to a new file in the same way as the Raft log, and returns the duration of each in
+ * milliseconds.
+ */
 async function timedWrites(file: string): Promise<number[]> {
   await writeFile(file, "");
   const handle = await nodeDisk.open(file, "update-durable");
@@ -199,7 +209,7 @@ async function timedWrites(file: string): Promise<number[]> {
   }
 }
 
-/** A smaller difference causes no warning. */
+/** How far the clock may be behind the data directory's timestamp before this is reported. */
 const CLOCK_MS_MAX = 60_000;
 
 const clock: Examination = async ({ dataDir }) => {
@@ -213,7 +223,7 @@ const clock: Examination = async ({ dataDir }) => {
   return [isBehind ? bad(`${text}, but ${dataDir} was written later: set it right`) : good(text)];
 };
 
-/** In the order of the output. */
+/** All checks of the local machine, in the order in which their findings are printed. */
 export const EXAMINATIONS: readonly Examination[] = [
   program,
   stateStore,

@@ -1,4 +1,7 @@
-/** Examines a running node over HTTP for `jangada doctor`. It only reads. The thresholds are those of docker/alerts.yml. */
+/**
+ * Checks a running node for `jangada doctor`, using read-only HTTP requests. The thresholds match
+ * docker/alerts.yml.
+ */
 
 import { type Figures, figuresOf, quantileOf, sumOf } from "../../../clients/figures.js";
 import { JangadaError } from "../../../clients/js/src/errors.js";
@@ -16,7 +19,10 @@ const CLOCK_OFFSET_MS_MAX = 5_000;
 const FILES_SHARE_MAX = 0.8;
 const MEMORY_SHARE_MAX = 0.8;
 
-/** A node that does not answer, or is still starting, is a finding too. `host` is the address on which it listens, where that is known. */
+/**
+ * Checks the health of the node at `base`. A node that is unreachable or still starting is reported as a
+ * finding. `host` is the address that the node listens on, if known.
+ */
 export async function examineNode(
   base: URL,
   host = base.hostname.replace(/^\[|\]$/g, ""),
@@ -26,7 +32,8 @@ export async function examineNode(
     const facts = await nodeFacts(base);
     const figures = await metricsOf(base);
     const version = facts.version === undefined ? "" : `, version ${facts.version}`;
-    // An edge has no disk, and its member has answered for the cluster.
+    // Detect an edge, which has no disk to check. Its cluster status comes from its member, so `group.nodeId`
+    // is not the edge's name.
     const isEdge = figures.sums.has("jangada_edge_has_member");
     const name = isEdge ? facts.nodeId : group.nodeId;
     return [
@@ -128,7 +135,7 @@ function damageFindings(figures: Figures): readonly Finding[] {
 function memoryFindings(figures: Figures): readonly Finding[] {
   const used = sumOf(figures, "jangada_memory_used_bytes");
   const limit = sumOf(figures, "jangada_memory_limit_bytes");
-  // An older release has no such figures.
+  // Skip the check for an older node, which does not export these metrics.
   if (limit === 0) return [];
   const text = `state and clients take ${formatBytes(used)} of ${formatBytes(limit)}`;
   const advice = "delete topics or sessions, or give the node more memory";
@@ -161,7 +168,7 @@ function loadFindings(figures: Figures): readonly Finding[] {
       "synchronise the machine's clock",
     ),
   ];
-  // Only Linux reports these two.
+  // The file descriptor metrics exist only on Linux.
   if (filesMax > 0)
     findings.push(
       judged(

@@ -1,4 +1,4 @@
-/** Reports the problems of the overview that `jangada doctor` cannot derive from a node's metrics. */
+/** Reports the problems in the cluster overview that `jangada doctor` cannot derive from a node's metrics. */
 
 import { JangadaError } from "../../../clients/js/src/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -8,7 +8,10 @@ import { type Finding, warning } from "./examinations.js";
 
 const KINDS: ReadonlySet<string> = new Set(["removed_early", "rule_cut_short", "settings_differ"]);
 
-/** Finds nothing if the node does not give this user an overview. */
+/**
+ * Returns warnings for selected problems in the cluster overview, or none if this user cannot fetch the
+ * overview.
+ */
 export async function overviewFindings(base: URL): Promise<readonly Finding[]> {
   try {
     const query = { since: Date.now() };

@@ -1,4 +1,7 @@
-/** The findings of `jangada doctor` about a certificate: in its files, and at the ports of a running node. */
+/**
+ * The TLS checks of `jangada doctor`, for certificate files and for the certificate that a running node
+ * serves.
+ */
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import { stat } from "node:fs/promises";
@@ -25,7 +28,10 @@ const DAY_MS = 86_400_000;
 const DAYS_LEFT_MIN = 14;
 const APPLE_DAYS_MAX = 825;
 
-/** Empty when no handshake comes about: the request that follows names the cause. */
+/**
+ * Checks the certificate served at `base`. Returns no findings if the handshake fails, because the next
+ * request reports the cause.
+ */
 export async function examineServed(base: URL): Promise<readonly Finding[]> {
   const endpoint = endpointOf(base);
   const seen = await handshakeAt(endpoint, clientTls().options).catch(() => null);
@@ -34,7 +40,10 @@ export async function examineServed(base: URL): Promise<readonly Finding[]> {
     : [namesFinding(seen.chain[0], endpoint.host), chainFinding(seen), ...datesFindings(seen)];
 }
 
-/** `ca` is the file that clients trust, and `running` the host of the node that runs with these settings, where they are known. */
+/**
+ * Checks the configured certificate, key and client CA files. `ca` is the CA file that clients trust. If
+ * `running` names the host of a running node, also checks that its ports serve this certificate.
+ */
 export async function* examineFiles(
   config: ServeConfig,
   ca?: string,
@@ -75,7 +84,7 @@ function clientCaFindings(listed: readonly X509Certificate[]): Finding[] {
       return good(`${what} admits clients only through the intermediates that the file lists`);
     if (rootsInDoubt(listed).includes(authority)) return warning(`${what} ${ROOT_IN_DOUBT}`);
     const { verdict, text } = dateFinding(what, authority);
-    // The file may keep an old CA beside its successor.
+    // Report an expired CA only as a warning, because the file may contain an old CA next to its replacement.
     return verdict === "good" ? good(text) : warning(text);
   });
 }
@@ -105,7 +114,10 @@ function namesFinding(leaf: X509Certificate, host?: string): Finding {
       );
 }
 
-/** Node gives no text for an empty name. */
+/**
+ * Returns the common name in a distinguished name, or the whole name if it has none. Node reports an empty
+ * name as `undefined`.
+ */
 function shortName(name: string | undefined): string {
   return /^CN=(.*)$/m.exec(name ?? "")?.[1] ?? name ?? "(no name)";
 }
@@ -123,7 +135,8 @@ function datesFindings({ chain: [leaf, ...issuers] }: Handshake): readonly Findi
   const ofIssuers = issuers.map((issuer) => dateFinding(`its CA ${shortName(issuer.subject)}`, issuer));
   return [
     dateFinding("the certificate", leaf),
-    // A client may have another path; the finding about the chain decides.
+    // Report an issuer's dates only as a warning, because a client may find another trust path.
+    // `chainFinding` decides whether the chain is valid.
     ...ofIssuers.flatMap(({ verdict, text }) => (verdict === "good" ? [] : warning(text))),
     ...(isLong
       ? [
@@ -146,17 +159,23 @@ function dateFinding(what: string, { validFrom, validTo }: X509Certificate): Fin
   return days < DAYS_LEFT_MIN ? warning(`${text}: renew it`) : good(text);
 }
 
-/** Above the 5 s that a node gives a handshake. */
+/** The TLS handshake timeout. It exceeds the node's own handshake timeout of 5 s. */
 const HANDSHAKE_MS_MAX = 8_000;
 
 interface Handshake {
-  /** The server's certificate, then the issuers that were sent or are trusted here. */
+  /**
+   * The server's certificate, followed by the issuer certificates that the server sent or this machine
+   * trusts.
+   */
   readonly chain: readonly [X509Certificate, ...X509Certificate[]];
-  /** OpenSSL's code for a chain that a client refuses. Names are not compared. */
+  /** OpenSSL's verification error code, or `null` if the chain is trusted. Host names are not checked. */
   readonly refusal: string | null;
 }
 
-/** One TLS handshake, to see a certificate as a client does. No login and no data are sent. Rejects with the socket's error. */
+/**
+ * Performs a TLS handshake to inspect the server's certificate chain as a client sees it. Sends no
+ * credentials or data. Rejects with the socket's error.
+ */
 async function handshakeAt(endpoint: Endpoint, trust: ClientTls["options"]): Promise<Handshake> {
   const socket = connect({
     ...endpoint,
@@ -169,7 +188,8 @@ async function handshakeAt(endpoint: Endpoint, trust: ClientTls["options"]): Pro
     await once(socket, "secureConnect");
     const leaf = socket.getPeerCertificate(true);
     const links = new Set<DetailedPeerCertificate>([leaf]);
-    // The loop also visits the issuers that it adds; a root is its own.
+    // Walk up the chain: iterating over a `Set` also visits added elements. The loop ends at the root, which
+    // is its own issuer.
     for (const link of links) links.add(link.issuerCertificate ?? link);
     const issuers = [...links].slice(1).map(({ raw }) => new X509Certificate(raw));
     return {
@@ -182,7 +202,10 @@ async function handshakeAt(endpoint: Endpoint, trust: ClientTls["options"]): Pro
   }
 }
 
-/** Serves the pair on a free port of loopback for a moment, since Node verifies a chain only within a handshake. */
+/**
+ * Verifies a certificate by briefly serving it on a free loopback port, because Node verifies a chain only
+ * during a handshake.
+ */
 async function handshakeWith(
   { cert, key }: CertificatePair,
   trust: ClientTls["options"],

@@ -1,4 +1,4 @@
-/** `jangada import mosquitto`: moves a broker in. */
+/** `jangada import mosquitto`: migrates a mosquitto broker's configuration and data to Jangada. */
 
 import { type CliCommand, requireWith } from "../base/command.js";
 import { verbCommand } from "../base/verbs.js";
@@ -9,7 +9,7 @@ export const importCommand: CliCommand = verbCommand({
   usage: "import mosquitto FILE",
   summary: "import the settings, users, bridges and retained messages of mosquitto",
   options: importOptions,
-  // Loaded only here, so that other commands start without it.
+  // Import the implementation lazily, so that other commands start without loading it.
   target: () => import("./move.js"),
   verbs: {
     mosquitto: { takes: ["FILE"], run: ({ moveIn }, [path = ""], given) => moveIn(path, given) },

@@ -38,7 +38,7 @@ interface Move {
 const say = (...lines: readonly string[]): Promise<void> =>
   print(lines.map((line) => `${oneLine(line)}\n`).join(""));
 
-/** Resolves with the exit code. */
+/** Runs the import for the mosquitto.conf at `path`, and resolves with the exit code. */
 export async function moveIn(path: string, given: ImportOptions): Promise<number> {
   const isDry = given["dry-run"] === true;
   const from = given.from === undefined ? undefined : oldAddress(given.from, given);
@@ -67,7 +67,7 @@ export async function moveIn(path: string, given: ImportOptions): Promise<number
   if (!isDry) writeSettings(file);
   await sayOfSettings(move);
   const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
-  // The default address is not tried: passwords go only to a node that the user has named.
+  // Do not try the default address, so that passwords are sent only to a node that the user has named.
   const node = hasUrl ? undefined : await runningNode(directory, "");
   if (hasUrl || node !== undefined) return await bring(move, node && `http://${node.http}`, false);
   if (from !== undefined && !isDry) return await bringToDirectory(move);
@@ -118,7 +118,7 @@ async function sayOfSettings({ file: { path, state, text, lacks }, isDry }: Move
     );
 }
 
-/** The command that finishes the move, once mosquitto has stopped. */
+/** Returns the command line that completes the import after mosquitto has been stopped. */
 function lastCommand({ plan, given }: Move): string {
   const flags = (["mosquitto-version", "out", "config", "data-dir"] as const).flatMap((name) =>
     given[name] === undefined ? [] : [`--${name}`, quoted(given[name])],
@@ -144,7 +144,10 @@ async function sayWithoutNode(move: Move): Promise<void> {
     );
 }
 
-/** mosquitto still has the ports, so a node of this process fills the data directory, on free ports of loopback. */
+/**
+ * Imports into the data directory by running a temporary node in this process. The node listens on free
+ * loopback ports, because mosquitto still occupies the configured ones.
+ */
 async function bringToDirectory(move: Move): Promise<number> {
   const { file, directory } = move;
   const config = configOf(file.text, file.path);
@@ -175,10 +178,12 @@ async function bring(move: Move, url: string | undefined, isOwnNode: boolean): P
   const { given, plan, retained, file } = move;
   const base = await logIn({ ...given, "data-dir": move.directory, ...(url !== undefined && { url }) });
   const run = new Run(base, move.isDry, given.replace === true);
-  // The bridges begin after the retained messages, which the other side has already.
+  // Import retained messages before the bridges, so that they are not forwarded to remote brokers that
+  // already have them.
   if (retained !== undefined) await bringRetained(run, plan, retained.messages);
   const isWaiting = await bringBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
-  // Last, because the first user closes an open node, to this command too unless it can read the data directory.
+  // Import access rules last. The first user turns on authentication, which locks this command out unless it
+  // can read the data directory.
   await bringAccess(run, plan.logins);
   if (!run.hasChanged && !run.hasFailed && (file.state === "current" || file.state === "edited"))
     await say("nothing to change");
@@ -189,7 +194,7 @@ async function bring(move: Move, url: string | undefined, isOwnNode: boolean): P
   return run.hasFailed ? 1 : 0;
 }
 
-/** Whether the `pid_file` names a process. */
+/** Returns whether mosquitto is running, judging by the process id in its `pid_file`. */
 function isRunning(conf: Conf): boolean {
   const line = conf.broker.all("pid_file").at(-1);
   let pid: number;
@@ -199,7 +204,8 @@ function isRunning(conf: Conf): boolean {
     return false;
   }
   try {
-    // In a container mosquitto is process 1, which here is another program.
+    // Ignore process id 1. It means that mosquitto ran in a container, and outside the container it belongs
+    // to another program.
     return pid > 1 && process.kill(pid, 0);
   } catch (error) {
     return systemCode(error) === "EPERM";

@@ -1,4 +1,4 @@
-/** The plan in words: each line of mosquitto.conf with what becomes of it. */
+/** Formats the import plan as a report that says how each line of mosquitto.conf is handled. */
 import { offerText } from "../access/api.js";
 import { counted, oneLine } from "../base/output.js";
 import { type Line, VERDICTS, type Verdict } from "./conf/line.js";
@@ -7,7 +7,10 @@ import type { Plan } from "./plan/plan.js";
 
 const HIDDEN = "***";
 
-/** Without anything that may be a password. An unknown word may be one that was wrapped onto a line of its own. */
+/**
+ * Formats a configuration line with possible passwords masked. An unknown word is masked too, because it may
+ * be a password that wrapped onto its own line.
+ */
 function shown({ option, value }: Line): string {
   const looksLikeOption = value !== "" && /^[a-z][a-z_.]*\d?$/i.test(option);
   if (scopeOf(option) === undefined && !looksLikeOption) return HIDDEN;
@@ -17,7 +20,10 @@ function shown({ option, value }: Line): string {
 
 const isNotable = ({ kind }: Verdict): boolean => kind !== "carried" && kind !== "unneeded";
 
-/** With `isWhole` false, only what needs the user's attention. */
+/**
+ * Returns the lines of the import report. If `isWhole` is false, includes only the verdicts that need the
+ * user's attention.
+ */
 export function reportOf(plan: Plan, isWhole: boolean): readonly string[] {
   const entry = (head: string, verdicts: readonly Verdict[]): readonly string[] => {
     const said = verdicts.filter((one) => isWhole || isNotable(one));
@@ -45,7 +51,9 @@ function ofAcl({ logins: { acl }, rules }: Plan): readonly string[] {
   ];
 }
 
-/** Each line counts under its gravest verdict. */
+/**
+ * Returns a one-line summary of the plan, which counts each configuration line under its most severe verdict.
+ */
 export function summaryOf({ conf }: Plan): string {
   const kinds = Object.keys(VERDICTS) as (keyof typeof VERDICTS)[];
   const gravest = conf.lines.map(({ verdicts }) =>

@@ -1,4 +1,7 @@
-/** Writes the settings file. A checksum in its head tells a file of an earlier import from one that the user has changed. */
+/**
+ * Writes the imported settings file. A checksum in its first line distinguishes an earlier import's file from
+ * one that the user has edited.
+ */
 import { createHash } from "node:crypto";
 import { readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { stringify } from "yaml";
@@ -12,11 +15,17 @@ type Settings = ReadonlyMap<string, SettingValue>;
 
 export interface SettingsFile {
   readonly path: string;
-  /** `edited`: it is the user's, and stays as it is. */
+  /**
+   * How the file on disk compares with the imported settings. An `edited` file was changed by the user, and
+   * is never overwritten.
+   */
   readonly state: "new" | "outdated" | "current" | "edited";
-  /** What the file has after the import. */
+  /** The contents of the file after the import. */
   readonly text: string;
-  /** Of an edited file: the lines of the import that it does not have. */
+  /**
+   * The imported settings, as YAML lines, that are missing or different in an edited file. Empty in other
+   * states.
+   */
   readonly lacks: readonly string[];
 }
 
@@ -33,7 +42,10 @@ function failure(path: string, error: unknown): ClientFailure {
   );
 }
 
-/** `undefined` if there is none. Throws `ClientFailure`. */
+/**
+ * Returns the contents of the settings file, or `undefined` if it does not exist. Throws `ClientFailure` if
+ * it is unreadable.
+ */
 function presentText(path: string): string | undefined {
   try {
     return readFileSync(path, "utf8");
@@ -43,7 +55,10 @@ function presentText(path: string): string | undefined {
   }
 }
 
-/** The data directory that an existing settings file names. Throws `ConfigError` for a file of another kind. */
+/**
+ * Returns the `data-dir` of an existing settings file, if any. Throws `ConfigError` if the file is not a
+ * settings file.
+ */
 export function dataDirIn(path: string): string | undefined {
   const value = valuesIn(presentText(path) ?? "", path).get("data-dir");
   return typeof value === "string" ? value : undefined;
@@ -74,10 +89,11 @@ export function settingsFileOf(path: string, settings: Settings): SettingsFile {
   return { path, state: "edited", text: present, lacks };
 }
 
-/** Throws `ClientFailure`. */
+/** Writes the settings file if it is new or outdated. Throws `ClientFailure` if the write fails. */
 export function writeSettings({ path, state, text }: SettingsFile): void {
   if (state === "current" || state === "edited") return;
-  // A file that was cut short would pass for an edited one ever after.
+  // Write to a temporary file and rename it. Later imports would mistake a truncated file for an edited one
+  // and never replace it.
   const aside = `${path}.${process.pid}.tmp`;
   try {
     writeFileSync(aside, text, { flag: "wx" });

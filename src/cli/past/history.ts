@@ -1,4 +1,4 @@
-/** `jangada history`: prints stored messages and ends. */
+/** `jangada history`: prints stored messages and exits. */
 
 import { hasCode } from "../../../clients/js/src/errors.js";
 import { historyRecords } from "../../../clients/js/src/history.js";

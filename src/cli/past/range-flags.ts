@@ -1,4 +1,4 @@
-/** The flags with which `history` and `series` choose their messages. */
+/** The flags that select a range of messages for `jangada history` and `jangada series`. */
 
 import { limits } from "../../base/limits/limits.js";
 import { count, printable } from "../../config/kinds.js";

@@ -1,4 +1,7 @@
-/** `jangada series`: topics' numbers by steps of time, as a table, CSV or JSON. */
+/**
+ * `jangada series`: aggregates the numeric values in topics into time series, printed as a table, CSV or
+ * JSON.
+ */
 
 import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/series.js";
 import { ConfigError } from "../../base/errors.js";
@@ -44,7 +47,10 @@ const options = {
 };
 
 const takes: readonly string[] = ["TOPIC..."];
-/** Hides the noise of floating point from a reader, and keeps the digits of a meter. */
+/**
+ * The number of significant digits in a table: few enough to hide floating-point noise, and enough for a
+ * meter reading.
+ */
 const TABLE_DIGITS = 10;
 
 type Flags = Given<typeof options>;

@@ -1,11 +1,11 @@
-/** The topic and the message of `pub` and `request`. */
+/** Reads the topic and payload arguments of `jangada pub` and `jangada request`. */
 
 import { ConfigError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Advice } from "../../config/flags.js";
 import { inputOf, readAll } from "../base/input.js";
 
-/** For the flags with which other programs take these arguments. */
+/** Returns hints for users who pass the topic or message with another tool's flags, such as `-t` and `-m`. */
 export function argumentAdvice(command: string): Advice {
   return [
     [
@@ -18,7 +18,10 @@ export function argumentAdvice(command: string): Advice {
   ];
 }
 
-/** Throws `ConfigError`. */
+/**
+ * Returns the TOPIC and MESSAGE arguments. Throws `ConfigError` if the topic is missing, there are extra
+ * arguments, or both a message and `--file` are given.
+ */
 export function topicAndMessage(
   command: string,
   [topic, message, extra]: readonly string[],

@@ -1,4 +1,4 @@
-/** The flags of `jangada pub`, and which of them go together. */
+/** Defines the flags of `jangada pub`, and validates their combinations. */
 import { isScheduled } from "../../../clients/js/src/delays.js";
 import type { Conditional } from "../../../clients/js/src/transactions.js";
 import { ConfigError } from "../../base/errors.js";
@@ -75,7 +75,10 @@ const CONDITIONS: Flags = ["if-version", "if-absent", "if-present"];
 const LATER: Flags = ["delay", "at", "every", "cron"];
 const LINES: Flags = ["ndjson", "records"];
 
-/** Each of the first flags excludes all of the second. */
+/**
+ * Mutually exclusive flags. In each pair, a flag of the first list cannot be combined with another flag of
+ * the second.
+ */
 const EXCLUDES: readonly (readonly [Flags, Flags])[] = [
   [CONDITIONS, [...CONDITIONS, ...LATER, ...LINES]],
   [["patch"], [...LATER, ...LINES, "qos", "event", "end", "content-type"]],
@@ -85,14 +88,16 @@ const EXCLUDES: readonly (readonly [Flags, Flags])[] = [
   ],
 ];
 
-/** Each of the first flags needs one of the second. */
+/**
+ * Dependencies between flags. In each row, a flag of the first list requires at least one flag of the second.
+ */
 const NEEDS: readonly (readonly [Flags, Flags, advice: string])[] = [
   [CONDITIONS, ["retain", "patch"], "is about the retained message; add --retain or --patch"],
   [["zone"], ["cron"], "only with --cron"],
   [["every", "cron"], ["key"], "needs --key NAME, by which the schedule is replaced or ended"],
 ];
 
-/** Throws `ConfigError`. */
+/** Throws `ConfigError` if flags conflict, or if a flag lacks another that it requires. */
 export function checkCombination(given: PubOptions): void {
   const among = (flags: Flags): Flags => flags.filter((flag) => (given[flag] ?? false) !== false);
   for (const [flags, excluded] of EXCLUDES)
@@ -109,7 +114,7 @@ export function checkCombination(given: PubOptions): void {
 export function conditionOf(given: PubOptions): Conditional | undefined {
   if (given["if-absent"]) return { ifVersion: null };
   if (given["if-present"]) return { ifVersion: "*" };
-  // A version that was copied from an ETag has quotes.
+  // Strip the quotes from a version that was copied from an ETag header.
   const version = given["if-version"]?.replace(/^"(.*)"$/, "$1");
   return version === undefined ? undefined : { ifVersion: version };
 }
@@ -129,7 +134,10 @@ export function isDelayed(given: PubOptions): boolean {
   return given.delay !== undefined || given.at !== undefined || isScheduled(given);
 }
 
-/** The key of a delay is not one: the same command again must renew the delay. Throws `ConfigError`. */
+/**
+ * Returns the idempotency key from the flags, and throws `ConfigError` if they conflict. For a delayed
+ * message, `--key` is not an idempotency key, because repeating the command must restart the delay.
+ */
 export function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): string | undefined {
   const { key, "idempotency-key": idempotencyKey } = given;
   if (!isDelayed(given)) {
@@ -141,7 +149,7 @@ export function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): str
   }
   if (given.delay !== undefined && given.at !== undefined)
     throw new ConfigError("flag --at: not together with --delay");
-  // The lines go in several requests, and each would replace the one before it.
+  // Lines cannot be delayed: they are sent in several requests, and each would replace the previous one.
   if (lines !== null)
     throw new ConfigError(`flag --${lines.flag}: not with --delay or --at, which take one message`);
   return idempotencyKey;

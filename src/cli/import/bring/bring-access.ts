@@ -1,4 +1,4 @@
-/** Gives a node the users and grants that it lacks. */
+/** Imports the mosquitto users and grants that a node does not have yet. */
 
 import { ADMINS } from "../../../base/access/model.js";
 import { addUser, importAccess } from "../../access/api.js";
@@ -59,7 +59,10 @@ export async function bringAccess(run: Run, logins: Logins): Promise<void> {
     );
 }
 
-/** Until it has a user, a node on loopback lets every client do everything, and certificates are no logins. */
+/**
+ * Turns on access control by adding an administrator without a password. Until it has a user, a node on
+ * loopback lets every client do everything, and does not authenticate by certificate.
+ */
 async function close(run: Run): Promise<void> {
   const body = { name: ADMINISTRATOR, password: null };
   if (!run.isDry) await noteClosed(run.base, await addUser(run.base, body));

@@ -1,6 +1,6 @@
 /**
- * Makes the bridges. While mosquitto runs they stay paused: two brokers with one client id would throw each other out at
- * the other side, and each would get a part of the messages.
+ * Creates the imported bridges. They stay paused while mosquitto runs: two brokers with the same client id
+ * would keep disconnecting each other at the remote broker, and each would receive only some of the messages.
  */
 
 import { setTimeout as delay } from "node:timers/promises";
@@ -13,9 +13,12 @@ import type { PlannedBridge } from "../plan/bridges.js";
 import type { Run } from "./run.js";
 
 const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
-/** A node shows these as `***`. */
+/** The bridge fields that a node masks as `***` in its responses. */
 const SECRETS = ["password", "key"];
-/** What a node shows for fields that the lines leave out, so that taking a line away counts as a difference. */
+/**
+ * The node's defaults for bridge fields that mosquitto.conf may omit. They are included in comparisons, so
+ * that a removed line counts as a difference.
+ */
 const UNSET = {
   fallbacks: [],
   cleanSession: false,
@@ -32,7 +35,10 @@ export function findConsumer({ consumers }: Run, name: string): Promise<Consumer
   });
 }
 
-/** A paused bridge that has never carried a message. One that has was paused by the user. */
+/**
+ * Returns whether a bridge was paused by an import and has yet to be started. A paused bridge that has
+ * already carried messages was paused by the user.
+ */
 export function isWaiting({ paused, done, received = 0, to }: Consumer): boolean {
   return paused && Boolean(to) && done + received === 0;
 }
@@ -58,7 +64,10 @@ function differingFields({ body }: PlannedBridge, present: Consumer): readonly s
   );
 }
 
-/** `waits`: the bridges must not connect yet. Gives whether one is left waiting. */
+/**
+ * Creates or updates the bridges on the node. If `waits` is true, new bridges are left paused. Returns
+ * whether any bridge is still waiting to be started.
+ */
 export async function bringBridges(
   run: Run,
   bridges: readonly PlannedBridge[],
@@ -114,14 +123,17 @@ async function update(run: Run, bridge: PlannedBridge, present: Consumer): Promi
       );
     return false;
   }
-  // Secrets cannot be compared.
+  // Always update a bridge that has secrets, because the node masks them and they cannot be compared.
   if (fields.length === 0 && !SECRETS.some((field) => field in body)) return false;
   if (!run.isDry) await run.consumers.set(name, body);
   await run.did(`${run.isDry ? "would give" : "gave"} the bridge ${name} mosquitto's settings`);
   return true;
 }
 
-/** A new bridge would connect at once. So the consumer is paused before it gets its destination. */
+/**
+ * Creates a bridge in the paused state. A new bridge connects immediately, so this creates a plain consumer,
+ * pauses it, and only then sets its destination.
+ */
 async function makePaused(run: Run, { name, body }: PlannedBridge): Promise<void> {
   await run.consumers.set(name, { filters: [`jangada-import/${name}`] });
   try {
@@ -133,14 +145,18 @@ async function makePaused(run: Run, { name, body }: PlannedBridge): Promise<void
   }
 }
 
-/** A wrong address, password or certificate shows only when the bridge connects. */
+/**
+ * Waits briefly for a bridge to connect, and prints the outcome. A wrong address, password or certificate
+ * becomes apparent only on connecting.
+ */
 async function sayOfLink(run: Run, name: string, isFresh: boolean): Promise<void> {
-  // Read after the change, because the earlier settings may have failed once more just before it.
+  // Read the previous error after the update, because the old settings may have failed again just before it.
   const before = isFresh ? undefined : await findConsumer(run, name);
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {
     const { link, lastError } = (await findConsumer(run, name)) ?? {};
     if (link?.connected) return await run.say(`the bridge ${name} is connected`);
-    // An error of the earlier settings stays until the next attempt, and is not renewed if that fails alike.
+    // Ignore an unchanged error, which may stem from the old settings. Report it on the last poll, because
+    // the same failure does not update the timestamp.
     const isNew = lastError?.at !== before?.lastError?.at || look === LINK_WAIT.looks - 1;
     if (lastError && isNew)
       return noteWarning(

@@ -1,4 +1,6 @@
-/** Gives a node the retained messages that it lacks, and keeps them from going out over the bridges a second time. */
+/**
+ * Imports the retained messages that a node does not have yet, and keeps bridges from forwarding them again.
+ */
 
 import { ANONYMOUS, EVERYONE, USERS } from "../../../base/access/model.js";
 import { filterMatches } from "../../../base/topic-names/topic-name.js";
@@ -10,7 +12,7 @@ import { type Run, some } from "./run.js";
 import type { Message } from "./wire.js";
 import { sortRetained, writeRetained } from "./write-retained.js";
 
-/** Why the messages that `user` has read may not be all. */
+/** Returns warnings if the retained messages read from mosquitto as `user` may be incomplete. */
 export function warningsOf(
   { logins, rules }: Plan,
   user: string | undefined,
@@ -60,7 +62,10 @@ export async function bringRetained(
   }
 }
 
-/** The bridges of an earlier import that would send these messages, and can skip them without skipping any other. */
+/**
+ * Returns the previously imported bridges that would forward `messages`, and that can safely skip them
+ * because they are paused and have no backlog. Warns about bridges that cannot.
+ */
 async function idleBridges(
   run: Run,
   names: readonly string[],

@@ -1,4 +1,7 @@
-/** The address, the login and the TLS files of `--from`, and the connection that they make. */
+/**
+ * Connects to the mosquitto broker named by `--from`, with the credentials and TLS files of the `--from-*`
+ * flags.
+ */
 import { randomBytes } from "node:crypto";
 import querystring from "node:querystring";
 import { type ConnectionOptions, rootCertificates } from "node:tls";
@@ -24,7 +27,10 @@ export interface FromOptions {
 const SCHEMES = /^(mqtts?|wss?):$/;
 const isEncrypted = ({ protocol }: URL): boolean => protocol === "mqtts:" || protocol === "wss:";
 
-/** The messages never quote the address, which may hold a password. Throws `ConfigError`. */
+/**
+ * Parses and validates the `--from` URL. Throws `ConfigError`, whose message never quotes the URL because it
+ * may contain a password.
+ */
 export function oldAddress(from: string, given: FromOptions): URL {
   const url = URL.canParse(from) ? new URL(from) : undefined;
   if (url === undefined || !SCHEMES.test(url.protocol) || url.hostname === "")
@@ -53,14 +59,17 @@ export async function diallingOf(address: URL, given: FromOptions, plan: Plan): 
   return { url, username, password, tls: isEncrypted(url) ? await tlsOf(given, plan) : {} };
 }
 
-/** The messages about TLS are written for the flags that reach a node. */
+/** Rewrites a TLS error message to name the `--from-*` flags instead of `--ca`, `--cert` and `--cert-key`. */
 const withOwnFlags = (text: string): string =>
   text
     .replace(" or JANGADA_CA", "")
     .replaceAll("--cert-key", "--from-key")
     .replace(/--(ca|cert)\b/g, "--from-$1");
 
-/** Without `--from-ca`, the certificates that mosquitto.conf names are trusted beside the public ones. */
+/**
+ * Returns the TLS options for connecting to mosquitto. Without `--from-ca`, trusts the certificates named in
+ * mosquitto.conf and the public CAs.
+ */
 async function tlsOf(given: FromOptions, { conf }: Plan): Promise<ConnectionOptions> {
   const secureContext = await clientContext(given["from-ca"], given["from-cert"], given["from-key"]).catch(
     (error: unknown) => {
@@ -74,7 +83,8 @@ async function tlsOf(given: FromOptions, { conf }: Plan): Promise<ConnectionOpti
     try {
       ca.push(readText(conf.locate(value)));
     } catch {
-      // The handshake fails if this file was needed, and its message names --from-ca.
+      // Skip an unreadable file. If it was needed, the handshake fails with a message that suggests
+      // `--from-ca`.
     }
   }
   const cert = given["from-cert"];
@@ -98,11 +108,17 @@ export function oldFailure({ url }: Dialling, error: unknown): ClientFailure {
   return new ClientFailure("unreachable", `cannot read from ${url.protocol}//${url.host}: ${said}`);
 }
 
-/** Reason codes of CONNACK in MQTT 5.0, and the one by which 3.1.1 refuses the version. */
+/**
+ * The CONNACK reason codes of MQTT 5.0 for failed authentication. The next list has those for an unsupported
+ * protocol version, in MQTT 3.1.1 and 5.0.
+ */
 const REFUSED_LOGIN = [0x86, 0x87];
 const REFUSED_VERSION = [0x01, 0x84];
 
-/** Throws `ClientFailure`, or the errors of the socket. */
+/**
+ * Connects to mosquitto, and returns the connection and the broker's Maximum Packet Size. Throws
+ * `ClientFailure` if the broker rejects the connection, or a socket error.
+ */
 export async function connectOld(dialling: Dialling): Promise<{ wire: Wire; packetBytesMax: number }> {
   const { wire, connack } = await Wire.open(dialling, `jangada-import-${randomBytes(4).toString("hex")}`);
   const code = connack.reasonCode ?? 0;

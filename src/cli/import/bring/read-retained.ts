@@ -1,7 +1,7 @@
 /**
- * Reads all retained messages of a mosquitto. One subscription would not do: mosquitto drops those of QoS 1 and 2 that
- * its queue has no room for. So the topics are listed at QoS 0, which is not queued, and then asked for by name, some at a
- * time, which also gives each message's own QoS.
+ * Reads all retained messages from a mosquitto broker. A single subscription is not enough, because mosquitto
+ * drops the QoS 1 and 2 messages that overflow its queue. So the topics are first listed at QoS 0, which is
+ * not queued, and then fetched by name in batches, which also reveals each message's QoS.
  */
 import type { QoS } from "mqtt-packet";
 import { ClientFailure } from "../../base/failure.js";
@@ -10,20 +10,26 @@ import type { Dialling, Message, Wire } from "./wire.js";
 
 export interface Retained {
   readonly messages: readonly Message[];
-  /** False if mosquitto may have dropped some because this program read too slowly. */
+  /**
+   * Whether all retained messages were read. It is false if mosquitto may have dropped some because this
+   * program read too slowly.
+   */
   readonly isComplete: boolean;
 }
 
 const LISTINGS_MAX = 6;
-/** Topics that are asked for at once. Those that did not come are asked for again, in smaller batches. */
+/**
+ * The number of topics to subscribe to at once, for each pass. Topics whose message did not arrive are
+ * retried with the next, smaller size.
+ */
 const BATCHES = [500, 10, 1];
-/** After so long a silence an answer may have been dropped, and a ping finds out. */
+/** How long to wait without traffic before assuming that mosquitto dropped a response, and sending a ping. */
 const QUIET_MS = 1_000;
 const FIRST_FAILURE_CODE = 0x80;
-/** Around the filters of a SUBSCRIBE, and around each. */
+/** The encoding overhead of a SUBSCRIBE, per packet and per topic filter. */
 const OVERHEAD_BYTES = { packet: 16, filter: 3 } as const;
 
-/** Throws `ClientFailure`. */
+/** Connects to mosquitto and returns its retained messages. Throws `ClientFailure` on any error. */
 export async function readRetained(dialling: Dialling): Promise<Retained> {
   let wire: Wire | undefined;
   try {
@@ -36,7 +42,7 @@ export async function readRetained(dialling: Dialling): Promise<Retained> {
       for (const batch of batchesOf(missing, size, old.packetBytesMax))
         await ask(wire, batch, 2, (message) => found.set(message.topic, message));
     }
-    // A topic that never came has expired or was deleted since the listing.
+    // A listed topic whose message never arrived has expired or was deleted in the meantime.
     return { messages: [...found.values()], isComplete };
   } catch (error) {
     throw oldFailure(dialling, error);
@@ -45,7 +51,10 @@ export async function readRetained(dialling: Dialling): Promise<Retained> {
   }
 }
 
-/** mosquitto also drops packets when a socket stays full, and does not tell. So two listings have to agree. */
+/**
+ * Lists the topics that have a retained message. Repeats until two consecutive listings match, because
+ * mosquitto silently drops packets when a socket stays full.
+ */
 async function listTopics(wire: Wire): Promise<{ topics: ReadonlySet<string>; isComplete: boolean }> {
   const topics = new Set<string>();
   let before = new Set<string>();
@@ -81,7 +90,10 @@ function* batchesOf(topics: readonly string[], size: number, bytesMax: number): 
   if (batch.length > 0) yield batch;
 }
 
-/** Subscribes and unsubscribes at once. If the UNSUBACK does not come, mosquitto was dropping packets. */
+/**
+ * Fetches the retained messages for `filters` by subscribing and immediately unsubscribing, and passes each
+ * to `take`. A missing UNSUBACK means that mosquitto dropped packets.
+ */
 async function ask(
   wire: Wire,
   filters: readonly string[],
@@ -103,7 +115,7 @@ async function ask(
     { cmd: "unsubscribe", messageId: wire.nextId(), unsubscriptions: [...filters] },
   );
   await wire.until(() => seen.isAnswered, QUIET_MS);
-  // Messages may follow the UNSUBACK. They have all come when a ping returns with none before it.
+  // Messages may still arrive after the UNSUBACK. Ping until a round trip completes without a new message.
   for (;;) {
     const { messages, pongs } = seen;
     wire.send({ cmd: "pingreq" });

@@ -1,4 +1,4 @@
-/** What the steps of an import against a node share. */
+/** The state and output helpers shared by the steps that import data into a node. */
 
 import type { Consumers } from "../../../../clients/js/src/consumers.js";
 import { note, oneLine, print } from "../../base/output.js";
@@ -6,7 +6,7 @@ import { clientOf } from "../../remote/api.js";
 
 const NAMED_MAX = 5;
 
-/** The first few of many names, for a message. */
+/** Formats the first few `names` for a message, followed by "and N more" if there are others. */
 export function some(names: readonly string[]): string {
   const shown = names.slice(0, NAMED_MAX).map((name) => JSON.stringify(name.slice(0, 200)));
   return shown.join(", ") + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "");
@@ -16,10 +16,12 @@ export class Run {
   readonly base: URL;
   readonly consumers: Consumers;
   readonly isDry: boolean;
-  /** mosquitto's passwords, bridges and retained messages replace those that the node has. */
+  /**
+   * Whether mosquitto's passwords, bridges and retained messages overwrite those on the node (`--replace`).
+   */
   readonly replaces: boolean;
   hasChanged = false;
-  /** Something was refused, and the rest was imported. */
+  /** Whether the node rejected any item. The import continues with the other items. */
   hasFailed = false;
 
   constructor(base: URL, isDry: boolean, replaces: boolean) {

@@ -1,4 +1,7 @@
-/** The import's connection of MQTT 5.0: it dials, and lets a step wait for its answers. */
+/**
+ * The MQTT 5.0 connection used by the import. It connects over TCP, TLS or WebSocket, and lets callers wait
+ * for responses.
+ */
 import { connect as connectTcp, isIP } from "node:net";
 import type { Duplex } from "node:stream";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
@@ -30,9 +33,9 @@ function dial({ url, tls, headers }: Dialling): Duplex {
 }
 
 export class Wire {
-  /** Takes the messages with the retain flag. */
+  /** Called for each received message that has the retain flag. */
   onRetained: (message: Message) => void = () => undefined;
-  /** Takes the packets other than PUBLISH. */
+  /** Called for each received packet other than PUBLISH and DISCONNECT. */
   onPacket: (packet: Packet) => void = () => undefined;
   readonly #client: MqttClient;
   #failure: Error | undefined;
@@ -60,7 +63,7 @@ export class Wire {
     });
   }
 
-  /** The CONNACK may be a refusal. Throws the errors of the socket. */
+  /** Connects and waits for the CONNACK, whose reason code the caller must check. Throws socket errors. */
   static async open(dialling: Dialling, clientId: string): Promise<{ wire: Wire; connack: IConnackPacket }> {
     const { username, password } = dialling;
     const wire = new Wire(dial(dialling), {
@@ -71,7 +74,8 @@ export class Wire {
       keepalive: 600,
       ...(username !== undefined && { username }),
       ...(password !== undefined && { password: Buffer.from(password) }),
-      // Without it mosquitto has 20 messages in flight, and drops all but 1,000 of the others.
+      // Without a Receive Maximum, mosquitto keeps 20 messages in flight, queues 1,000 more, and drops the
+      // rest.
       properties: { receiveMaximum: RECEIVE_MAX },
     });
     const answers: IConnackPacket[] = [];
@@ -93,7 +97,7 @@ export class Wire {
     for (const packet of packets) this.#client.send(packet);
   }
 
-  /** Publishes with the retain flag. Gives the packet identifiers, with 0 for QoS 0. */
+  /** Publishes `messages` with the retain flag. Returns their packet identifiers, with 0 for QoS 0. */
   retain(messages: readonly Message[]): readonly number[] {
     return messages.map((message) => {
       const packetId = message.qos > 0 ? this.nextId() : 0;
@@ -102,7 +106,10 @@ export class Wire {
     });
   }
 
-  /** Waits for the condition; gives false if nothing comes for `quietMs` first. Throws if the connection fails or stays silent. */
+  /**
+   * Waits until `isDone()` is true. Returns false if no data arrives for `quietMs` before that. Throws if the
+   * connection fails or is silent for `SILENCE_MS_MAX`.
+   */
   async until(isDone: () => boolean, quietMs: number = SILENCE_MS_MAX): Promise<boolean> {
     const sinceMs = performance.now();
     while (!isDone()) {

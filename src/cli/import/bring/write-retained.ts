@@ -1,4 +1,7 @@
-/** Stores retained messages in a node. They go by MQTT over WebSocket, because HTTP cannot set every QoS and property. */
+/**
+ * Publishes imported retained messages to a node. It uses MQTT over WebSocket, because the HTTP API cannot
+ * set every QoS and property.
+ */
 
 import { randomBytes } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
@@ -15,16 +18,22 @@ import { type Message, Wire } from "./wire.js";
 
 export interface Sorted {
   readonly fresh: readonly Message[];
-  /** The node has another message in these topics, which stays. */
+  /** The topics that are skipped because the node already has a different retained message for them. */
   readonly kept: readonly string[];
 }
 
 const BATCH = { messages: 1_000, bytes: 2 * 1024 * 1024 } as const;
 const FIRST_FAILURE_CODE = 0x80;
-/** QoS 0 has no acknowledgement, so the last of such messages may be committed after the connection has ended. */
+/**
+ * The interval between checks that QoS 0 messages were stored. They are not acknowledged, so they may be
+ * committed after the connection has closed.
+ */
 const COMMIT_WAIT_MS = 500;
 
-/** The topics in which the node has a retained message, and whether its payload is the same. */
+/**
+ * Returns a map from each topic with a retained message on the node to whether its payload equals the one in
+ * `messages`.
+ */
 async function presentOf(base: URL, messages: readonly Message[]): Promise<ReadonlyMap<string, boolean>> {
   const wanted = new Map(messages.map(({ topic, payload }) => [topic, payload]));
   const present = new Map<string, boolean>();
@@ -49,7 +58,10 @@ export async function sortRetained(
   };
 }
 
-/** Gives the topics that were not stored, each with the cause. Throws `ClientFailure`. */
+/**
+ * Publishes `messages` as retained. Returns the topics that were not stored, each with the reason. Throws
+ * `ClientFailure` if the connection fails.
+ */
 export async function writeRetained(
   base: URL,
   messages: readonly Message[],
@@ -65,7 +77,8 @@ export async function writeRetained(
   for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before; ) {
     if (Number.isFinite(before)) await delay(COMMIT_WAIT_MS);
     const present = await presentOf(base, unsure);
-    // The first look may come too early for all of them, so it does not count as a lack of progress.
+    // The loop stops when a check shows no progress. Exempt the first check, which may run before any message
+    // is committed.
     before = Number.isFinite(before) ? unsure.length : unsure.length + 1;
     unsure = unsure.filter(({ topic }) => present.get(topic) !== true);
   }

@@ -1,4 +1,4 @@
-/** A line of mosquitto.conf, and what becomes of it. */
+/** Represents the lines of mosquitto.conf, each with verdicts that say how the import handles it. */
 
 export const VERDICTS = {
   carried: "carried over",
@@ -6,7 +6,7 @@ export const VERDICTS = {
   differs: "works differently",
   dropped: "cannot be carried over",
   opener: "more open than mosquitto",
-  /** Nothing is imported until it is mended. */
+  /** An error that blocks the whole import until it is fixed. */
   failed: "error",
 } as const;
 
@@ -21,7 +21,10 @@ export class Line {
   readonly file: string;
   readonly number: number;
   readonly option: string;
-  /** The rest of the line. It may be a password, and so is not for messages unless the option is known to have none. */
+  /**
+   * The text after the option name. It may be a password, so print it only for options that are known not to
+   * be secret.
+   */
   readonly value: string;
   readonly verdicts: Verdict[] = [];
 
@@ -37,7 +40,7 @@ export class Line {
     return `${this.file}:${this.number}`;
   }
 
-  /** mosquitto reads the words that it needs, and ignores the rest of the line. */
+  /** The value split at whitespace. mosquitto reads only the words that it needs, and ignores the rest. */
   get words(): readonly string[] {
     return this.value.split(/[ \t]+/);
   }
@@ -50,7 +53,7 @@ export class Line {
     return this.word === "true" || this.word === "1";
   }
 
-  /** As C's `atoi`. */
+  /** The value parsed as an integer, or 0 if it is not a number, as with C's `atoi`. */
   get integer(): number {
     return Number.parseInt(this.word, 10) || 0;
   }
@@ -64,7 +67,9 @@ export class Line {
   }
 }
 
-/** The lines of one listener, one bridge or one plugin, or those for the whole broker. */
+/**
+ * A group of mosquitto.conf lines that configure one listener, one bridge, one plugin or the whole broker.
+ */
 export class Section {
   readonly lines: Line[] = [];
 
@@ -72,7 +77,10 @@ export class Section {
     return this.lines.filter(({ option }) => options.includes(option));
   }
 
-  /** The line that counts, which is the last. */
+  /**
+   * Returns the last line that sets one of `options`, which is the effective one, and marks the earlier lines
+   * as overridden.
+   */
   get(...options: readonly string[]): Line | undefined {
     const lines = this.all(...options);
     const last = lines.pop();
@@ -80,7 +88,7 @@ export class Section {
     return last;
   }
 
-  /** Gives a verdict to the lines that have none yet. */
+  /** Records this verdict for every line of the section that has no verdict yet. */
   sayOfRest(kind: VerdictKind, detail: string): void {
     for (const line of this.lines) if (!line.isJudged) line.say(kind, detail);
   }

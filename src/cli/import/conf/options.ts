@@ -1,6 +1,9 @@
-/** The options of mosquitto 1.6, 2.0 and 2.1 (its src/conf.c), by the part of the file that they belong to. */
+/** Lists the configuration options of mosquitto 1.6, 2.0 and 2.1 (from its src/conf.c), grouped by scope. */
 
-/** `security` is for the current listener with `per_listener_settings true`, and else for all. */
+/**
+ * What a mosquitto option applies to. A `security` option applies to the current listener with
+ * `per_listener_settings true`, and otherwise to all listeners.
+ */
 export type Scope = "broker" | "listener" | "security" | "bridge" | "plugin";
 
 const NAMES: Readonly<Record<Scope, string>> = {
@@ -45,7 +48,10 @@ export function scopeOf(option: string): Scope | undefined {
   return PLUGIN_OPTION.test(option) ? "plugin" : SCOPES.get(option);
 }
 
-/** Those of the switches that the import reads. A wrong value must not pass for `false`. */
+/**
+ * The boolean options that the import reads. They are validated, so that an invalid value is not treated as
+ * `false`.
+ */
 export const SWITCHES: ReadonlySet<string> = new Set(
   listed(`allow_anonymous allow_duplicate_messages allow_zero_length_clientid bridge_insecure bridge_outgoing_retain
     bridge_require_ocsp bridge_tls_use_os_certs cleansession connection_messages listener_allow_anonymous
@@ -59,12 +65,18 @@ export const NUMBERS: ReadonlySet<string> = new Set(
     max_packet_size max_qos maximum_qos message_size_limit port sys_interval`),
 );
 
-/** Several cloud brokers take a token as the user's name. */
+/**
+ * The options whose values must not be printed. User names are included because several cloud brokers expect
+ * a token there.
+ */
 const SECRETS: ReadonlySet<string> = new Set(
   listed("bridge_psk local_password password remote_password remote_username tls_engine_kpass_sha1 username"),
 );
 
-/** Whether the value of a line may be printed. That of an unknown option may be a password after a typo. */
+/**
+ * Returns whether an option's value may be printed. Unknown options are hidden, because they may be
+ * misspelled password options.
+ */
 export function isShown(option: string): boolean {
   const key = PLUGIN_OPTION.exec(option)?.[1];
   if (key !== undefined) return /^(password|acl|config)_file$/.test(key);

@@ -7,10 +7,13 @@ import { yamlText } from "../../../config/encoding.js";
 import { readUpTo } from "../../../config/paths.js";
 import { formatBytes } from "../../../config/units.js";
 
-/** Its message has the cause and the remedy. */
+/** The error for a missing, unreadable or invalid input file. Its message states the cause and the remedy. */
 export class UnusableFile extends Error {}
 
-/** A file in a folder that this account may not enter counts as present, so that the message is about permissions. */
+/**
+ * Returns whether `path` does not exist. A path in an inaccessible directory counts as existing, so that the
+ * later error mentions permissions.
+ */
 function isMissing(path: string): boolean {
   try {
     statSync(path);
@@ -20,14 +23,18 @@ function isMissing(path: string): boolean {
   }
 }
 
-/** The absolute path, as it is written if that exists. `main` is the path of mosquitto.conf. */
+/**
+ * Resolves a path `written` in mosquitto.conf to an absolute path. If it does not exist as written, tries
+ * likely locations relative to `main`, the path of mosquitto.conf.
+ */
 export function locate(written: string, main: string): string {
   const folder = dirname(resolve(main));
   const parts = written.split(/[\\/]/);
   const root = parts.findIndex((part) => part.toLowerCase() === "mosquitto");
   const below = parts.slice(root + 1);
   const guesses = isAbsolute(written) ? [] : [join(folder, written)];
-  // The image has /mosquitto/config beside /mosquitto/data, and Debian has everything below /etc/mosquitto.
+  // Try the usual layouts: the Docker image has /mosquitto/config next to /mosquitto/data, and Debian has
+  // everything under /etc/mosquitto.
   if (root !== -1 && below[0] === "config") guesses.push(join(folder, ...below.slice(1)));
   if (root !== -1) guesses.push(join(folder, ...below));
   if (root === 1) guesses.push(join(folder, "..", ...below));
@@ -46,7 +53,7 @@ export function unusable(path: string, error: unknown): UnusableFile {
   return new UnusableFile(`${path} ${CAUSES[code] ?? `cannot be read (${code}); check the path`}`);
 }
 
-/** Throws `UnusableFile`. */
+/** Reads a file. Throws `UnusableFile` if it is unreadable or larger than `bytesMax`. */
 export function readBytes(path: string, bytesMax: number = limits.accessDocumentBytesMax): Buffer {
   let bytes: Buffer;
   try {
@@ -59,7 +66,10 @@ export function readBytes(path: string, bytesMax: number = limits.accessDocument
   throw new UnusableFile(`${path} is larger than ${formatBytes(bytesMax)}; check that it is the right file`);
 }
 
-/** From UTF-8 or UTF-16, with LF line ends. Throws `UnusableFile`. */
+/**
+ * Reads a UTF-8 or UTF-16 text file and converts its line endings to LF. Throws `UnusableFile` if it is
+ * unreadable or binary.
+ */
 export function readText(path: string, bytesMax?: number): string {
   const text = yamlText(readBytes(path, bytesMax));
   if (text.includes("\0")) throw new UnusableFile(`${path} is not text; check that it is the right file`);

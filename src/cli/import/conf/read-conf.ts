@@ -8,19 +8,22 @@ import { locate, readText, UnusableFile, unusable } from "./paths.js";
 
 export type Version = "1.6" | "2.0" | "2.1";
 
-/** The example that comes with mosquitto has 40 KiB. */
+/** The size limit for a configuration file. For comparison, mosquitto's example file is 40 KiB. */
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
 const LOADS_PLUGIN = /^(auth_plugin|plugin|global_plugin|plugin_load)$/;
 
 export class Conf {
-  /** Without comments and blank lines, in the order in which mosquitto reads them. */
+  /** All configuration lines except comments and blank lines, in the order in which mosquitto reads them. */
   readonly lines: Line[] = [];
   readonly broker = new Section();
-  /** For `port`, `bind_address` and the listener options before a file's first `listener`. */
+  /**
+   * The lines of mosquitto's default listener: `port`, `bind_address`, and listener options before a file's
+   * first `listener` line.
+   */
   readonly defaultListener = new Section();
   readonly listeners: Section[] = [];
   readonly bridges: Section[] = [];
-  /** The options of each plugin, by the line that loads it. */
+  /** The options of each plugin, keyed by the line that loads the plugin. */
   readonly plugins = new Map<Line, Section>();
   readonly path: string;
   readonly version: Version;
@@ -37,14 +40,20 @@ export class Conf {
   }
 }
 
-/** The sections that the next lines belong to. Each file begins with none. */
+/**
+ * The parser's current listener, bridge and plugin, to which subsequent lines belong. They are reset for each
+ * file.
+ */
 interface Open {
   listener: Section;
   bridge?: Section;
   plugin?: Section;
 }
 
-/** Throws `UnusableFile` for the file itself. Any other problem is a verdict on its line. */
+/**
+ * Parses mosquitto.conf and its included files. Throws `UnusableFile` if the main file cannot be read. Other
+ * problems are recorded as verdicts on their lines.
+ */
 export function readConf(path: string, version: Version): Conf {
   const conf = new Conf(path, version);
   readFile(conf, path, true);
@@ -76,7 +85,10 @@ function problemOf({ option, value, word }: Line): string | undefined {
   return NUMBERS.has(option) && !/^[+-]?\d/.test(word) ? "the value must be a whole number" : undefined;
 }
 
-/** mosquitto does not start with such a line. It may be a misspelt `acl_file`, so the import stops for a near miss. */
+/**
+ * Records the verdict for an unknown option, with which mosquitto would not start. It blocks the import if it
+ * looks like a misspelled security option, such as `acl_file`.
+ */
 function sayUnknown(line: Line): void {
   const nearest = nearestWord(line.option, [...SCOPES.keys()]);
   const cause = "mosquitto 1.6, 2.0 and 2.1 have no such option";
@@ -117,7 +129,10 @@ function place(conf: Conf, open: Open, line: Line, scope: Scope): void {
   else line.say("failed", `no ${opener} line comes before it in this file; move it below one, or remove it`);
 }
 
-/** Letter by letter without regard to case, and at once with the capital first: A.conf, a.conf, B.conf. */
+/**
+ * Compares file names in mosquitto's include order. The first differing byte decides, alphabetically and with
+ * upper case first: A.conf, a.conf, B.conf.
+ */
 function inMosquittosOrder(one: string, other: string): number {
   const left = Buffer.from(one);
   const right = Buffer.from(other);

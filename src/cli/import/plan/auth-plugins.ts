@@ -1,6 +1,7 @@
 /**
- * mosquitto-go-auth and mosquitto-auth-plug, which keep their users in an HTTP service or a database. The import sets no `login-url`: the
- * service must first learn the node's question, and would get every password meanwhile.
+ * Reports how to migrate from the plugins mosquitto-go-auth and mosquitto-auth-plug, which keep users in an
+ * HTTP service or a database. The import does not set `login-url`: the service must first be adapted to the
+ * node's request format, and would receive every password in the meantime.
  */
 import type { Line, Section, VerdictKind } from "../conf/line.js";
 import { PLUGIN_OPTION } from "../conf/options.js";
@@ -9,7 +10,10 @@ const ANSWER =
   '{"user": NAME, "grants": [{"right": "read", "filter": FILTER}]} to accept a client, and status 403 to refuse it';
 const MANUAL = "docs/logins.md has an example";
 
-/** By the option's name without `auth_opt_`. Its value is not quoted, because an address may hold a key. */
+/**
+ * The verdicts for the options of a plugin's HTTP backend, matched by name without `auth_opt_`. They never
+ * quote the value, because a URL may contain a key.
+ */
 const OF_HTTP: readonly (readonly [RegExp, VerdictKind, string])[] = [
   [/^http_(host|ip|port|with_tls)$/, "differs", "it is a part of --login-url"],
   [
@@ -48,7 +52,10 @@ const OF_HTTP: readonly (readonly [RegExp, VerdictKind, string])[] = [
 
 const keyOf = ({ option }: Line): string => PLUGIN_OPTION.exec(option)?.[1] ?? "";
 
-/** Gives no verdict, and returns false, for a plugin that is neither of the two. */
+/**
+ * Records verdicts for the backends of mosquitto-go-auth or mosquitto-auth-plug. For any other plugin, does
+ * nothing and returns false.
+ */
 export function sayOfBackends(loader: Line, options: Section): boolean {
   const listed = options.lines.findLast((line) => keyOf(line) === "backends");
   if (listed === undefined) return false;

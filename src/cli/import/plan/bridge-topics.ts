@@ -1,4 +1,7 @@
-/** A bridge's `topic` lines as its mappings, with the lines that decide what becomes of the messages of an outage. */
+/**
+ * Converts a mosquitto bridge's `topic` lines to bridge mappings, including whether messages are kept or
+ * dropped during an outage.
+ */
 import type { BridgeMapping } from "../../../../clients/js/src/wire.js";
 import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
 import type { Line, Section } from "../conf/line.js";
@@ -11,7 +14,7 @@ interface Topics {
   readonly cleanSession?: true;
 }
 
-/** A `topic` line in its parts. */
+/** The parsed fields of a bridge's `topic` line in mosquitto.conf. */
 interface Written {
   readonly pattern: string;
   readonly direction: BridgeMapping["direction"];
@@ -20,12 +23,14 @@ interface Written {
   readonly prefix: string;
 }
 
-/** Whether the messages of an outage are dropped on each way. */
+/** For each direction of a bridge, whether messages are dropped during an outage. */
 type Drops = Readonly<Record<Way, boolean>>;
 
 const SHARE = /^\$share\/[^/]+\//;
 
-/** `undefined` if no line can be carried over. */
+/**
+ * Converts a bridge's `topic` lines to mappings. Returns `undefined` if none of the lines can be imported.
+ */
 export function planTopics(conf: Conf, section: Section): Topics | undefined {
   const lines = section.all("topic").flatMap((line) => {
     const written = readLine(line);
@@ -43,7 +48,10 @@ export function planTopics(conf: Conf, section: Section): Topics | undefined {
   return { mappings, ...(clean.in && { cleanSession: true }) };
 }
 
-/** The session at the other broker holds what comes in, and the local one what goes out. */
+/**
+ * Returns the directions in which a clean session drops messages during an outage. The remote session
+ * (`cleansession`) queues incoming messages, and the local session (`local_cleansession`) outgoing ones.
+ */
 function cleanWaysOf(section: Section): Drops {
   const remote = section.get("cleansession");
   const local = section.get("local_cleansession");
@@ -54,7 +62,10 @@ function cleanWaysOf(section: Section): Drops {
   return drops;
 }
 
-/** A mapping names its `outage` only where that differs from what the session does. */
+/**
+ * Converts one `topic` line to one or two mappings. Sets `outage` only if it differs from what the bridge's
+ * clean session setting implies.
+ */
 function mappingsOf(
   { pattern, direction, localPrefix, prefix }: Written,
   drops: Drops,
@@ -91,7 +102,10 @@ function sayOfLine(
     );
 }
 
-/** `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`. Since 2.1 a pattern with spaces stands in quotes. */
+/**
+ * Parses `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`. Since mosquitto 2.1, a pattern
+ * with spaces is quoted. Records a verdict and returns `undefined` if the line cannot be imported.
+ */
 function readLine(line: Line): Written | undefined {
   const [, quoted, bare = "", tail = ""] = /^(?:"([^"]*)"|(\S+))\s*(.*)$/s.exec(line.value) ?? [];
   const pattern = quoted ?? bare;
@@ -115,7 +129,10 @@ function readLine(line: Line): Written | undefined {
   return undefined;
 }
 
-/** The messages of a shared subscription arrive without `$share/GROUP/`, so it is no part of their local names. */
+/**
+ * Moves the `$share/GROUP/` of an incoming shared subscription from the pattern to the remote prefix, because
+ * its messages arrive without that prefix.
+ */
 function withShareAsPrefix(written: Written): Written {
   const { pattern, direction, localPrefix, prefix } = written;
   const [share] = SHARE.exec(pattern) ?? [];
@@ -123,7 +140,10 @@ function withShareAsPrefix(written: Written): Written {
   return { ...written, pattern: pattern.slice(share.length), prefix: share };
 }
 
-/** The import does not rename the topics by itself: a grant on `#` covers the new names, and did not cover those under `$`. */
+/**
+ * Returns a workaround for a mapping whose local topics start with `$`. The import does not rename the topics
+ * itself, because a grant on `#` would cover the new names although it did not cover the old ones.
+ */
 function wayAroundDollar({ pattern, direction, qos, localPrefix, prefix }: Written): string {
   const local = localPrefix + pattern;
   if (direction === "out" && local.startsWith("$SYS/"))

@@ -1,4 +1,4 @@
-/** The `connection` blocks as the bodies of `PUT /consumers/NAME`. */
+/** Converts the `connection` blocks of mosquitto.conf to request bodies for `PUT /consumers/NAME`. */
 import { hostname } from "node:os";
 import type { ConsumerSettings } from "../../../../clients/js/src/consumer-types.js";
 import { isConsumerName, isTopicName } from "../../../base/topic-names/topic-name.js";
@@ -15,7 +15,10 @@ export interface PlannedBridge {
 
 const KEEP_ALIVE_SECONDS = { usual: 60, least: 5, most: 65_535 } as const;
 const NAME_LENGTH_MAX = 120;
-/** Folders with the public authorities, which Node.js has too. */
+/**
+ * Matches the paths of the system's public CA certificates. These need not be copied, because Node.js
+ * includes the public CAs.
+ */
 const SYSTEM_AUTHORITIES =
   /^\/etc\/(ssl\/certs\/?|ssl\/certs\/ca-certificates\.crt|ssl\/cert\.pem|pki\/tls\/certs(\/|\/ca-bundle\.crt)?)$/;
 
@@ -45,7 +48,9 @@ function nameOf(written: string, others: readonly PlannedBridge[]): string {
   return name;
 }
 
-/** The body, or why there is none. */
+/**
+ * Returns the consumer settings for a bridge, or a string that explains why the bridge cannot be imported.
+ */
 function bodyOf(conf: Conf, section: Section, connection: Line): ConsumerSettings | string {
   if (section.all("bridge_psk", "bridge_identity").length > 0)
     return "a bridge has no TLS with pre-shared keys; give it bridge_cafile and a password or a certificate";
@@ -73,7 +78,7 @@ function addressesOf(line: Line, scheme: string): readonly string[] {
   const { words } = line;
   const comment = words.findIndex((word) => word.startsWith("#"));
   const urls = words.slice(0, comment === -1 ? undefined : comment).map((word) => {
-    // The port follows the last colon, also in an address of IPv6.
+    // The port follows the last colon, even in an IPv6 address.
     const [, written = word, port = "1883"] = /^(.*):(\d+)$/.exec(word) ?? [];
     const host = written.replace(/^\[(.*)\]$/, "$1");
     const url = `${scheme}://${host.includes(":") ? `[${host}]` : host}:${port}`;
@@ -104,7 +109,7 @@ function retainOf(section: Section): ConsumerSettings {
   return line?.isTrue === false ? { outgoingRetain: false } : {};
 }
 
-/** mosquitto sends them unless it is told not to. */
+/** Returns the settings for a bridge's connection state notifications, which mosquitto enables by default. */
 function notificationsOf(section: Section, connection: Line, clientId: string): ConsumerSettings {
   const [wanted, localOnly, named] = ["notifications", "notifications_local_only", "notification_topic"].map(
     (option) => section.get(option),
@@ -156,7 +161,8 @@ function loginOf(section: Section, connection: Line): ConsumerSettings & { reado
 function protocolOf(section: Section): ConsumerSettings {
   const version = section.get("bridge_protocol_version");
   const keepAlive = section.get("keepalive_interval");
-  // mosquitto's default is kept: some brokers do not resume a session under another version.
+  // Keep mosquitto's default of MQTT 3.1.1, because some brokers do not resume a session with a different
+  // protocol version.
   const protocol = version?.word === "mqttv50" ? "5.0" : "3.1.1";
   if (version?.word === "mqttv31")
     version.say("differs", "a bridge speaks MQTT 3.1.1 at least; update the other side if it has only 3.1");
@@ -168,7 +174,7 @@ function protocolOf(section: Section): ConsumerSettings {
   return { protocol, keepAliveSeconds };
 }
 
-/** `undefined` for a bridge without TLS. */
+/** Returns a bridge's TLS settings, or `undefined` if the bridge does not use TLS. */
 function tlsOf(conf: Conf, section: Section): ConsumerSettings | undefined {
   const system = section.get("bridge_tls_use_os_certs");
   const lines = ["bridge_cafile", "bridge_capath"].flatMap((option) => section.get(option) ?? []);

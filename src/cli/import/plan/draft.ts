@@ -1,4 +1,7 @@
-/** What the parts of a plan fill in: the settings file, and remarks that belong to no line. */
+/**
+ * Collects the results of planning an import: the node's settings, and remarks that do not belong to any line
+ * of mosquitto.conf.
+ */
 import { ConfigError } from "../../../base/errors.js";
 import type { Line, Verdict, VerdictKind } from "../conf/line.js";
 import { UnusableFile } from "../conf/paths.js";
@@ -9,20 +12,26 @@ export class Draft {
   readonly settings = new Map<string, SettingValue>();
   readonly remarks: Verdict[] = [];
 
-  /** `line` is the one that the setting comes from. */
+  /** Stores a setting, and marks the `line` that it comes from as carried over. */
   set(name: string, value: SettingValue, line?: Line): void {
     this.settings.set(name, value);
     line?.say("carried", `${name}: ${value}`);
   }
 
-  /** Without a line, the verdict is about one of mosquitto's defaults. */
+  /**
+   * Records a verdict on `line`. Without a line, as for one of mosquitto's defaults, records it as a general
+   * remark.
+   */
   say(line: Line | undefined, kind: VerdictKind, detail: string): void {
     if (line !== undefined) line.say(kind, detail);
     else if (!this.remarks.some((one) => one.detail === detail)) this.remarks.push({ kind, detail });
   }
 }
 
-/** Reads the file that a line names. One that cannot be used fails the line. */
+/**
+ * Calls `read` to load the file that `line` names. If the file is unusable, marks the line as failed and
+ * returns `undefined`.
+ */
 export function fileOfLine<Result>(line: Line, read: () => Result): Result | undefined {
   try {
     return read();

@@ -1,17 +1,19 @@
-/** mosquitto's limits and its log as settings of a node. */
+/** Converts mosquitto's limits and log level to node settings. */
 import { SETTINGS } from "../../../config/settings.js";
 import { formatBytes } from "../../../config/units.js";
 import type { Conf } from "../conf/read-conf.js";
 import type { Draft } from "./draft.js";
 import type { Listener } from "./listeners.js";
 
-/** The ceilings of the settings (config/settings.ts). */
+/**
+ * The largest value of `max-payload-bytes`. This and the following maximums must match config/settings.ts.
+ */
 const PAYLOAD_BYTES_MAX = 8 * 1024 * 1024;
 const CONNECTIONS_MAX = 1_000_000;
 const KEEP_ALIVE_SECONDS_MAX = 65_535;
 const EXPIRY_SECONDS_MAX = 0xffff_ffff;
 const DAY = 86_400;
-/** For mosquitto, `m` is a month. */
+/** The number of seconds in each of mosquitto's duration units. Note that `m` is a month. */
 const SECONDS: Readonly<Record<string, number>> = {
   s: 1,
   h: 3_600,
@@ -75,7 +77,7 @@ function takeTimes({ broker }: Conf, draft: Draft): void {
   else draft.set("max-session-expiry", capped % DAY === 0 ? `${capped / DAY}d` : `${capped}s`, expiry);
 }
 
-/** From the level that says most. */
+/** Each log level with the mosquitto `log_type` values that map to it, most verbose first. */
 const LEVELS = [
   ["debug", /^(debug|all)$/],
   ["info", /^(information|notice|subscribe|unsubscribe|websockets|internal)$/],

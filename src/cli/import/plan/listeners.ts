@@ -1,4 +1,4 @@
-/** mosquitto's listeners as the four ports of a node, which share one address and one certificate. */
+/** Maps mosquitto's listeners to a node's four client ports, which share one address and one certificate. */
 import { networkInterfaces } from "node:os";
 import { isLoopback } from "../../../config/hosts.js";
 import { SETTINGS } from "../../../config/settings.js";
@@ -11,7 +11,7 @@ type PortName = "mqtt-port" | "mqtts-port" | "http-port" | "https-port";
 
 export interface Listener {
   readonly section: Section;
-  /** `listener` or `port`. The default listener may have neither. */
+  /** The `listener` or `port` line that declares this listener. The default listener may have neither. */
   readonly line: Line | undefined;
   readonly port: number;
   readonly host: string;
@@ -23,10 +23,13 @@ const LOOPBACK = "127.0.0.1";
 const PORT_MAX = 65_535;
 const DEFAULT_PORT = 1883;
 const isWildcard = (host: string): boolean => host === "0.0.0.0" || host === "::";
-/** How much of the network reaches a listener. */
+/** Ranks a listener's network exposure: 0 for loopback, 1 for a specific address, and 2 for all addresses. */
 const reachOf = ({ host }: Listener): number => (isWildcard(host) ? 2 : Number(!isLoopback(host)));
 
-/** The listeners that the node takes over. The first gives the address, and the certificate if there is one. */
+/**
+ * Assigns mosquitto's listeners to the node's ports, and returns those that got a port. The first one
+ * determines the node's address and certificate.
+ */
 export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
   const candidates = sectionsOf(conf, draft)
     .flatMap((section) => listenerOf(conf, section, draft) ?? [])
@@ -47,7 +50,9 @@ export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
   return taken;
 }
 
-/** Lines that make mosquitto open the default listener beside the others. */
+/**
+ * Returns whether this line makes mosquitto open its default listener in addition to the declared listeners.
+ */
 function opensDefault({ option, word, isTrue }: Line): boolean {
   if (/^(require_certificate|use_\w+)$/.test(option)) return isTrue;
   if (/^max(imum)?_qos$/.test(option)) return word !== "2";
@@ -79,7 +84,10 @@ function sectionsOf(conf: Conf, draft: Draft): readonly Section[] {
   return listeners;
 }
 
-/** Whether mosquitto's default for `allow_anonymous` is true, before any password file or plugin is looked at. */
+/**
+ * Returns whether mosquitto defaults `allow_anonymous` to true, without considering password files or
+ * plugins.
+ */
 export function isAnonymousByDefault(conf: Conf): boolean {
   return conf.version === "1.6" || isLocalOnly(conf);
 }
@@ -104,7 +112,10 @@ function listenerOf(conf: Conf, section: Section, draft: Draft): Listener | unde
   return undefined;
 }
 
-/** A listener that would lose its protection is not opened at all. */
+/**
+ * Returns why a listener cannot be imported, or `undefined` if it can. A listener whose security features are
+ * unsupported is dropped instead of being opened without them.
+ */
 function obstacleOf(section: Section, port: number, protocol: string): string | undefined {
   const has = (option: string): boolean => section.all(option).length > 0;
   if (port === 0) return "a node has no Unix socket; let these clients connect over TCP";
@@ -196,7 +207,10 @@ function leaveToRival({ section, line, port, host }: Listener, rival: Listener, 
   );
 }
 
-/** A node opens its ports whether mosquitto had them or not. */
+/**
+ * Chooses the ports that have no mosquitto listener, because a node opens them anyway, and warns if the
+ * network can reach them.
+ */
 function fillPorts(taken: readonly Listener[], draft: Draft): void {
   const [first] = taken;
   const isFree = (port: number): boolean => ![...draft.settings.values()].includes(port);
@@ -205,7 +219,7 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
     while (port !== 0 && !isFree(port)) port += 1;
     if (!draft.settings.has(name)) draft.set(name, port);
   };
-  // Port 0 is any free one: no client of mosquitto's expects a port that it did not have.
+  // Use port 0 (any free port): if mosquitto had no plain MQTT listener, no client expects a particular port.
   fill("mqtt-port", 0);
   fill("http-port", SETTINGS.httpPort.defaultValue);
   if (first?.isTls) {

@@ -1,6 +1,6 @@
 /**
- * Names a way for the clients on mosquitto's own machine that a node cannot serve as they are: those of a Unix socket, and those
- * that needed no login while the others did.
+ * Suggests workarounds for mosquitto's local clients that a node cannot serve unchanged: clients of a Unix
+ * socket, and clients that connected anonymously while all others had to authenticate.
  */
 import { isLoopback } from "../../../config/hosts.js";
 import type { Line, Section } from "../conf/line.js";
@@ -20,7 +20,8 @@ export function planLocalClients(conf: Conf, taken: readonly Listener[], logins:
     const needsLogin = !logins.isAnonymous && allowsAnonymous(conf, section);
     if (!needsLogin && !isSocket) continue;
     const { address, before } = doorOf(conf, line, taken, draft);
-    // The general remedy, another port or a TCP proxy, would not let these clients in.
+    // Discard the earlier verdicts, because their advice (another port or a TCP proxy) would not work for
+    // these clients.
     line.verdicts.length = 0;
     line.say(
       "dropped",
@@ -37,7 +38,10 @@ function allowsAnonymous(conf: Conf, section: Section): boolean {
   return line?.isTrue === true;
 }
 
-/** The node's plain MQTT address for a program that takes over the listener, and the step that frees the listener's port. */
+/**
+ * Returns the node's plain MQTT `address` for a relay that replaces the listener on `line`. `before`
+ * describes any settings to change first, to free the listener's port.
+ */
 function doorOf(
   conf: Conf,
   line: Line,

@@ -1,4 +1,7 @@
-/** Who may connect, and with which rights. mosquitto can decide that for each listener, and a cluster has one set of rules. */
+/**
+ * Plans the import of authentication and authorization. mosquitto can configure them per listener, whereas a
+ * cluster has one set of rules.
+ */
 import type { Line, Section } from "../conf/line.js";
 import { PLUGIN_OPTION } from "../conf/options.js";
 import { readText } from "../conf/paths.js";
@@ -15,23 +18,26 @@ export interface RulesFile {
 }
 
 export interface Logins {
-  /** Every client may do everything, with any name and password. */
+  /** Whether mosquitto had no access control, so that any client could do anything with any credentials. */
   readonly isOpen: boolean;
   readonly isAnonymous: boolean;
   readonly passwords: readonly RulesFile[];
   readonly acl: RulesFile | undefined;
-  /** A plugin decided on rights that the import cannot read, so the lack of an ACL file does not allow everything. */
+  /**
+   * Whether a plugin enforced permissions that the import cannot read. If so, a missing ACL file does not
+   * mean that everything is allowed.
+   */
   readonly hasUnknownRules: boolean;
 }
 
-/** What guards one listener. */
+/** The authentication and ACL configuration of one mosquitto listener. */
 interface ListenerLogins {
   readonly listener: Listener;
   readonly passwords: readonly Line[];
   readonly acls: readonly Line[];
   readonly hasUnknownRules: boolean;
   readonly anonymousLine: Line | undefined;
-  /** `allow_anonymous`, with its default. */
+  /** The effective value of `allow_anonymous`, after applying mosquitto's default. */
   readonly allowsAnonymous: boolean;
   readonly needsCertificate: boolean;
 }
@@ -58,7 +64,10 @@ export function planLogins(conf: Conf, listeners: readonly Listener[], draft: Dr
   return { isOpen, isAnonymous, passwords, acl, hasUnknownRules };
 }
 
-/** The line by which one of 2.1's own plugins names its file. */
+/**
+ * If `loader` loads mosquitto 2.1's built-in password file or ACL file plugin, returns the option line that
+ * names the file.
+ */
 function fileOfPlugin(loader: Line, options: Section, kind: "password" | "acl"): Line | undefined {
   if (!new RegExp(`${kind}[-_]file[^/\\\\]*$`).test(loader.value)) return undefined;
   return options.get(`plugin_opt_${kind}_file`, `auth_opt_${kind}_file`);
@@ -155,7 +164,8 @@ function takeClientCertificates(conf: Conf, guard: ListenerLogins, draft: Draft)
     return;
   }
   if (!isLogin && (guard.passwords.length > 0 || guard.hasUnknownRules || !guard.allowsAnonymous)) {
-    // With tls-client-ca, the certificate alone would let a client in as well.
+    // Do not set `tls-client-ca`: mosquitto also required a password, but a node would accept the certificate
+    // alone.
     required.say(
       "opener",
       "a node cannot ask for both a certificate and a password, so the password alone lets a client in; to keep both, check the certificates at a proxy",
@@ -219,7 +229,10 @@ function takePasswords(conf: Conf, guards: readonly ListenerLogins[], draft: Dra
   return [...files.values()];
 }
 
-/** Grants add up, so two ACL files together would allow more than either. That of the first listener counts. */
+/**
+ * Reads the ACL file of the first listener that has one. Other ACL files are dropped, because grants are
+ * additive and merging would allow more than either file did.
+ */
 function takeAcl(conf: Conf, guards: readonly ListenerLogins[], draft: Draft): RulesFile | undefined {
   const [first] = guards.flatMap(({ acls }) => acls);
   if (first === undefined) return undefined;

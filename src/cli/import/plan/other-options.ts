@@ -1,7 +1,10 @@
-/** The verdicts on options that become no setting, no user and no field of a bridge. */
+/** The import's verdicts for mosquitto options that do not map to a setting, a user or a bridge field. */
 import type { Line, VerdictKind } from "../conf/line.js";
 
-/** The first row that names the option and whose condition holds counts. */
+/**
+ * A verdict for a space-separated list of options. The first row that lists the option and whose `when`
+ * condition holds is used.
+ */
 type Row = readonly [options: string, kind: VerdictKind, detail: string, when?: (line: Line) => boolean];
 
 const isOn = ({ isTrue }: Line): boolean => isTrue;
@@ -79,7 +82,7 @@ const ROWS: readonly Row[] = [
   ["bridge_require_ocsp bridge_tls_use_os_certs disable_client_cert_date_checks enable_control_api per_listener_settings proxy_protocol_v2_require_tls upgrade_outgoing_qos use_username_as_clientid", "unneeded", "it is off here too"],
 ];
 
-/** For a line that no part of the plan has judged. */
+/** Records the verdict from `ROWS` for a line that no other planning step has handled. */
 export function sayOfOther(line: Line): void {
   const row = ROWS.find(
     ([options, , , when]) => options.split(" ").includes(line.option) && (when?.(line) ?? true),

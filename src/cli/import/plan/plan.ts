@@ -1,4 +1,4 @@
-/** Decides what becomes of each line of mosquitto.conf. It reads files, and changes nothing. */
+/** Plans how each line of mosquitto.conf is imported. Planning reads files but changes nothing. */
 
 import { ConfigError } from "../../../base/errors.js";
 import { loadConfig } from "../../../config/config.js";
@@ -21,7 +21,10 @@ export interface Plan {
   readonly remarks: readonly Verdict[];
   readonly listeners: readonly Listener[];
   readonly logins: Logins;
-  /** `undefined` where mosquitto had no rules, or a file of them is malformed. */
+  /**
+   * The users and grants to import, or `undefined` if mosquitto had no access control or a password or ACL
+   * file is malformed.
+   */
   readonly rules: Imported | undefined;
   readonly bridges: readonly PlannedBridge[];
 }
@@ -51,7 +54,7 @@ export function planOf(conf: Conf, dataDir: string): Plan {
   return plan;
 }
 
-/** As `serve` reads a settings file. Throws `ConfigError`. */
+/** Parses the text of a settings file as `jangada serve` would. Throws `ConfigError` if it is invalid. */
 export function configOf(text: string, path: string): ServeConfig {
   return loadConfig({ argv: ["--config", path], environment: {}, readFile: () => text }) as ServeConfig;
 }

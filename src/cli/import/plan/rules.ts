@@ -1,4 +1,7 @@
-/** The password files and the ACL file as the body of `POST /access/import`, and what the node will make of it. */
+/**
+ * Builds the body of `POST /access/import` from mosquitto's password and ACL files, and previews the
+ * resulting users and grants.
+ */
 import { JangadaError } from "../../../base/errors.js";
 import {
   type Imported,
@@ -7,16 +10,25 @@ import {
 } from "../../../services/security/mosquitto-files.js";
 import type { Logins, RulesFile } from "./logins.js";
 
-/** Has no password and no certificate can confer `@admins`, so it gives no way in until a password is set. */
+/**
+ * The administrator that the import adds if there are no other users. Nobody can act as this administrator
+ * until a password is set, because certificates cannot confer `@admins`.
+ */
 export const ADMINISTRATOR = "jangada-admin";
 
-/** The node refuses an empty ACL, and without one it grants everything. This one grants nothing. */
+/**
+ * An ACL that grants nothing. It is needed because the node rejects an empty ACL, and grants everything if
+ * the ACL is omitted.
+ */
 const NO_RIGHTS = `user ${ADMINISTRATOR}\n`;
 
 const isEntry = (line: string): boolean => /^\s*[^#\s]/.test(line);
 const hasEntries = ({ text }: RulesFile): boolean => text.split("\n").some(isEntry);
 
-/** The line of each user. Of two files with one name, the first counts. */
+/**
+ * Returns each user's password file line, keyed by user name. If several files list a user, the first one
+ * wins.
+ */
 export function passwordLines({ passwords }: Logins): ReadonlyMap<string, string> {
   const lines = new Map<string, string>();
   for (const { text, line: source } of passwords) {
@@ -33,10 +45,16 @@ export function passwordLines({ passwords }: Logins): ReadonlyMap<string, string
   return lines;
 }
 
-/** mosquitto's lack of an ACL, written out: it holds for the clients of certificates too, which no password file lists. */
+/**
+ * An ACL that allows everything, as mosquitto does without an ACL file. Its patterns also cover clients with
+ * certificates, which no password file lists.
+ */
 const ALL_RIGHTS = "pattern readwrite #\npattern read $SYS/#\n";
 
-/** `hasGrants`: the cluster has rules of its own, which the lack of an ACL must not undo. */
+/**
+ * Builds the body of `POST /access/import` from password `lines` and the ACL. If the cluster already has
+ * rules (`hasGrants`), a missing ACL file grants nothing instead of everything.
+ */
 export function filesOf(logins: Logins, lines: readonly string[], hasGrants: boolean): MosquittoFiles {
   const { acl, hasUnknownRules, isAnonymous } = logins;
   const withoutFile = hasUnknownRules || hasGrants ? NO_RIGHTS : ALL_RIGHTS;
@@ -52,7 +70,10 @@ export function translated(files: MosquittoFiles, users: Iterable<string>): Impo
   return importOfMosquitto(files, { hasGrants: true, users, entriesMax: Number.POSITIVE_INFINITY });
 }
 
-/** What an empty cluster would get. A malformed file fails the line that names it. */
+/**
+ * Validates the password and ACL files, and returns the users and grants that an empty cluster would get. For
+ * a malformed file, marks the line that names it as failed and returns `undefined`.
+ */
 export function checkRules(logins: Logins): Imported | undefined {
   const { passwords, acl } = logins;
   const isSound = (file: RulesFile): boolean => {

@@ -1,4 +1,6 @@
-/** The certificates and keys of listeners and bridges, checked with the node's own reader. */
+/**
+ * Reads the certificates and keys of mosquitto's listeners and bridges, and validates them as a node would.
+ */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import {
@@ -21,7 +23,9 @@ export function pairOfLines(conf: Conf, cert: Line, key: Line | undefined): Cert
   return certFile && keyFile && fileOfLine(key ?? cert, () => pairOf(certFile, keyFile));
 }
 
-/** The certificates of a `cafile` or a `capath`, as PEM. */
+/**
+ * Returns the PEM certificates that a `cafile` or `capath` line names, or `undefined` if they cannot be read.
+ */
 export function authoritiesOfLine(conf: Conf, line: Line): readonly string[] | undefined {
   const path = conf.locate(line.value);
   return fileOfLine(line, () => {
@@ -30,7 +34,10 @@ export function authoritiesOfLine(conf: Conf, line: Line): readonly string[] | u
   });
 }
 
-/** OpenSSL looks only at the names that `openssl rehash` makes, so any other certificate there was not trusted. */
+/**
+ * Returns the files in a `capath` folder that have the hashed names created by `openssl rehash`. OpenSSL
+ * ignores other files, so mosquitto did not trust them.
+ */
 function hashedIn(folder: string): readonly string[] {
   let names: string[];
   try {
