@@ -1,6 +1,7 @@
 /**
- * Membership changes, one at a time: any node takes the request and the leader carries it out. The leader also records the
- * members' tags and addresses, and promotes learners that have caught up.
+ * Performs membership changes, one at a time. Any node accepts a request and forwards it to the leader. The
+ * leader also keeps the members' addresses and data directory tags up to date, and promotes learners that
+ * have caught up.
  */
 
 import { ClusterError } from "./base/errors.js";
@@ -10,7 +11,7 @@ import type { Membership } from "./membership.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { CallParams } from "./transport/transport.js";
 
-/** A peer's address and tag, from its handshake. */
+/** The address and data directory tag that a peer presented in its handshake. */
 export interface MetPeer {
   readonly peer: string;
   readonly tag: string;
@@ -19,32 +20,46 @@ export interface MetPeer {
 export interface MemberChangesOptions {
   readonly id: NodeId;
   readonly calls: Calls;
-  /** The election timeout; a long one extends the deadline of a request. */
+  /** The Raft election timeout. A request is retried for at least five times this long. */
   readonly electionMs?: number;
   readonly membership: Membership;
   readonly status: () => CoreStatus;
   readonly lastIndex: () => LogIndex;
-  /** Proposes; the index of the change's entry, or `null`. */
+  /**
+   * Proposes a membership change. Returns the index of its log entry, or `null` if it cannot be proposed now.
+   */
   readonly propose: (change: MembershipChange) => LogIndex | null;
   readonly transferLeader: (to: NodeId) => void;
-  /** A member's own address and tag, this node included; `undefined` before the first handshake. */
+  /**
+   * Returns the address and data directory tag that a member (or this node) reported for itself, or
+   * `undefined` before its first handshake.
+   */
   readonly met: (id: NodeId) => MetPeer | undefined;
-  /** A peer reports that the member is at `address` (`host:port`), not at its address in the roster. */
+  /**
+   * Called when a peer reports that member `id` is now at `address` (`host:port`) instead of its recorded
+   * address.
+   */
   readonly onMoved: (id: NodeId, address: string) => void;
   readonly isAlive: (id: NodeId) => boolean;
-  /** Whether the member knows the group's behaviour. Otherwise it would stop while applying, and its vote would be missing. */
+  /**
+   * Returns whether a learner supports the current cluster version, and so may be promoted. A voter without
+   * that support would stop while applying the log, and its vote would be lost.
+   */
   readonly mayVote: (id: NodeId) => boolean;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly monotonicMs: () => number;
 }
 
-/** Deadline of a whole request, elections included. */
+/** The minimum total timeout of a membership request, including retries and elections. */
 const PATIENCE_MS = 10_000;
 const ATTEMPT_MS = 4_000;
 const PAUSE_MS = 50;
-/** A learner this near to the end of the log has caught up. */
+/** The maximum number of entries by which a member may lag and still count as caught up. */
 const CAUGHT_UP_ENTRIES = 64;
-/** Errors worth a retry: an election, a lost frame, another change under way. */
+/**
+ * The error codes after which a request is retried. They indicate an election, a lost frame, or another
+ * change in progress.
+ */
 const TRANSIENT = ["no_leader", "call_timeout", "change_pending"];
 const METHODS = {
   add: "member-add",
@@ -62,7 +77,7 @@ interface Pending {
 
 export class MemberChanges {
   readonly #options: MemberChangesOptions;
-  /** The change that this leader proposed last, until it is applied or overwritten. */
+  /** The membership change that this leader proposed and that has not been applied or overwritten yet. */
   #pending: Pending | null = null;
 
   constructor(options: MemberChangesOptions) {
@@ -78,28 +93,36 @@ export class MemberChanges {
     });
   }
 
-  /** Makes a node a learner. Resolves when that is committed; rejects with `member_exists`, `member_removed`, `no_leader`. */
+  /**
+   * Adds a node as a learner, and resolves once the change is committed. Rejects with `member_exists`,
+   * `member_removed` or `no_leader`.
+   */
   async add(id: NodeId, member: Member): Promise<void> {
     await this.#onLeader(METHODS.add, { id, ...member }, (params) => this.#add(params));
   }
 
-  /** A learner is to get a vote when it has caught up. Rejects with `member_unknown`, `no_leader`. */
+  /**
+   * Requests that a learner be promoted to voter once it has caught up. Rejects with `member_unknown` or
+   * `no_leader`.
+   */
   async promote(id: NodeId): Promise<void> {
     await this.#onLeader(METHODS.promote, { id }, () => this.#promote(id));
   }
 
   /**
-   * Resolves when the removal is durable on a majority of the remaining voters. Rejects with `member_unknown`,
-   * `quorum_at_risk`, `no_leader`.
+   * Removes a member, and resolves once the removal is durable on a majority of the remaining voters. Rejects
+   * with `member_unknown`, `quorum_at_risk` or `no_leader`.
    */
   async remove(id: NodeId): Promise<void> {
     await this.#onLeader(METHODS.remove, { id }, (params) => this.#remove(params), true);
   }
 
   /**
-   * Hands the leadership to `to`, or to the voter that is furthest (""). Gives the new leader. Rejects with `transfer_failed`,
-   * `member_unknown`. `waits`: for a successor that is starting or behind. The engine's member ignores a handover until it has
-   * applied the last change of membership.
+   * Transfers leadership to `to`, or to the most up-to-date voter if `to` is "". Returns the new leader's id.
+   * Rejects with `transfer_failed` or `member_unknown`.
+   *
+   * If `waits` is true, retries while the successor is starting or lagging. The Raft engine ignores a
+   * transfer until the successor has applied the latest membership change.
    */
   async transfer(to: NodeId | "", waits = false): Promise<NodeId> {
     const { params } = await this.#onLeader(
@@ -111,16 +134,23 @@ export class MemberChanges {
     return idOf({ id: params["leaderId"] });
   }
 
-  /** Entry `index` was applied; `change` is set if it was a membership change. */
+  /**
+   * Settles the pending membership change once the log is applied up to its index. `change` is the membership
+   * change in entry `index`, if any.
+   */
   applied(index: LogIndex, change: MembershipChange | null): void {
     if (this.#pending === null || index < this.#pending.index) return;
     const { settle, change: mine } = this.#pending;
     this.#pending = null;
-    // Another leader may have overwritten the entry.
+    // Report success only if the applied change is the proposed one, because another leader may have
+    // overwritten the entry.
     settle(change !== null && JSON.stringify(change) === JSON.stringify(mine));
   }
 
-  /** Called periodically. Announces moved members; an idle leader also proposes one due update or promotion. */
+  /**
+   * Runs periodic maintenance. Announces changed member addresses to peers. A leader with no change in
+   * progress also proposes one outstanding member update or promotion.
+   */
   chore(): void {
     const { status } = this.#options;
     this.#tellMoved();
@@ -129,7 +159,10 @@ export class MemberChanges {
     if (change !== null) void this.#propose(change).catch(() => undefined);
   }
 
-  /** On a leader: every member's tag is known and on every member's disk. */
+  /**
+   * Whether cluster bootstrap is complete: every member's data directory tag is recorded and replicated to
+   * all members. It can be true only on the leader.
+   */
   get isFounded(): boolean {
     const { status, membership } = this.#options;
     const { progress, role, applied } = status();
@@ -138,7 +171,7 @@ export class MemberChanges {
     return members.every(([id, { tag }]) => tag !== "" && (progress.get(id)?.match ?? 0) >= applied);
   }
 
-  /** Members whose tags are not written down yet. */
+  /** The ids of the members whose data directory tag is not recorded in the roster yet. */
   get unmet(): readonly NodeId[] {
     return Object.entries(this.#options.membership.roster.members)
       .filter(([, { tag }]) => tag === "")
@@ -146,8 +179,8 @@ export class MemberChanges {
   }
 
   /**
-   * Tells the other members of each new address. Only a leader can update the roster, and members that dial stale addresses
-   * may be unable to elect one.
+   * Notifies the other members of each member whose address has changed. Only a leader can update the roster,
+   * and members that dial stale addresses may be unable to elect one.
    */
   #tellMoved(): void {
     const { id: own, calls, membership, isAlive } = this.#options;
@@ -157,13 +190,16 @@ export class MemberChanges {
       if (peer === null || id === own) continue;
       for (const to of members) {
         if (to === own || to === id || !isAlive(to)) continue;
-        // Repeated until the roster has the address, so a lost call does no harm.
+        // Ignore failures, because the call is repeated until the roster has the new address.
         void calls.call(to, METHODS.moved, { id, peer }, { timeoutMs: ATTEMPT_MS }).catch(() => undefined);
       }
     }
   }
 
-  /** A member's address if it differs from the roster's. `null` for a silent member, which may have moved again. */
+  /**
+   * Returns a member's current address if it differs from the one in the roster, and `null` otherwise. Also
+   * returns `null` for an unreachable member, which may have moved again.
+   */
   #movedTo(id: NodeId): string | null {
     const { membership, met, isAlive } = this.#options;
     const member = membership.roster.members[id];
@@ -172,7 +208,10 @@ export class MemberChanges {
     return member.peer !== first.peer && isAlive(id) ? first.peer : null;
   }
 
-  /** An update for the first member whose tag or new address is missing from the roster. */
+  /**
+   * Returns a membership update for the first member whose data directory tag or new address is missing from
+   * the roster, or `null` if there is none.
+   */
   #dueUpdate(): MembershipChange | null {
     const { membership, met } = this.#options;
     for (const [id, member] of Object.entries(membership.roster.members)) {
@@ -199,7 +238,11 @@ export class MemberChanges {
     return !awaitsSnapshot && match > 0 && match + CAUGHT_UP_ENTRIES >= lastIndex();
   }
 
-  /** Runs the operation here if this node leads, else on the leader; retries until the deadline. After a failed handover, `failedAt` names its leader. */
+  /**
+   * Runs an operation locally if this node is the leader, and otherwise calls the leader. Retries transient
+   * errors until the deadline. When a leadership transfer is retried, the `failedAt` parameter names the
+   * leader on which it failed.
+   */
   async #onLeader(
     method: string,
     first: CallParams,
@@ -250,11 +293,14 @@ export class MemberChanges {
     return {};
   }
 
-  /** Refuses a second member at one address: it could never be reached, and its id would be used up. */
+  /**
+   * Throws `member_exists` if a member already has the address `peer`. A second member at that address could
+   * never be reached, and its id would be wasted.
+   */
   #checkAddress(peer: string): void {
     const { members } = this.#options.membership.roster;
     const holder = Object.keys(members).find((id) => (this.#movedTo(id) ?? members[id]?.peer) === peer);
-    // Members without a peer port all have the address "".
+    // Allow duplicates of the empty address, which all members without a peer port have.
     if (peer === "" || holder === undefined) return;
     throw new ClusterError(
       "member_exists",
@@ -277,7 +323,8 @@ export class MemberChanges {
       this.#memberHere(id);
       this.#checkQuorumWithout(id);
       if (id === own) {
-        // A removed leader would go on leading (engine rule 3): the retry goes to its successor.
+        // Transfer leadership first, because the Raft engine lets a removed leader keep leading. The
+        // `no_leader` error makes the caller retry the removal on the new leader.
         await this.#transfer({ ...params, id: "" });
         throw noLeader();
       }
@@ -288,8 +335,8 @@ export class MemberChanges {
   }
 
   /**
-   * Commits one more entry, which carries the removal's commit index to the disks of a majority. After that the operator may
-   * switch the removed member off, and the group still survives a crash.
+   * Commits a no-op update after a member's removal, so that a majority persists a commit index that covers
+   * the removal. The operator can then shut down the removed member, and the cluster still survives a crash.
    */
   async #makeRemovalDurable(): Promise<void> {
     const { id } = this.#options;
@@ -300,7 +347,8 @@ export class MemberChanges {
     this.#assertLeads();
     const { id, status, isAlive, monotonicMs, after, transferLeader } = this.#options;
     const { failedAt } = params;
-    // A successor that has taken over late must not hand the leadership back.
+    // Choose a successor if the request names none. If the previous attempt timed out on another leader,
+    // leadership has moved after all, so this node must keep it.
     const unnamed = (): NodeId => ((failedAt ?? id) === id ? this.#furthestVoter() : id);
     const to = params["id"] === "" ? unnamed() : idOf(params);
     if (to === id) return { params: { leaderId: id } };
@@ -309,7 +357,8 @@ export class MemberChanges {
     if (!isVoter && !(roster.members[to]?.wantsVote && isAlive(to))) {
       throw new ClusterError("member_unknown", `node ${to} is not a voter; GET /cluster lists the members`);
     }
-    // A transfer blocks writes, so none begins to a silent member, and only one to a member that is far behind.
+    // A leadership transfer blocks writes, so never start one to an unreachable member, and do not retry one
+    // to a member that is far behind.
     if (!isAlive(to)) throw new ClusterError("transfer_failed", `node ${to} cannot be reached`);
     if (!isVoter || (failedAt !== undefined && !this.#hasCaughtUp(to)))
       throw new ClusterError("transfer_failed", `node ${to} is still catching up`);
@@ -358,7 +407,10 @@ export class MemberChanges {
     if (this.#options.status().role !== "leader") throw noLeader();
   }
 
-  /** Resolves when the change is applied. Rejects with `change_pending`, or `no_leader` when it was lost with the leadership. */
+  /**
+   * Proposes a membership change, and resolves once it is applied. Rejects with `change_pending`, or with
+   * `no_leader` if the proposal times out or is lost in a leader change.
+   */
   #propose(change: MembershipChange): Promise<void> {
     return new Promise((resolve, reject) => {
       const index = this.#pending === null ? this.#options.propose(change) : null;
@@ -380,13 +432,19 @@ export class MemberChanges {
   }
 }
 
-/** Keeps a malformed id out of the log, where every node would apply it. Throws `call_failed`. */
+/**
+ * Returns the node id in a request. Throws `call_failed` if it is malformed, to keep it out of the log, where
+ * every node would apply it.
+ */
 function idOf({ id }: CallParams): NodeId {
   if (isNodeId(id)) return id;
   throw new ClusterError("call_failed", "a peer sent an invalid node id");
 }
 
-/** Keeps a malformed address or tag out of the log. Throws `call_failed`. */
+/**
+ * Returns the member record in a request. Throws `call_failed` if its address or tag is malformed, to keep it
+ * out of the log.
+ */
 function memberOf({ peer, tag, wantsVote }: CallParams): Member {
   const address = peer ?? "";
   const directory = tag ?? "";
@@ -395,7 +453,10 @@ function memberOf({ peer, tag, wantsVote }: CallParams): Member {
   throw new ClusterError("call_failed", "a peer sent a node's description that is not text");
 }
 
-/** The tag identifies a data directory at any address; the address decides only while a tag is unknown. */
+/**
+ * Returns whether two member records describe the same node. Compares their tags, which identify a data
+ * directory at any address, and falls back to the addresses if a tag is unknown.
+ */
 function isSameNode(known: Member, asking: Member): boolean {
   if (known.tag !== "" && asking.tag !== "") return known.tag === asking.tag;
   return known.peer === asking.peer;

@@ -8,9 +8,9 @@ import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { CoreStatus } from "./raft-core.js";
 
 export interface MemberReport {
-  /** Highest entry known to be on the member's disk. */
+  /** The highest log index known to be on the member's disk. */
   readonly matchIndex: LogIndex;
-  /** The leader hears from the member. */
+  /** Whether the leader is in contact with the member. */
   readonly alive: boolean;
   readonly catchUp?: CatchUp | undefined;
 }
@@ -33,7 +33,9 @@ export class MemberReports {
     options.calls.handle(METHOD, async () => ({ params: this.#own() }));
   }
 
-  /** By member. Rejects with `no_leader`, `call_timeout`. */
+  /**
+   * Returns the leader's report on each member, keyed by node id. Rejects with `no_leader` or `call_timeout`.
+   */
   async ask(): Promise<ReadonlyMap<NodeId, MemberReport>> {
     const { status, calls } = this.#options;
     const { role, leaderId } = status();

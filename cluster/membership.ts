@@ -1,6 +1,6 @@
 /**
- * The group's membership by log index. A snapshot at index n needs the membership as of n even when a later change has been
- * applied meanwhile, so the changes since the log's base are remembered.
+ * Tracks the Raft membership by log index. A snapshot at index n needs the membership at n, even if a later
+ * change has been applied since, so all changes since the last compaction are kept.
  */
 
 import { assertInvariant } from "../common/errors.js";
@@ -15,13 +15,13 @@ import {
   type Roster,
 } from "./base/types.js";
 
-/** The membership from one entry on. */
+/** The membership that takes effect at log entry `index`. */
 interface Moment {
   readonly index: LogIndex;
   readonly confState: ConfState;
 }
 
-/** The roster after a change. Pure. */
+/** Returns the roster that results from a membership change, without modifying `roster`. */
 export function rosterAfter(roster: Roster, change: MembershipChange): Roster {
   const { [change.id]: _before, ...others } = roster.members;
   if (change.kind === "remove") {
@@ -31,11 +31,11 @@ export function rosterAfter(roster: Roster, change: MembershipChange): Roster {
 }
 
 export class Membership {
-  /** By index, ascending; the first is the base. */
+  /** The successive memberships in log order. The first is the oldest that can still be queried. */
   #history: Moment[] = [];
   readonly #addedAt = new Map<NodeId, LogIndex>();
 
-  /** The membership in force. */
+  /** The membership currently in effect. */
   get current(): ConfState {
     return this.#history.at(-1)?.confState ?? EMPTY_CONF_STATE;
   }
@@ -44,13 +44,19 @@ export class Membership {
     return this.current.roster ?? EMPTY_ROSTER;
   }
 
-  /** Begins again from a base (start, or an installed snapshot). */
+  /**
+   * Replaces the membership history with a single membership at `index`. Called at startup and after a
+   * snapshot is installed.
+   */
   reset(index: LogIndex, confState: ConfState): void {
     this.#history = [{ index, confState }];
     this.#addedAt.clear();
   }
 
-  /** Records the membership from entry `index` on. `change` updates the roster; a snapshot's `votes` bring their own. */
+  /**
+   * Records the membership that takes effect at entry `index`. The roster is taken from `votes` if present,
+   * as in a snapshot, or else carried over. `change` is then applied to it.
+   */
   changed(index: LogIndex, votes: ConfState, change: MembershipChange | null = null): void {
     assertInvariant(index > (this.#history.at(-1)?.index ?? 0), "membership changes go forward");
     const known = votes.roster ?? this.roster;
@@ -60,31 +66,37 @@ export class Membership {
     this.#history.push({ index, confState });
   }
 
-  /** The membership after entry `index` was applied. `index` is not below the base. */
+  /**
+   * Returns the membership in effect after entry `index` was applied. The history for that index must not
+   * have been discarded.
+   */
   asOf(index: LogIndex): ConfState {
     const known = this.#history.findLast((change) => change.index <= index);
     assertInvariant(known !== undefined, `the membership as of entry ${index} is not known any more`);
     return known.confState;
   }
 
-  /** Nothing before `index` will be asked for again. */
+  /** Discards the membership history before `index`, which can no longer be queried afterwards. */
   forgetBefore(index: LogIndex): void {
     const base = this.asOf(index);
     this.#history = [{ index, confState: base }, ...this.#history.filter((change) => change.index > index)];
   }
 
-  /** Voter or learner, now or in the half of a change that is under way. */
+  /** Returns whether `id` is a voter or learner, in either half of a joint configuration. */
   includes(id: NodeId): boolean {
     const { voters, learners, votersOutgoing, learnersNext } = this.current;
     return [voters, learners, votersOutgoing, learnersNext].some((ids) => ids.includes(id));
   }
 
-  /** Index of the entry that added a member, 0 when it was there from the base on. */
+  /**
+   * Returns the index of the log entry that added a member, or 0 if the member came from the initial
+   * membership or a snapshot.
+   */
   addedAt(id: NodeId): LogIndex {
     return this.#addedAt.get(id) ?? 0;
   }
 
-  /** Every member with the address where peers dial it ("" for none). */
+  /** Returns every member's peer address by node id. The address is "" for a member without a peer port. */
   addresses(): Map<NodeId, string> {
     const { voters, learners, votersOutgoing, learnersNext } = this.current;
     const ids = new Set([...voters, ...learners, ...votersOutgoing, ...learnersNext]);
@@ -103,8 +115,10 @@ export class Membership {
 }
 
 /**
- * Whether to withhold a message because no local snapshot lists its recipient yet: a new member could not install an older
- * one (engine rule 4). From a voter only the snapshot offer is withheld, so that no election waits for a disk.
+ * Returns whether to drop an outgoing message because no local snapshot includes its recipient as a member
+ * yet. The Raft engine rejects a snapshot that does not list the receiving node, so a new member could not
+ * install an older one. For a voter, only snapshot offers are dropped, so that elections never wait for a
+ * snapshot to be written.
  */
 export function isTooEarly(
   { to, snapshot }: PeerMessage,

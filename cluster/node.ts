@@ -42,28 +42,34 @@ import { WallClocks } from "./wall-clocks.js";
 
 export interface RaftNodeLimits extends EngineLimits {
   readonly tickMs: number;
-  /** The log may grow by this many bytes before a snapshot is taken and the log compacted. */
+  /** The number of bytes by which the log may grow before a snapshot is taken and the log is compacted. */
   readonly snapshotLogBytes: number;
-  /** Shared by all snapshot transfers to peers. */
+  /** The combined rate limit of all snapshot transfers to peers. */
   readonly snapshotBytesPerSecondMax: number;
 }
 
 export interface RaftNodeOptions {
   readonly id: NodeId;
-  /** Drawn with the data directory. */
+  /** A random value that identifies this node's data directory, generated when the directory was created. */
   readonly tag: string;
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
   readonly dating?: Dating;
-  /** The state comes from a backup: without a log, a new group begins from it. */
+  /**
+   * Whether the state was restored from a backup. If so and there is no log, a new Raft group is bootstrapped
+   * from that state.
+   */
   readonly isRestored?: boolean;
   readonly space?: Space | undefined;
-  /** The lowest entry that a reader of the log outside the group still needs; `null` for none. */
+  /**
+   * Returns the lowest log index that a non-member reader, such as an edge, still needs, or `null` if there
+   * is none.
+   */
   readonly readersNeedFrom?: () => LogIndex | null;
-  /** The newest behaviour that the state machine knows; see behaviours.ts. */
+  /** The newest cluster version that the state machine supports. */
   readonly behaviour: number;
-  /** The group's behaviour, as applied here. */
+  /** Returns the cluster version in effect, according to the entries that this node has applied. */
   readonly groupBehaviour: () => number;
   readonly transport: Transport;
   readonly group: GroupId;
@@ -71,25 +77,34 @@ export interface RaftNodeOptions {
   readonly random: () => number;
   readonly limits: RaftNodeLimits;
   readonly onWarning: (facts: object, text: string) => void;
-  /** The loop ended because of an error, or this node does not belong any more: it must stop. Called at most once. */
+  /**
+   * Called at most once when the node must stop, because replication failed or the node is no longer a
+   * member.
+   */
   readonly onFailed: (error: Error) => void;
-  /** The leader changed or was elected again; "" when there is none. */
+  /** Called when the leader changes or is re-elected. `leaderId` is "" if there is no leader. */
   readonly onLeader?: (leaderId: NodeId | "") => void;
-  /** One durable append took this long. */
+  /** Called after each durable log append with the time that it took. */
   readonly onAppended?: (seconds: number) => void;
   readonly onSnapshot?: (index: LogIndex) => void;
-  /** A snapshot that a peer sent took the place of this node's state. */
+  /** Called after a snapshot from a peer has replaced this node's state. */
   readonly onInstalled?: (index: LogIndex) => void;
   readonly crashPoint?: (point: CrashPoint) => void;
 }
 
-/** The node's place in the group according to its settings. A membership in the log takes precedence. */
+/**
+ * The configured address and initial membership with which a node starts. A membership stored in the log
+ * takes precedence.
+ */
 export interface Origin {
-  /** Where peers dial this node, `host:port`; "" for a group of one that has no peer port. */
+  /** The `host:port` at which peers dial this node, or "" for a single node without a peer port. */
   readonly peer: string;
-  /** The membership of a group that begins here and now; `null` for a node that joins one. */
+  /** The initial membership if this node bootstraps a new cluster, or `null` if it joins an existing one. */
   readonly founding: ConfState | null;
-  /** Member addresses from the join ticket or the settings, for use before the log has current ones. */
+  /**
+   * Member addresses from the configuration or from joining the cluster. They are used until the log provides
+   * current addresses.
+   */
   readonly contacts: ReadonlyMap<NodeId, string>;
 }
 
@@ -100,7 +115,9 @@ export interface NodeView extends CoreStatus {
 }
 
 export class RaftNode {
-  /** `RaftCore.propose`, bound to this node's core. */
+  /**
+   * Proposes a batch to the leader, and returns whether it was appended or forwarded. See `RaftCore.propose`.
+   */
   readonly propose: (payload: Uint8Array) => boolean;
   readonly clocks: WallClocks;
   readonly behaviours: Behaviours;
@@ -197,14 +214,18 @@ export class RaftNode {
     });
   }
 
-  /** Listens for peers and dials them. Comes before `start` when the system chooses the port. */
+  /**
+   * Starts listening for peers and dialing them. Call it before `start` if the operating system chooses the
+   * port.
+   */
   async listen(): Promise<void> {
     await this.#options.transport.start();
   }
 
   /**
-   * Opens the log and the snapshots, brings the state machine back, begins the loop. Resolves when everything that was known to
-   * be committed is applied, as far as the disk has room. Rejects with `log_corrupt`, `log_version`, `snapshot_corrupt`, `disk_failed`.
+   * Opens the log and the snapshots, recovers the state machine, and starts the Ready loop. Resolves once all
+   * entries known to be committed are applied, as far as disk space allows. Rejects with `log_corrupt`,
+   * `log_version`, `snapshot_corrupt` or `disk_failed`.
    */
   async start({ peer, founding, contacts }: Origin): Promise<void> {
     const { id, tag } = this.#options;
@@ -240,12 +261,15 @@ export class RaftNode {
     return this.#core.isLeader;
   }
 
-  /** See `RaftCore.isReadyLeader`. */
+  /**
+   * Whether this node is the leader and has applied all entries of previous leaders. See
+   * `RaftCore.isReadyLeader`.
+   */
   get isReadyLeader(): boolean {
     return this.#core.isReadyLeader;
   }
 
-  /** See `Reads.barrier`. */
+  /** Resolves once this node has applied every entry committed before the call. See `Reads.barrier`. */
   barrier(): Promise<void> {
     return this.#reads.barrier();
   }
@@ -254,7 +278,10 @@ export class RaftNode {
     return this.#changes;
   }
 
-  /** For the transport: why a peer is turned away, `null` when it is let in. */
+  /**
+   * Returns the reason to reject a peer's connection, or `null` to accept it. The transport calls this during
+   * the handshake.
+   */
   refusalOf(hello: PeerIdentity): Refusal | null {
     return this.#knownPeers.refusalOf(hello);
   }
@@ -265,7 +292,9 @@ export class RaftNode {
     if (this.#core.isOpen) this.#dialPeers();
   }
 
-  /** For the transport: a peer turned this node away for good. */
+  /**
+   * Stops this node with an error. The transport calls this when a peer has rejected the node permanently.
+   */
   expelled(code: "member_removed" | "member_wiped", text: string): void {
     this.#fail(new ClusterError(code, text));
   }
@@ -279,18 +308,24 @@ export class RaftNode {
     return this.#options.transport.peers();
   }
 
-  /** The leader's report on each member. Rejects with `no_leader`. */
+  /** Returns the leader's report on each member's replication progress. Rejects with `no_leader`. */
   matches(): Promise<ReadonlyMap<NodeId, MemberReport>> {
     return this.#reports.ask();
   }
 
-  /** Before a stop or a removal: another voter takes over, if one can. */
+  /**
+   * Tries to transfer leadership to another voter if this node is the leader. Used before the node shuts down
+   * or is removed.
+   */
   async handOver(): Promise<void> {
     const { role, voters } = this.status();
     if (role === "leader" && voters.length > 1) await this.#changes.transfer("").catch(() => undefined);
   }
 
-  /** Replaces the damaged newest snapshot. `atOnce`: even if the last attempt has only just failed. */
+  /**
+   * Takes a new snapshot to replace the newest one, which is corrupt. If `atOnce` is true, skips the backoff
+   * after a failed attempt.
+   */
   renewSnapshot(damage: ClusterError, atOnce: boolean): void {
     this.#keeper?.renew(damage);
     if (atOnce) this.#keeper?.endRest();
@@ -305,7 +340,10 @@ export class RaftNode {
     this.#keeper?.refresh();
   }
 
-  /** Lets the current round finish. The stores stay open: they belong to the caller. */
+  /**
+   * Stops replication after the current Raft Ready has been processed. The stores stay open, because the
+   * caller owns them.
+   */
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#core.stop();
@@ -412,7 +450,8 @@ export class RaftNode {
   #send(message: PeerMessage): void {
     const { transport, group, snapshots } = this.#options;
     if (message.snapshot !== null) {
-      // A newly founded group has no snapshot on disk yet.
+      // Make sure that the offered snapshot gets written, because a newly bootstrapped cluster has none on
+      // disk yet.
       this.#keeper?.want(message.snapshot.index);
       this.#sender.offered(message.to, message.snapshot.index);
     }
@@ -437,7 +476,10 @@ export class RaftNode {
     }
   }
 
-  /** The offer of a snapshot waits until its bytes are here; everything else is stepped as it comes. */
+  /**
+   * Passes a peer's message to the Raft core. A snapshot offer is deferred until the snapshot has been
+   * downloaded, if this node needs it.
+   */
   #step(message: PeerMessage): void {
     this.#heartbeats.received(message);
     if (message.snapshot === null) this.#core.receive(message);
@@ -457,7 +499,10 @@ export class RaftNode {
     }
   }
 
-  /** A removed node that restarts finds the removal in its own log. */
+  /**
+   * Throws `member_removed` if this node was removed from the cluster. A removed node that restarts finds the
+   * removal in its own log.
+   */
   #assertBelongs(): void {
     if (this.#membership.roster.removed.includes(this.#options.id)) throw removedError(this.#options.id);
   }
@@ -504,21 +549,28 @@ export class RaftNode {
   }
 }
 
-/** Ticks between two runs of the periodic membership and snapshot checks. */
+/** The number of ticks between runs of the periodic membership and snapshot checks. */
 const CHORE_TICKS = 4;
-/** The length of a rest, and of the time before the first one. */
+/**
+ * The timer interval, in ticks, of a single-member cluster, which can tick less often. It is also the number
+ * of regular ticks after startup before the timer may slow down.
+ */
 const REST_TICKS = 20;
 
 interface Ticked {
-  /** `ticks` is more than 1 after a rest. */
+  /**
+   * Handles a timer tick. `ticks` is the number of elapsed tick periods, which exceeds 1 while the timer is
+   * slowed down.
+   */
   tick(ticks: number): void;
   chore(): void;
   leadsAlone(): boolean;
 }
 
 /**
- * A leader without other members sends no heartbeats and needs no election, so it ticks seldom. The caller wakes the timer when the
- * membership changes.
+ * Starts the timer that drives Raft ticks and periodic maintenance. The timer slows down while this node is
+ * the leader and the only member, because it then needs no heartbeats or elections. The caller must wake the
+ * timer when the membership changes.
  */
 function startTicks({ ticker, limits, space }: RaftNodeOptions, member: Ticked): RestingTimer {
   let runs = 0;

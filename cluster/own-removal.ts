@@ -1,6 +1,8 @@
 /**
- * Keeps a leader from committing its own removal, which it can inherit from an earlier leader (engine rule 3). It would stop as the
- * only node with that commit on disk, and the other of two voters would wait for its vote for ever. A successor commits instead.
+ * Prevents a leader from committing its own removal, which it can inherit as an uncommitted entry from a
+ * previous leader. The Raft engine does not handle this case. The leader would stop as the only node with the
+ * commit on disk, and in a cluster of two voters the other would wait for its vote forever. Instead, the
+ * leader commits nothing and transfers leadership, and its successor commits the removal.
  */
 
 import { EntryKind, type Term } from "./base/types.js";
@@ -9,7 +11,10 @@ import { changeOf } from "./log/change-data.js";
 
 export class OwnRemoval {
   readonly #raft: Engine["raft"];
-  /** One search a term is enough, because a leader never proposes its own removal. */
+  /**
+   * The term in which the log was last searched for this node's removal. One search per term is enough,
+   * because a leader never proposes its own removal.
+   */
   #searchedTerm: Term = 0;
   #isInLog = false;
 
@@ -19,7 +24,7 @@ export class OwnRemoval {
     raft.maybeCommit = () => !this.isPending() && commit();
   }
 
-  /** For a leader: whether an uncommitted entry removes it. */
+  /** Returns whether an uncommitted log entry removes this node. Call it only on the leader. */
   isPending(): boolean {
     const { id, term, raftLog } = this.#raft;
     if (term === this.#searchedTerm) return this.#isInLog;

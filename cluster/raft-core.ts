@@ -1,29 +1,41 @@
 /**
- * The consensus engine as the rest of cluster/ uses it: proposals, messages and ticks go in, Readys come out. The engine leaves
- * these rules to its embedder; comments cite them as "engine rule N".
+ * Wraps the Raft engine for the rest of cluster/. Proposals, messages and ticks go in. The output is a
+ * sequence of Readys: batches of entries to persist, messages to send and entries to apply. The engine
+ * requires its caller to follow these rules:
  *
- * 1. Handle one Ready at a time: persist its snapshot, entries and hard state atomically, send, apply (the snapshot first), then
- *    `advance`. During the write, a leader may send further appends, and committed commands that an earlier round persisted may
- *    be applied (ready-loop.ts). A leader counts itself for entries that it has not written: such a commit holds only for the
- *    entries up to a durable one of its own term (Raft thesis, section 3.6.2).
- * 2. While a Ready is pending, ticks, proposals and messages are safe, except a snapshot offer: hold that until after `advance`.
- * 3. A removed leader would go on leading: transfer the leadership first (member-changes.ts), and stop a removed node (node.ts).
- *    A leader that inherits its own removal commits nothing, and hands over (own-removal.ts).
- * 4. Found a group from a snapshot at index 1 (restart.ts). Take a snapshot after every membership change, because a learner
- *    rejects one that does not list it (snapshot-keeper.ts). Report the outcome of every transfer, or the leader sends that peer
- *    no more entries (snapshot-sender.ts).
- * 5. Call `readIndex` only on the leader, with a new context for each attempt: the engine's own forwarding can answer a repeated
- *    request with a stale index (reads.ts).
- * 6. A leader's appends and heartbeats may leave before its own write only if term and vote are unchanged and their commit index
- *    is durable here. A sole voter gets an entry as new and as committed in one Ready: persist before applying (ready-loop.ts).
- * 7. Validate a membership change before proposing or applying it: the engine swallows the error and installs an empty
- *    membership. Never call its `withProgress`, which destroys the record of messages in flight.
- * 8. Give the engine the real log as its storage, and never answer "snapshot temporarily unavailable": it would throw (engine.ts).
- * 9. The engine reads a lagging member's entries within a step, and sets no limit on their bytes in flight (log-sender.ts).
- * 10. The engine spreads entries as arguments: bound their number in a proposal (forwarded-proposals.ts) and in an append (engine.ts).
- * 11. The engine hands out committed entries by their bytes, whatever they cause: give back those that have to wait (ready-loop.ts).
- * 12. Only a leader tells of commits. A learner with the longest log that has missed the commit of its promotion would neither stand
- *    nor give its vote, so a request for a pre-vote carries its sender's commit index, and that entry's term as `rejectHint`.
+ * 1. Process one Ready at a time: persist its snapshot, entries and hard state atomically, send its messages,
+ *    apply (the snapshot first), then call `advance`. During the write, a leader may send further appends,
+ *    and committed commands that an earlier Ready persisted may be applied (ready-loop.ts). The engine counts
+ *    the leader towards the quorum for entries that the leader has not written yet. Such a commit is valid
+ *    only up to a durable entry of the leader's own term (Raft thesis, section 3.6.2).
+ * 2. While a Ready is pending, the engine may be given ticks, proposals and messages, but not a snapshot
+ *    offer. Defer the offer until after `advance`.
+ * 3. A removed leader does not step down. Transfer leadership before the removal (member-changes.ts), and
+ *    stop a removed node (node.ts). A leader that inherits its own removal must commit nothing and transfer
+ *    leadership (own-removal.ts).
+ * 4. Bootstrap a group from a snapshot at index 1 or above (restart.ts). Take a snapshot after every
+ *    membership change, because a learner rejects a snapshot that does not list it (snapshot-keeper.ts).
+ *    Report the outcome of every snapshot transfer, or the leader sends that peer no more entries
+ *    (snapshot-sender.ts).
+ * 5. Call `readIndex` only on the leader, with a new context for each attempt. The engine's own forwarding
+ *    can return a stale index for a repeated request (reads.ts).
+ * 6. A leader may send appends and heartbeats before its own write only if the term and vote are unchanged,
+ *    and its log is durable up to their commit index. A sole voter gets an entry as both new and committed in
+ *    the same Ready, so persist it before applying it (ready-loop.ts).
+ * 7. Validate a membership change before proposing or applying it, because the engine swallows the error and
+ *    installs an empty membership. Never call `withProgress`, which destroys the record of messages in
+ *    flight.
+ * 8. Use the durable log as the engine's storage. Never return "snapshot temporarily unavailable", which
+ *    makes the engine throw (engine.ts).
+ * 9. Load a lagging member's entries asynchronously, and limit their bytes in flight. The engine reads them
+ *    synchronously, and has no such limit (log-sender.ts).
+ * 10. Limit the number of entries in a proposal (forwarded-proposals.ts) and in an append (engine.ts),
+ *     because the engine spreads them as arguments.
+ * 11. The engine limits the committed entries in a Ready by their size, however much work they cause. Return
+ *     the entries that cannot be applied yet to the engine (ready-loop.ts).
+ * 12. Include the sender's commit index in a pre-vote request, with that entry's term as `rejectHint`.
+ *     Otherwise only a leader announces commits, and a learner that has the longest log but missed the commit
+ *     of its promotion would neither campaign nor grant its vote.
  */
 
 import { assertInvariant } from "../common/errors.js";
@@ -73,9 +85,15 @@ import { LogSender } from "./log-sender.js";
 import { OwnRemoval } from "./own-removal.js";
 import type { Transport } from "./transport/transport.js";
 
-/** The leader writes its time into each batch that it appends, because the batch may have waited for long at its origin. */
+/**
+ * Timestamps the batches that the leader appends to the log. The leader's time is used, because a batch may
+ * have waited a long time on the node that submitted it.
+ */
 export interface Dating {
-  /** `null` while this node does not know the log's time. */
+  /**
+   * Returns the current log time (the monotonic clock written into log entries), or `null` while this node
+   * does not know it.
+   */
   now(): TermTime | null;
   dated(payload: Uint8Array, time: LogTime): Uint8Array;
 }
@@ -84,37 +102,49 @@ export interface CoreOptions extends EngineOptions {
   readonly dating?: Dating | undefined;
   readonly group: GroupId;
   readonly log: LogStore;
-  /** Carries a follower's proposals to the leader. */
+  /** The transport over which a follower forwards proposals to the leader. */
   readonly transport: Pick<Transport, "send">;
-  /** The engine threw on an input: the node must stop. */
+  /** Called when the Raft engine throws while processing an input. The node must then stop. */
   readonly onBroken: (error: unknown) => void;
-  /** The engine took an input, so a Ready may be due. */
+  /** Called after each input to the Raft engine, because a Ready may now be available. */
   readonly onInput: () => void;
-  /** Whether committed entries have to wait. */
+  /** Returns whether applying committed entries is suspended, in which case Readys omit them. */
   readonly isHeld?: () => boolean;
 }
 
-/** One round of work: persist, then send, then apply, then `advance` (Raft thesis, section 10.2). */
+/**
+ * A batch of work from the Raft engine. The caller must persist, then send, then apply, and finally call
+ * `advance` (Raft thesis, section 10.2).
+ */
 export interface CoreReady {
-  /** Set when term, vote or commit changed. */
+  /** The new hard state if the term, vote or commit index changed, and `null` otherwise. */
   readonly hardState: HardState | null;
-  /** To be persisted. */
+  /** The new entries to write to the log. */
   readonly entries: readonly Entry[];
-  /** To be persisted and installed before `committed` is applied. */
+  /** The snapshot to persist and install before `committed` is applied, if any. */
   readonly snapshot: SnapshotMeta | null;
-  /** To be sent after `hardState`, `entries` and `snapshot` are on disk. */
+  /** The messages to send once `hardState`, `entries` and `snapshot` are on disk. */
   readonly messages: readonly PeerMessage[];
-  /** To be applied after `entries` are on disk (a single voter has the same entries in both). */
+  /**
+   * The committed entries to apply once `entries` are on disk. With a single voter, an entry can be in both
+   * lists.
+   */
   readonly committed: readonly Entry[];
-  /** Contexts of linearizable reads that may be answered once `index` is applied. */
+  /**
+   * The confirmed linearizable reads, identified by their context. Each may be served once its `index` is
+   * applied.
+   */
   readonly reads: readonly { readonly context: string; readonly index: LogIndex }[];
 }
 
-/** How far a member is, as its leader knows. */
+/** A member's replication progress, as known to the leader. */
 export interface MemberProgress {
-  /** Highest index known to be on the member's disk. */
+  /** The highest log index known to be on the member's disk. */
   readonly match: LogIndex;
-  /** The member was offered a snapshot, and gets no entries until the outcome is reported. */
+  /**
+   * Whether the member was offered a snapshot. It is sent no entries until the transfer's outcome is
+   * reported.
+   */
   readonly awaitsSnapshot: boolean;
 }
 
@@ -124,15 +154,21 @@ export interface CoreStatus {
   readonly term: Term;
   readonly commit: LogIndex;
   readonly applied: LogIndex;
-  /** On a leader, every member including itself; empty elsewhere. */
+  /**
+   * The replication progress of every member, including this node. The map is empty unless this node is the
+   * leader.
+   */
   readonly progress: ReadonlyMap<NodeId, MemberProgress>;
-  /** A leader that is handing over: it takes no proposals. */
+  /** Whether this leader is transferring leadership, during which it accepts no proposals. */
   readonly isTransferring: boolean;
 }
 
 const NO_PROGRESS: ReadonlyMap<NodeId, MemberProgress> = new Map();
 
-/** Hands out Readys after `load`, so that the log can be replayed; takes inputs between `open` and `stop`. Not re-entrant. */
+/**
+ * The wrapper around the Raft engine. It produces Readys as soon as `load` has been called, so that the log
+ * can be replayed, but accepts inputs only between `open` and `stop`. It is not re-entrant.
+ */
 export class RaftCore {
   readonly #options: CoreOptions;
   #loaded: { readonly engine: Engine; readonly storage: LogStorage } | null = null;
@@ -179,30 +215,42 @@ export class RaftCore {
     return this.#wasOpened && this.#engine.raft.state === StateLeader;
   }
 
-  /** This node leads, and has applied all entries of former leaders. Any of those may change the time that it dates its own with. */
+  /**
+   * Whether this node is the leader and has applied all entries of previous leaders. It appends no commands
+   * until then, because those entries may change the clock that timestamps new ones.
+   */
   get isReadyLeader(): boolean {
     if (!this.isLeader) return false;
     const { raftLog, term } = this.#engine.raft;
     return raftLog.applied === this.lastIndex || raftLog.term(raftLog.applied + 1)[0] === term;
   }
 
-  /** Whether this node is a ready leader and knows the time with which to date new entries. */
+  /**
+   * Whether this node can append commands: it is the leader, has applied all entries of previous leaders, and
+   * knows the log time with which to timestamp new entries.
+   */
   get canAppend(): boolean {
     return this.isReadyLeader && (this.#options.dating === undefined || this.logTime() !== null);
   }
 
-  /** The latest term in which this process has seen another node lead; 0 for none. */
+  /** The latest term in which this process has seen another node as leader, or 0 if it never has. */
   get followedTerm(): number {
     return this.#followedTerm;
   }
 
-  /** The log's time, or `null` unless this node has it from the latest leader, who may have reset it. */
+  /**
+   * Returns the current log time (the clock that timestamps entries). Returns `null` if the time is unknown
+   * or predates the latest leader, which may have reset it.
+   */
   logTime(): LogTime | null {
     const time = this.#options.dating?.now() ?? null;
     return time !== null && time.term >= this.#followedTerm ? time : null;
   }
 
-  /** This leader commits nothing, because its log holds its own removal (engine rule 3). */
+  /**
+   * Whether this leader must transfer leadership because its log contains its own uncommitted removal. It
+   * commits nothing meanwhile, because it could otherwise stop before any other node learns of that commit.
+   */
   get mustHandOver(): boolean {
     return this.isLeader && this.#ownRemoval?.isPending() === true;
   }
@@ -211,7 +259,7 @@ export class RaftCore {
     return this.#wasOpened ? this.#engine.raft.lead : "";
   }
 
-  /** Includes entries that are not on the disk yet. */
+  /** The index of the last log entry, including entries that are not on disk yet. */
   get lastIndex(): LogIndex {
     return this.#engine.raft.raftLog.lastIndex();
   }
@@ -221,8 +269,9 @@ export class RaftCore {
   }
 
   /**
-   * Appends a batch if this node leads, else sends it to the leader. False when no leader is known or `append` refuses. An accepted
-   * batch can still be lost: the caller proposes it again until it arrives in `StateMachine.apply`.
+   * Appends a batch if this node is the leader, and otherwise forwards it to the leader. Returns false if no
+   * leader is known or the append is rejected. An accepted batch can still be lost, so the caller must
+   * propose it again until it reaches `StateMachine.apply`.
    */
   propose(payload: Uint8Array): boolean {
     if (this.isLeader) return this.append([payload]);
@@ -232,7 +281,10 @@ export class RaftCore {
     return true;
   }
 
-  /** Appends one entry per payload. False when this node is no ready leader, is handing over, lacks the time, or has too many uncommitted bytes. */
+  /**
+   * Appends one log entry per payload. Returns false if `isReadyLeader` is false, a leadership transfer is in
+   * progress, the log time is unknown, or too many bytes are uncommitted.
+   */
   append(payloads: readonly Uint8Array[]): boolean {
     const { dating } = this.#options;
     const time = dating && this.logTime();
@@ -241,7 +293,10 @@ export class RaftCore {
     return this.#input(() => this.#appendEntries(batches.map((data) => new pb.Entry({ data })))) ?? false;
   }
 
-  /** Returns the index of the change's entry; `null` when this node does not lead or another change is under way. */
+  /**
+   * Proposes a membership change, and returns the index of its entry. Returns `null` if this node is not the
+   * leader or another change is in progress.
+   */
   proposeChange(change: MembershipChange): LogIndex | null {
     return this.#input((engine) => {
       const { raft } = engine;
@@ -260,7 +315,10 @@ export class RaftCore {
     this.#input((engine) => this.#electionClock.tick(engine));
   }
 
-  /** Takes any message of a peer but a snapshot offer, which the Ready loop passes to `step`. */
+  /**
+   * Processes a Raft message from a peer. Snapshot offers must not be passed here; the Ready loop passes them
+   * to `step`.
+   */
   receive(message: PeerMessage): void {
     this.#input(({ raft }) => {
       const { committed } = raft.raftLog;
@@ -268,13 +326,18 @@ export class RaftCore {
       if (tellsOfCommit && raft.state === StateFollower)
         raft.raftLog.maybeCommit(message.commit, message.rejectHint);
       this.step(message);
-      // The answer to a commit notice only repeats an earlier one. If that was lost, the leader asks again after a heartbeat.
+      // Drop the response to an empty append that only advanced the commit index, because it repeats an
+      // earlier acknowledgement. If that acknowledgement was lost, the leader probes again after a heartbeat.
       const isNotice = message.kind === pb.MessageType.MsgApp && message.entries.length === 0;
       if (isNotice && raft.raftLog.committed > committed) raft.msgs.pop();
     });
   }
 
-  /** Asks for a linearizable read; a later Ready answers under `context`, which is unique and not "" (engine rule 5). */
+  /**
+   * Requests the index for a linearizable read; a later Ready returns it under `context`. Call this only on
+   * the leader, with a new non-empty context for each attempt, because the Raft engine can return a stale
+   * index for a forwarded request that is repeated.
+   */
   readIndex(context: string): void {
     this.#input((engine) => engine.readIndex(context));
   }
@@ -290,18 +353,24 @@ export class RaftCore {
     });
   }
 
-  /** Lets the leader resume replication to a peer that was offered a snapshot (engine rule 4). */
+  /**
+   * Reports the outcome of a snapshot transfer to the Raft engine. Every outcome must be reported, because
+   * the leader sends that peer no entries until then.
+   */
   reportSnapshot(peer: NodeId, outcome: "installed" | "failed"): void {
     const status = outcome === "installed" ? SnapshotFinish : SnapshotFailure;
     this.#input((engine) => engine.reportSnapshot(peer, status));
   }
 
-  /** Starts an election at once: a sole voter need not wait for the timeout. */
+  /** Starts an election immediately. A sole voter uses this to avoid waiting for the election timeout. */
   campaign(): void {
     this.#engine.campaign();
   }
 
-  /** Unlike `receive`, throws the engine's errors. A snapshot offer must wait until no Ready is pending (engine rule 2). */
+  /**
+   * Passes a message to the Raft engine and, unlike `receive`, lets errors propagate. The engine cannot
+   * safely process a snapshot offer between `ready` and `advance`, so no Ready may be pending for one.
+   */
   step(message: PeerMessage): void {
     assertInvariant(
       message.snapshot === null || this.#pending === null,
@@ -320,7 +389,10 @@ export class RaftCore {
     return this.#pending === null && this.#engine.hasReady();
   }
 
-  /** Takes the outstanding work; no other Ready is available before `advance` (engine rule 1). */
+  /**
+   * Returns the Raft engine's outstanding work. Only one Ready may be processed at a time, so call `advance`
+   * before requesting the next.
+   */
   ready(): CoreReady {
     assertInvariant(this.#pending === null, "a Ready was taken while another was pending");
     const ready = this.#engine.ready();
@@ -328,7 +400,9 @@ export class RaftCore {
     const { raftLog } = this.#engine.raft;
     for (const message of ready.messages) {
       if (message.type !== pb.MessageType.MsgPreVote) continue;
-      // Engine rule 12.
+      // Add the commit index and its term to each pre-vote request. Otherwise only a leader announces
+      // commits, and a learner that has the longest log but missed the commit of its promotion would neither
+      // campaign nor grant its vote.
       message.commit = raftLog.committed;
       [message.rejectHint] = raftLog.term(raftLog.committed);
     }
@@ -345,7 +419,11 @@ export class RaftCore {
     };
   }
 
-  /** Takes the appends that the leader of `term` has made since the pending Ready, up to the first message that must wait (engine rule 6). */
+  /**
+   * Removes and returns the append messages that this node, as leader of `term`, has queued since the pending
+   * Ready. Stops at the first message that is not an append or whose commit index exceeds `durable`, because
+   * a commit must not be announced before its entries are on the leader's disk.
+   */
   takeAppends(term: Term, durable: LogIndex): readonly PeerMessage[] {
     const { raft } = this.#engine;
     if (!this.isLeader || raft.term !== term) return [];
@@ -355,7 +433,10 @@ export class RaftCore {
     return raft.msgs.splice(0, late < 0 ? raft.msgs.length : late).map(fromEngineMessage);
   }
 
-  /** Takes the commands up to `durable` that were committed in `term` since the pending Ready. They count as a part of that Ready. */
+  /**
+   * Returns the commands, up to index `durable`, that have been committed since the pending Ready was taken,
+   * and adds them to that Ready. Returns none if the term is no longer `term`.
+   */
   takeCommitted(term: Term, durable: LogIndex): readonly Entry[] {
     const { raft } = this.#engine;
     const ready = this.#pending;
@@ -378,7 +459,10 @@ export class RaftCore {
     return { confState: fromEngineConfState(this.#engine.applyConfChange(data)), change: changeOf(entry) };
   }
 
-  /** The pending Ready was persisted and sent. Its committed entries above `applied` come again in a later one. */
+  /**
+   * Notifies the Raft engine that the pending Ready has been persisted and sent. Its committed entries above
+   * index `applied` are delivered again in a later Ready.
+   */
   advance(applied: LogIndex = Number.POSITIVE_INFINITY): void {
     assertInvariant(this.#pending !== null, "advance without a Ready");
     const ready = this.#pending;
@@ -388,7 +472,10 @@ export class RaftCore {
     this.#engine.advance(ready);
   }
 
-  /** Builds a map of all members: code that runs for each entry uses `isLeader` and `leaderId` instead. */
+  /**
+   * Returns the Raft status. On a leader this builds a map of all members, so per-entry code should use
+   * `isLeader` and `leaderId` instead.
+   */
   status(): CoreStatus {
     if (!this.#wasOpened) {
       const { term, commit } = this.#loadedHardState;
@@ -420,7 +507,10 @@ export class RaftCore {
     return this.#loaded.engine;
   }
 
-  /** Runs `task` if the core is open. An error stops the node instead of reaching the socket or timer that brought the input. */
+  /**
+   * Runs `task` on the Raft engine if the core is open, and otherwise returns `null`. An error stops the node
+   * instead of propagating to the calling socket handler or timer.
+   */
   #input<Result>(task: (engine: Engine) => Result): Result | null {
     if (!this.isOpen) return null;
     let result: Result | null = null;

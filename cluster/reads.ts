@@ -1,7 +1,10 @@
 /**
- * Linearizable reads (Raft thesis, section 6.4): the leader confirms its leadership and returns its commit index, and the
- * asking node reads once it has applied that far. Followers ask by a call, not through the engine (engine rule 5). Reads
- * that arrive during an attempt share the next one.
+ * Implements linearizable reads (Raft thesis, section 6.4). The leader confirms its leadership and returns
+ * its commit index, and the requesting node reads once it has applied that index. Reads that arrive during
+ * one request share the next.
+ *
+ * Followers ask the leader by RPC, because the Raft engine's own forwarding can return a stale index for a
+ * repeated request.
  */
 
 import { ClusterError } from "./base/errors.js";
@@ -13,22 +16,28 @@ import type { CoreStatus } from "./raft-core.js";
 export interface ReadsOptions {
   readonly id: NodeId;
   readonly calls: Calls;
-  /** The election timeout; a long one extends the deadline of a request. */
+  /** The Raft election timeout. A read is retried for at least five times this long. */
   readonly electionMs?: number;
   readonly status: () => CoreStatus;
-  /** Asks the core under a context; the answer comes through `confirmed`. */
+  /**
+   * Requests a read index from the Raft core. The result is passed to `Reads.confirmed` with the same
+   * `context`.
+   */
   readonly readIndex: (context: string) => void;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly monotonicMs: () => number;
 }
 
-/** The time between two attempts, and the deadline of all, which leaves time for an election. */
+/** How long to wait for the leader's read index before starting another attempt. */
 const ATTEMPT_MS = 500;
 const PATIENCE_MS = 5_000;
 const PAUSE_MS = 20;
 const METHOD = "read-index";
 
-/** An election begins within two timeouts, and again within two more after a split vote. */
+/**
+ * Returns the total timeout of a linearizable read, which leaves time for an election. An election starts
+ * within two election timeouts, and restarts within two more after a split vote.
+ */
 function patienceMs({ electionMs = 0 }: ReadsOptions): number {
   return Math.max(PATIENCE_MS, 5 * electionMs);
 }
@@ -55,7 +64,10 @@ export class Reads {
     });
   }
 
-  /** Resolves when everything that was committed before the call is applied here. Rejects with `no_leader` after five seconds. */
+  /**
+   * Resolves once this node has applied every entry that was committed before the call. Rejects with
+   * `no_leader` on timeout, which is five seconds or five election timeouts, whichever is longer.
+   */
   async barrier(): Promise<void> {
     const index = await new Promise<LogIndex>((resolve, reject) => {
       this.#questions.push({ resolve, reject });
@@ -76,17 +88,17 @@ export class Reads {
     });
   }
 
-  /** Reads whose confirmed index is not applied here yet. */
+  /** The number of reads that are waiting for this node to apply their read index. */
   get waiting(): number {
     return this.#waiting.length;
   }
 
-  /** The core's answer to a context. */
+  /** Completes the read index request identified by `context` with the index that Raft confirmed. */
   confirmed(context: string, index: LogIndex): void {
     this.#attempts.get(context)?.(index);
   }
 
-  /** Everything up to `index` is applied. */
+  /** Records that the log is applied up to `index`, and releases the reads that were waiting for it. */
   applied(index: LogIndex): void {
     this.#applied = index;
     if (this.#waiting.length === 0) return;
@@ -110,7 +122,10 @@ export class Reads {
     this.#isAsking = false;
   }
 
-  /** An attempt's answer counts even after the next has begun, or a busy cluster's answers would all come too late. */
+  /**
+   * Gets a read index from the leader, retrying until the deadline. A response to an earlier attempt is still
+   * accepted, because in a busy cluster every response might arrive after the next attempt has started.
+   */
   async #ask(): Promise<LogIndex> {
     const { monotonicMs, after } = this.#options;
     const deadlineMs = monotonicMs() + patienceMs(this.#options);
@@ -124,7 +139,8 @@ export class Reads {
       const overdue = new Promise<void>((resolve) => (cancel = after(ATTEMPT_MS, resolve)));
       const index = await Promise.race([answered, attempt, overdue]).finally(cancel);
       if (isCount(index)) return index;
-      // An answer that waited for the pause's end could let a read begin after the node has closed its stores.
+      // End the retry delay as soon as a late response arrives. Otherwise a read could start after the node
+      // has closed its stores.
       const lateIndex = await Promise.race([answered, pause(after, PAUSE_MS)]);
       if (isCount(lateIndex)) return lateIndex;
     }

@@ -1,8 +1,11 @@
 /**
- * The Ready loop: one round after the other, each persists, sends, applies and advances, in the order the core demands
- * (Raft thesis, section 10.2). A leader's appends and heartbeats leave before its own write: followers write at the same time. Earlier
- * entries are applied, and later ones sent, while a write lasts. Named crash points stand where a crash must be harmless. Nothing is
- * applied, and so nothing acknowledged, before it is on disk.
+ * The loop that drives Raft. Each round takes one Ready from the core, and then persists, sends, applies and
+ * advances, in that order (Raft thesis, section 10.2). No entry is applied or acknowledged before it is on
+ * disk.
+ *
+ * A leader sends appends and heartbeats before its own write, so that followers write in parallel. While a
+ * write is in progress, earlier entries are applied and later ones are sent. Named crash points mark the
+ * places where a crash must be harmless.
  */
 
 import { assertInvariant, invariantError } from "../common/errors.js";
@@ -27,7 +30,10 @@ import type { CoreReady, RaftCore } from "./raft-core.js";
 import type { SnapshotKeeper } from "./snapshot-keeper.js";
 import type { StateMachine } from "./state-machine.js";
 
-/** Where a test or a fault campaign may stop the process. Between any two of them a crash must lose nothing acknowledged. */
+/**
+ * The points at which a fault-injection test may kill the process. A crash at or between these points must
+ * not lose any acknowledged write.
+ */
 export const CRASH_POINTS = [
   "round-begun",
   "sent-early",
@@ -49,17 +55,20 @@ export interface ReadyLoopOptions {
   readonly keeper: SnapshotKeeper;
   readonly diskPressure: Pick<DiskPressure, "holdsEntries" | "stepEnded">;
   readonly hardState: HardState;
-  /** The index of the membership at the start; the loop applies the entries after it. */
+  /** The log index at which the initial membership is valid. The loop applies the entries after it. */
   readonly from: LogIndex;
   readonly send: (message: PeerMessage) => void;
-  /** Called before each Ready is taken, so that queued proposals join the round. */
+  /** Called before each Raft Ready is taken, so that queued proposals can be included in it. */
   readonly gather: () => void;
   readonly onRead: (context: string, index: LogIndex) => void;
-  /** Everything up to `index` is applied. */
+  /** Called when all entries up to `index` have been applied. */
   readonly onApplied: (index: LogIndex) => void;
-  /** The membership changed at `index`; `change` is `null` when a snapshot was installed. */
+  /**
+   * Called when the membership changes at log entry `index`. `change` is `null` if the cause is an installed
+   * snapshot.
+   */
   readonly onMembership: (index: LogIndex, change: MembershipChange | null) => void;
-  /** One durable append took this long. */
+  /** Called after each durable log append with the time that it took. */
   readonly onAppended: (milliseconds: number) => void;
   readonly monotonicMs: () => number;
   readonly crashPoint: (point: CrashPoint) => void;
@@ -69,24 +78,39 @@ const NO_COMMAND = new Uint8Array(0);
 
 export class ReadyLoop {
   readonly #options: ReadyLoopOptions;
-  /** The state machine's index at the start: entries up to it are replayed for the membership only. */
+  /**
+   * The last index that the state machine had applied at startup. Entries up to it are replayed only for
+   * their membership changes.
+   */
   readonly #appliedBefore: LogIndex;
   #hardState: HardState;
-  /** Ascending indexes above the durable commit index that hold, or may hold, a membership change. */
+  /**
+   * The indexes of the entries above the persisted commit index that are, or may be, membership changes, in
+   * ascending order.
+   */
   #uncommittedChanges: readonly LogIndex[];
-  /** The last entry that came out of the core. */
+  /** The index of the last committed entry that the loop has processed. */
   #applied: LogIndex;
-  /** Appended and not applied. While entries are held, a Ready does not show those that it commits. */
+  /**
+   * The member removals that are in the log but not yet applied. They are tracked here because a Ready omits
+   * its committed entries while applying is suspended.
+   */
   #removals: readonly Removal[] = [];
-  /** See `StateMachine.rest`. */
+  /**
+   * Resolves when the state machine can apply entries again, or is `null` if it is not paused. See
+   * `StateMachine.rest`.
+   */
   #rest: Promise<void> | null = null;
   #wake: (() => void) | null = null;
   #isStopping = false;
   #isInstalling = false;
-  /** This round applies nothing more, even if the rest ends before the round does. */
+  /**
+   * Whether to apply no more entries from the current Ready. It stays set for that Ready even if the state
+   * machine resumes in the meantime.
+   */
   #isCutShort = false;
   #offers: PeerMessage[] = [];
-  /** The waiting callers of `settled`. */
+  /** The callbacks that resolve the pending `settled` calls once no snapshot is waiting to be installed. */
   #awaitSettled: (() => void)[] = [];
   #isSettled = true;
 
@@ -102,7 +126,9 @@ export class ReadyLoop {
     this.#appliedBefore = options.machine.durableIndex;
   }
 
-  /** True while a peer's snapshot replaces the state, and for good if that fails. */
+  /**
+   * Whether a peer's snapshot is replacing the state. It stays true permanently if the installation fails.
+   */
   get isInstalling(): boolean {
     return this.#isInstalling;
   }
@@ -111,12 +137,18 @@ export class ReadyLoop {
     return this.#hardState;
   }
 
-  /** Committed entries wait, for the state machine or for room on the disk. */
+  /**
+   * Whether applying committed entries is suspended, because the state machine is paused or disk space is
+   * low.
+   */
   get isHeld(): boolean {
     return this.#rest !== null || this.#options.diskPressure.holdsEntries;
   }
 
-  /** Runs rounds until the committed entry `index` is applied, an entry removes this node, or the disk has no room for the rest. */
+  /**
+   * Replays the log at startup until the committed entry `index` is applied. Ends early if an entry removes
+   * this node or disk space runs low.
+   */
   async replay(index: LogIndex): Promise<void> {
     const { core } = this.#options;
     while (!this.#isStopping && !this.isHeld && core.applied < index) {
@@ -125,7 +157,10 @@ export class ReadyLoop {
     }
   }
 
-  /** Cuts the log of a tight disk before the first entry that the state machine has to store again. Returns the work left. */
+  /**
+   * Frees disk space during startup replay. If space is low, compacts the log before the first entry that the
+   * state machine must reapply. Returns the unprocessed part of `ready`.
+   */
   async #makeRoomFor(ready: CoreReady): Promise<CoreReady> {
     const { keeper } = this.#options;
     const at = ready.committed.findIndex(({ index }) => index === this.#appliedBefore + 1);
@@ -139,13 +174,14 @@ export class ReadyLoop {
     return { ...ready, committed: ready.committed.slice(at) };
   }
 
-  /** Runs until `stop`; rejects with the first error. */
+  /** Processes Raft Readys until `stop` is called. Rejects with the first error. */
   async run(): Promise<void> {
     const { core, keeper, gather } = this.#options;
     try {
       while (!this.#isStopping) {
         const offer = this.#offers.shift();
-        // Never while a Ready is pending (engine rule 2).
+        // Process a snapshot offer only here, because the Raft engine cannot safely handle one while a Ready
+        // is pending.
         if (offer !== undefined) core.step(offer);
         gather();
         const isDue = core.hasReady();
@@ -163,26 +199,32 @@ export class ReadyLoop {
     }
   }
 
-  /** Queues the offer of a snapshot whose files are on disk. */
+  /**
+   * Queues a leader's snapshot offer for the Raft core. If the snapshot is to be installed, its files must
+   * already be on disk.
+   */
   offer(message: PeerMessage): void {
     this.#isSettled = this.#isStopping;
     this.#offers.push(message);
     this.kick();
   }
 
-  /** Resolves when no snapshot waits to be installed or is being installed: only then may another take its place. */
+  /**
+   * Resolves once no received snapshot is queued or being installed. Only then may a new snapshot replace the
+   * stored one.
+   */
   async settled(): Promise<void> {
     if (!this.#isSettled) await new Promise<void>((resolve) => this.#awaitSettled.push(resolve));
   }
 
-  /** Wakes the loop, because a Ready may be due. */
+  /** Wakes the loop so that it checks for a new Raft Ready. */
   kick(): void {
     const wake = this.#wake;
     this.#wake = null;
     wake?.();
   }
 
-  /** Lets the current round finish and begins no other. */
+  /** Stops the loop after it has finished processing the current Ready. */
   stop(): void {
     this.#isStopping = true;
     this.kick();
@@ -196,7 +238,8 @@ export class ReadyLoop {
 
   #sleep(): Promise<void> {
     return new Promise<void>((resolve) => {
-      // An input that came before `#wake` is set would not wake the loop.
+      // Do not sleep if a snapshot offer or a stop request has already arrived, because its wake-up came
+      // before `#wake` was set.
       if (this.#offers.length > 0 || this.#isStopping) resolve();
       else this.#wake = resolve;
     });
@@ -238,7 +281,11 @@ export class ReadyLoop {
     return { ...ready, messages: messages.filter(({ to }) => !removed.some(({ id }) => id === to)) };
   }
 
-  /** How many committed entries are on this disk already, and depend on nothing that this round writes (engine rule 1). */
+  /**
+   * Returns how many of the Ready's committed entries may be applied while its write is in progress. An entry
+   * must be durable before it is applied, so only commands that are already on disk and do not depend on this
+   * write qualify.
+   */
   #applicableEarly({ entries, committed, snapshot, hardState }: CoreReady): number {
     const firstNew = entries[0]?.index;
     if (firstNew === undefined || committed.length === 0 || snapshot !== null) return 0;
@@ -247,13 +294,21 @@ export class ReadyLoop {
     return end < 0 ? committed.length : end;
   }
 
-  /** The apply waits one microtask, in which the log hands its write to the disk. */
+  /**
+   * Persists a Ready while applying its first `count` committed entries. Applying is deferred by one
+   * microtask, so that the log starts its disk write first.
+   */
   #persistWhileApplying(ready: CoreReady, count: number): Promise<unknown> {
     const apply = (): void => this.#apply(ready.committed.slice(0, count));
     return Promise.all([this.#persist(ready), Promise.resolve().then(apply)]);
   }
 
-  /** Whether the round only replicates commands, behind a durable entry of the same term (engine rule 1). A node alone has no messages. */
+  /**
+   * Returns whether new commits may be processed while this Ready is being written. The Ready must only
+   * replicate commands to peers, and they must follow a durable entry of the current term. The Raft engine
+   * counts the leader's unwritten entries towards the quorum, so a commit is valid only up to such an entry.
+   * A single node has no messages, and never qualifies.
+   */
   #isRoutine({ entries, messages, snapshot, hardState }: CoreReady): boolean {
     const firstNew = entries[0]?.index;
     if (firstNew === undefined || messages.length === 0 || snapshot !== null) return false;
@@ -263,8 +318,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Takes what comes up during the write, so that no commit waits for the write of later entries. Heartbeats do wait: a leader
-   * whose disk hangs has to fall silent.
+   * Persists a Ready while continuing to send new appends and apply newly committed entries, so that a commit
+   * never waits for the write of later entries. Heartbeats do wait for the write, so that a leader whose disk
+   * hangs loses leadership.
    */
   #persistWhileWorking(ready: CoreReady, maySend: boolean): Promise<unknown> {
     const { core, gather, send } = this.#options;
@@ -280,14 +336,15 @@ export class ReadyLoop {
       }
     };
     const work = async (): Promise<void> => {
-      // In this microtask the log hands its write to the disk.
+      // Yield for one microtask, so that the log starts its disk write first.
       await Promise.resolve();
       this.#apply(ready.committed);
       while (isWriting && !this.#isStopping && this.#offers.length === 0) {
         gather();
         if (maySend) for (const message of core.takeAppends(term, durable)) send(message);
         const committed = this.#isCutShort ? [] : core.takeCommitted(term, durable);
-        // Applying may lead to new proposals.
+        // After applying entries, loop again without sleeping, because applying may have queued new
+        // proposals.
         if (committed.length > 0) this.#apply(committed);
         else await this.#sleep();
       }
@@ -295,7 +352,11 @@ export class ReadyLoop {
     return Promise.all([write(), work()]);
   }
 
-  /** Sends the messages that need not wait for this node's disk (engine rule 6). Returns the rest, in order. */
+  /**
+   * Sends the messages that need not wait for this node's disk write, and returns the rest in order. Only a
+   * leader's appends and heartbeats qualify, and only if the term and vote are unchanged and the local log is
+   * durable up to their commit index.
+   */
   #sendEarly(ready: CoreReady): readonly PeerMessage[] {
     const { send, log } = this.#options;
     if (ready.messages.length === 0 || this.#mustPersist(ready.hardState ?? this.#hardState))
@@ -315,8 +376,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Whether this hard state must be durable before any message leaves: a new term or vote, or the commit of a membership
-   * change. A node that forgot a removal in a crash would go on counting the removed member towards its quorum.
+   * Returns whether this hard state must be on disk before any message is sent: it has a new term or vote, or
+   * commits a membership change. A node that lost the commit of a removal in a crash would keep counting the
+   * removed member towards its quorum.
    */
   #mustPersist({ term, vote, commit }: HardState): boolean {
     const { term: termBefore, vote: voteBefore } = this.#hardState;
@@ -327,7 +389,10 @@ export class ReadyLoop {
     );
   }
 
-  /** A new commit index alone is not worth a write, because the next leader finds it again; it goes with the next append. */
+  /**
+   * Writes a Ready's entries, snapshot metadata and hard state to the log. If only the commit index changed,
+   * it is normally saved with the next append instead, because a leader can determine it again.
+   */
   async #persist(ready: CoreReady): Promise<void> {
     const mustPersist = ready.hardState !== null && this.#mustPersist(ready.hardState);
     if (ready.hardState !== null) this.#hardState = ready.hardState;
@@ -335,7 +400,8 @@ export class ReadyLoop {
     const { monotonicMs, onAppended, log, keeper } = this.#options;
     const begunMs = monotonicMs();
     const batch = { entries: ready.entries, hardState: this.#hardState };
-    // The engine's copy of the metadata lacks the roster.
+    // Use the stored snapshot's metadata, because the Raft engine's copy lacks the roster of member
+    // addresses.
     const snapshot = ready.snapshot && this.#received(ready.snapshot.index).meta;
     await log.append(snapshot === null ? batch : { ...batch, snapshot });
     let bytes = 0;
@@ -387,7 +453,7 @@ export class ReadyLoop {
       this.#applied = entry.index;
       if (!isCommand(entry)) this.#changeMembership(entry);
       if (entry.index > this.#appliedBefore) this.#applyToMachine(entry);
-      // The entry removed this node, which must apply nothing after it.
+      // If the entry stopped this node by removing it from the cluster, apply no further entries.
       if (this.#isStopping && !wasStopping) this.#isCutShort = true;
       if (this.#isCutShort) break;
     }

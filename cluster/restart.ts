@@ -1,4 +1,7 @@
-/** Reconciles log, newest snapshot and state machine at a start. If data is missing, the start fails and names it. */
+/**
+ * Reconciles the log, the newest snapshot and the state machine at startup. If data is missing, startup fails
+ * with an error that says which.
+ */
 import { assertInvariant, DAMAGE_REMEDY } from "../common/errors.js";
 import { ClusterError } from "./base/errors.js";
 import {
@@ -20,21 +23,32 @@ export interface Stores {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
-  /** The state comes from a backup: without a log, a new group begins from it. */
+  /**
+   * Whether the state was restored from a backup. If so and there is no log, a new Raft group is bootstrapped
+   * from that state.
+   */
   readonly isRestored?: boolean;
 }
 
 export interface Restart {
   readonly hardState: HardState;
-  /** The index of the adopted membership; the loop replays every change after it. */
+  /**
+   * The log index at which the recovered membership is valid. The Ready loop replays every membership change
+   * after it.
+   */
   readonly from: LogIndex;
-  /** The snapshot for members that are far behind: in a new group, the founding marker. `null` without a log. */
+  /**
+   * The snapshot to offer to members that are far behind. In a new cluster, this is the bootstrap snapshot's
+   * metadata. It is `null` if the node has no log yet.
+   */
   readonly offer: SnapshotMeta | null;
 }
 
 /**
- * Opens log and snapshots, begins a new group with `founding` where there is none (`null`: waits for one), restores the machine where
- * the log does not reach back to it, adopts the membership. Throws `log_corrupt`, `log_version`, `snapshot_corrupt`, `disk_failed`.
+ * Opens the log and the snapshots, and loads the membership. If there is no log, bootstraps a new cluster
+ * with the membership `founding`; if that is `null`, the node waits to join one. Restores the state machine
+ * from a snapshot if it needs compacted entries. Throws `log_corrupt`, `log_version`, `snapshot_corrupt` or
+ * `disk_failed`.
  */
 export async function restart(
   stores: Stores,
@@ -52,7 +66,11 @@ export async function restart(
   return { hardState: { ...recovered.hardState, commit }, from, offer };
 }
 
-/** A new group begins from a snapshot at index 1, or at that of its restored state, so that every later member starts from the same base (engine rule 4). */
+/**
+ * Initializes the log of a new cluster with snapshot metadata at index 1, or at the index of a state restored
+ * from backup. A group must be bootstrapped from a snapshot, so that every member that joins later starts
+ * from the same state and membership.
+ */
 async function bootstrap(
   { log, machine, snapshots, isRestored = false }: Stores,
   founding: ConfState | null,
@@ -74,7 +92,10 @@ async function bootstrap(
   return { ...recovered, hardState, snapshot, firstIndex: index + 1, lastIndex: index };
 }
 
-/** The log must reach back to what the state machine holds; where it does not, the newest snapshot fills the gap. */
+/**
+ * Restores the state machine from the newest snapshot if the log no longer has the entries that it needs.
+ * Throws `log_corrupt` if no snapshot covers the gap.
+ */
 async function recoverMachine(
   { log, machine, snapshots }: Stores,
   recovered: RecoveredLog,
@@ -99,9 +120,10 @@ async function recoverMachine(
 }
 
 /**
- * Restarts the log after the snapshot, unless the log has the snapshot's entry. It lacks the entry after a crash between
- * receiving and installing a snapshot; its conflicting entries were never committed. Must precede the restore, because a
- * state ahead of its log counts as damage.
+ * Resets the log to start after `snapshot`, unless the log contains the snapshot's last entry. That entry is
+ * missing after a crash between receiving and installing a snapshot, and any conflicting entries were never
+ * committed. Call this before restoring the state, because a state that is ahead of its log is treated as
+ * corruption.
  */
 async function beginBehind(
   snapshot: SnapshotMeta,
@@ -117,7 +139,10 @@ async function beginBehind(
   return { ...recovered, hardState, snapshot, firstIndex: index + 1, lastIndex: index };
 }
 
-/** Adopts the membership of the log's base, or of the newest snapshot if that is later and applied. Returns its index. */
+/**
+ * Initializes `membership` from the log's compaction point, or from the newest snapshot if that is later and
+ * already applied. Returns the log index of that membership.
+ */
 function adoptMembership(
   { machine, snapshots }: Stores,
   { snapshot, lastIndex }: RecoveredLog,
@@ -142,9 +167,10 @@ function adoptMembership(
 const PAGE_BYTES = 1024 * 1024;
 
 /**
- * Each member's latest tag in the entries above `from`. The leader saw these tags in handshakes, so they hold even if the
- * entries never commit, and reveal a wiped member while the stored commit index still lags. Reads the log only while the
- * roster lacks a tag.
+ * Returns each member's latest data directory tag and address from the log entries after `from`. The leader
+ * saw these tags in handshakes, so they are valid even if the entries never commit. They reveal a member
+ * whose disk was wiped even while the stored commit index lags. The log is read only if the roster is missing
+ * a tag.
  */
 export function tagsInLog(
   log: LogStore,

@@ -1,7 +1,8 @@
 /**
- * Takes snapshots in the background: when the log has grown, after each membership change, and when the newest snapshot
- * holds much deleted data on the disk. Compacts the log, never past the newest snapshot and, within a bound, not past
- * entries that a member needs. On a tight disk both happen early.
+ * Takes snapshots in the background and compacts the log. A snapshot is taken when the log has grown, after
+ * each membership change, and when the newest snapshot keeps a lot of deleted data on disk. Compaction never
+ * goes beyond the newest snapshot and, up to a size limit, keeps the entries that a member still needs. Both
+ * happen earlier when disk space is low.
  */
 
 import { asError, systemCode } from "../common/errors.js";
@@ -21,28 +22,49 @@ export interface SnapshotKeeperOptions {
   readonly membership: Membership;
   /** The log may grow by this many bytes before a snapshot is taken. */
   readonly snapshotLogBytes: number;
-  /** See `Space.tightLogBytes`. */
+  /** Returns the maximum size of the Raft log while disk space is low, or `null` if space is not low. */
   readonly tightLogBytes?: () => number | null;
-  /** The lowest entry that a member or a transfer under way still needs from this log, `null` for none. */
+  /**
+   * Returns the lowest log index that a member, a log reader or a snapshot's recipient still needs, or `null`
+   * if there is none.
+   */
   readonly neededFrom: () => LogIndex | null;
-  /** A single voter needs no log behind its snapshot. */
+  /**
+   * Returns whether this node is the only member, in which case it need not keep entries for lagging
+   * followers.
+   */
   readonly isAlone: () => boolean;
-  /** A snapshot is being received: there is one writer of snapshots at a time. */
+  /**
+   * Returns whether a peer's snapshot is being received or installed. No local snapshot is taken meanwhile,
+   * because the store allows one writer at a time.
+   */
   readonly isReceiving: () => boolean;
   readonly onTaken: (meta: SnapshotMeta) => void;
   readonly onWarning: (facts: object, text: string) => void;
-  /** The state itself is damaged, so this node cannot make a sound snapshot. */
+  /** Called when a corrupt snapshot cannot be replaced because the state itself is corrupt. */
   readonly onBeyondRepair: (error: unknown) => void;
   readonly crashPoint: (point: "snapshot-pinned" | "snapshot-written" | "compacted") => void;
 }
 
-/** A lagging member may hold back this many times `snapshotLogBytes`, or a snapshot's size if larger; then it gets a snapshot. */
+/**
+ * Limits the log kept for a lagging member to this multiple of `snapshotLogBytes`, or to the snapshot's size
+ * if that is larger. Beyond the limit, the member is sent a snapshot.
+ */
 const HELD_BACK_FACTOR = 8;
-/** Rounds between a failed snapshot and the next attempt: about ten seconds of heartbeats. */
+/**
+ * The backoff after a failed snapshot, counted in ticks and Ready loop iterations. It is about ten seconds in
+ * an idle cluster.
+ */
 const REST_ROUNDS = 256;
-/** Most cuts between two snapshots that follow a lagging member: each cut is a write that publishers wait for. */
+/**
+ * The maximum number of partial log compactions between two snapshots, made as a lagging member catches up.
+ * Each compaction is a log write that publishers wait for.
+ */
 const PARTIAL_CUTS = 8;
-/** Rounds between two calls of `StateMachine.hasOutgrown`. */
+/**
+ * The number of ticks and Ready loop iterations between checks of whether a new snapshot would free disk
+ * space (`StateMachine.hasOutgrown`).
+ */
 const LOOK_ROUNDS = 64;
 const TIGHT_LOOK_ROUNDS = 4;
 
@@ -52,30 +74,40 @@ export class SnapshotKeeper {
   #isRunning = false;
   #isStopping = false;
   #takeAtBytes: number;
-  /** Payload bytes appended to the log since the start. */
+  /** The total payload bytes appended to the log since startup. */
   #appendedBytes = 0;
-  /** The value of `#appendedBytes` from which the next partial cut is allowed. */
+  /** The value of `#appendedBytes` at which the next partial log compaction is allowed. */
   #partialCutAtBytes = 0;
-  /** A snapshot that covers this entry is wanted whatever the log's size. */
+  /**
+   * The log index that the newest snapshot must cover. Until it does, a snapshot is due regardless of the
+   * log's size.
+   */
   #wantedIndex: LogIndex = 0;
-  /** The newest snapshot is damaged. */
+  /** Whether the newest snapshot is corrupt and must be replaced. */
   #isRenewing = false;
-  /** The newest snapshot holds much data on the disk that the state has deleted. */
+  /** Whether the newest snapshot keeps a lot of data on disk that has since been deleted from the state. */
   #isOutgrown = false;
-  /** A paused member has asked for a new snapshot. */
+  /** Whether a new snapshot was requested through `refresh`, for example by a member whose disk is full. */
   #isAsked = false;
-  /** The index of that snapshot: the member is offered it only once the log is cut. */
+  /**
+   * The index of the last snapshot requested through `refresh`. The log must be compacted up to it promptly,
+   * because Raft offers the snapshot to a member only then.
+   */
   #askedIndex: LogIndex = 0;
   #rounds = 0;
-  /** Rounds that go by before the next attempt. */
+  /** The remaining backoff after a failed snapshot, counted in ticks and Ready loop iterations. */
   #restRounds = 0;
-  /** Snapshots that the log can be cut to, oldest first, each with `#appendedBytes` at its time. */
+  /**
+   * The snapshot indexes up to which the log may be compacted, oldest first. `atBytes` is the value of
+   * `#appendedBytes` when the snapshot was taken.
+   */
   #cuts: { readonly index: LogIndex; readonly atBytes: number }[] = [];
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
     this.#takeAtBytes = options.log.bytes() + options.snapshotLogBytes;
-    // A received snapshot may not be installed yet, and the log must not be cut beyond the applied index.
+    // Compact up to the newest snapshot only if it is applied. A snapshot from a peer may not be installed
+    // yet, and compaction must not go beyond the applied index.
     const newest = options.snapshots.latest()?.meta.index ?? 0;
     if (newest > 0 && newest <= options.machine.durableIndex) this.#cuts.push({ index: newest, atBytes: 0 });
   }
@@ -90,17 +122,20 @@ export class SnapshotKeeper {
     return this.#running;
   }
 
-  /** Requests a snapshot that covers entry `index`, as a new member needs one (engine rule 4). */
+  /**
+   * Requests a snapshot that covers entry `index`. One is needed after every membership change, because a new
+   * member rejects a snapshot that does not list it.
+   */
   want(index: LogIndex): void {
     this.#wantedIndex = Math.max(this.#wantedIndex, index);
   }
 
-  /** Takes a snapshot even if the state has not changed, and cuts the log up to it at once. */
+  /** Requests a snapshot even if the state has not changed, followed immediately by log compaction. */
   refresh(): void {
     this.#isAsked = true;
   }
 
-  /** Replaces the damaged newest snapshot, even if the state has not changed. */
+  /** Requests a snapshot to replace the newest one, which is corrupt, even if the state has not changed. */
   renew({ code, message }: ClusterError): void {
     const { snapshots, onWarning } = this.#options;
     if (this.#isRenewing) return;
@@ -113,19 +148,22 @@ export class SnapshotKeeper {
     return this.#isRenewing;
   }
 
-  /** The cause of the last failure is gone, so the next attempt need not wait. */
+  /** Cancels the backoff after a failed snapshot. Call this when the cause of the failure is fixed. */
   endRest(): void {
     this.#restRounds = 0;
   }
 
-  /** A snapshot came from a peer and is the newest. */
+  /** Resets the snapshot and compaction schedule after a snapshot from a peer has been installed. */
   installed(): void {
     this.#isRenewing = false;
     this.#cuts = [];
     this.#takeAtBytes = this.#options.log.bytes() + this.#options.snapshotLogBytes;
   }
 
-  /** Begins a snapshot if one is due and none is under way. Called after each round, and at each tick: a node that takes no writes has no rounds. */
+  /**
+   * Starts a snapshot if one is due and none is in progress. Called after each Raft Ready, and also on each
+   * tick, because a node without writes may have no Readys.
+   */
   takeWhenDue(rounds = 1): void {
     const { log, snapshots, snapshotLogBytes } = this.#options;
     if (this.#isRunning || this.#isStopping || this.#options.isReceiving()) return;
@@ -149,14 +187,20 @@ export class SnapshotKeeper {
       });
   }
 
-  /** Whether a cut is due that must not wait for the next round: a node with a full disk may have none. */
+  /**
+   * Whether a log compaction is due that must not wait for the next Raft Ready. A node with a full disk may
+   * not get another Ready.
+   */
   get hasUrgentCut(): boolean {
     if (!this.hasCutAhead || !this.isUrgent) return false;
     const { index, isPartial } = this.#cutIndex();
     return !isPartial && index >= this.#options.log.firstIndex();
   }
 
-  /** Called by the loop between two rounds. True when the log was cut. */
+  /**
+   * Compacts the log if a compaction is due, and returns whether it did. The Ready loop calls this between
+   * Readys.
+   */
   async compactWhenDue(): Promise<boolean> {
     const { log, membership, snapshotLogBytes, crashPoint } = this.#options;
     const { index, isPartial } = this.#cutIndex();
@@ -180,12 +224,15 @@ export class SnapshotKeeper {
     return this.#options.tightLogBytes?.() ?? null;
   }
 
-  /** A snapshot covers entries that the log still has. */
+  /** Whether a snapshot covers entries that are still in the log, so that the log can be compacted. */
   get hasCutAhead(): boolean {
     return (this.#cuts.at(-1)?.index ?? 0) >= this.#options.log.firstIndex();
   }
 
-  /** The log is too long for a tight disk, or hides a snapshot that a member has asked for. */
+  /**
+   * Whether the log should be compacted without delay, because it is too large for the remaining disk space,
+   * or because a requested snapshot can only be offered after compaction.
+   */
   get isUrgent(): boolean {
     const { log } = this.#options;
     return (
@@ -194,21 +241,27 @@ export class SnapshotKeeper {
     );
   }
 
-  /** A cut waits for half of `snapshotLogBytes` after its snapshot, so that slightly lagging members catch up from the log. */
+  /**
+   * Returns the index up to which the log may be compacted now. `isPartial` means that a lagging reader keeps
+   * it below the snapshot's index. Compaction normally waits until half of `snapshotLogBytes` has been
+   * appended after the snapshot, so that slightly lagging members can catch up from the log.
+   */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;
     const tailBytes = isAlone() || this.isUrgent ? 0 : snapshotLogBytes / 2;
     const due = this.#cuts.findLast((cut) => this.#appendedBytes - cut.atBytes >= tailBytes);
     if (due === undefined) return { index: 0, isPartial: false };
-    // A damaged log is of no use to a member that lags, and would keep this node from starting.
+    // If a log file is corrupt, do not keep entries for lagging members. They could not use the file, and it
+    // would prevent this node from restarting.
     const needed = log.repairs?.damaged().length ? null : neededFrom();
     const isWhole = needed === null || needed > due.index || log.bytes() >= this.#heldBackMaxBytes();
     return isWhole ? { index: due.index, isPartial: false } : { index: needed - 1, isPartial: true };
   }
 
   /**
-   * A member that receives a snapshot then needs the entries logged during the transfer. They are smaller than the snapshot
-   * as long as the transfer outpaces the writes; beyond that size, another snapshot is cheaper.
+   * Returns the maximum size of the log to keep for lagging members. After a snapshot transfer, a member
+   * needs the entries appended during it. Those are smaller than the snapshot as long as the transfer is
+   * faster than the writes; beyond that size, sending another snapshot is cheaper.
    */
   #heldBackMaxBytes(): number {
     const { snapshots, snapshotLogBytes } = this.#options;
@@ -223,7 +276,8 @@ export class SnapshotKeeper {
       onBeyondRepair(error);
       return;
     }
-    // The state machine is repairing a file, which only the cause names.
+    // For `not_ready`, log the cause instead. The state machine is repairing a file, and only the cause says
+    // which.
     const cause = systemCode(error) === "not_ready" ? asError(error).cause : undefined;
     onWarning(
       { error: cause ?? error },
@@ -249,7 +303,7 @@ export class SnapshotKeeper {
       crashPoint("snapshot-pinned");
       const { index } = pinned;
       const newest = snapshots.latest()?.meta.index ?? 0;
-      // Nothing new, or overtaken by a snapshot that a peer sent.
+      // Skip the snapshot if nothing has changed, or if a newer snapshot has arrived from a peer.
       const isNew =
         index > newest || (index === newest && (this.#isRenewing || isAsked || this.#hasOutgrown()));
       if (!isNew || index < log.firstIndex() - 1) return;
@@ -272,17 +326,25 @@ function isDamage(error: unknown): boolean {
 }
 
 export interface LogNeeds {
-  /** This node. */
+  /** The id of this node. */
   readonly id: NodeId;
   readonly status: CoreStatus;
   readonly isAlive: (id: NodeId) => boolean;
-  /** The lowest entry needed after a snapshot that is on its way; `null` when none is. */
+  /**
+   * The lowest log index that a peer will need after its snapshot transfer, or `null` if no transfer is in
+   * progress.
+   */
   readonly ofTransfers: LogIndex | null;
-  /** See `RaftNodeOptions.readersNeedFrom`. */
+  /**
+   * The lowest log index that a non-member reader, such as an edge, still needs, or `null` if there is none.
+   */
   readonly ofReaders?: LogIndex | null;
 }
 
-/** The lowest entry that a reader, a live member or a snapshot's recipient still needs; `null` for none. Only a leader serves members. */
+/**
+ * Returns the lowest log index that a non-member reader, a live member or a snapshot's recipient still needs,
+ * or `null` if there is none. Members count only on the leader, because only the leader sends them entries.
+ */
 export function neededFrom({
   id,
   status,

@@ -1,6 +1,7 @@
 /**
- * Gets the snapshot that a leader offers: asks for it piece by piece, goes on after a broken link where it stopped, checks every file
- * and puts the whole in place at once. Only then is the core told of the offer.
+ * Downloads the snapshot that a leader offers. It requests the files in chunks, resumes after a broken
+ * connection, verifies every file, and stores the snapshot atomically. Only then is the offer passed to the
+ * Raft core.
  */
 
 import { crc32 } from "node:zlib";
@@ -16,9 +17,15 @@ import type { CallParams } from "./transport/transport.js";
 export interface SnapshotReceiverOptions {
   readonly calls: Calls;
   readonly snapshots: SnapshotStore;
-  /** Resolves when this node takes no snapshot of its own, and has installed every snapshot received before. */
+  /**
+   * Resolves once this node is not taking a snapshot, and has installed every snapshot that it received
+   * earlier.
+   */
   readonly idle: () => Promise<void>;
-  /** The offer's snapshot, or a newer one, is on disk: the core may be told. */
+  /**
+   * Called when the offered snapshot, or a newer one, is on disk, so that the offer can be passed to the Raft
+   * core.
+   */
   readonly onReady: (offer: PeerMessage) => void;
   /** Whether a snapshot of this size fits on the disk. */
   readonly hasRoom?: (bytes: number) => boolean;
@@ -28,18 +35,21 @@ export interface SnapshotReceiverOptions {
 }
 
 const PIECE_TIMEOUT_MS = 1_500;
-/** A piece's timeout doubles up to this: on a slow link a repeated request only queues behind the first. */
+/**
+ * The limit up to which the timeout for a snapshot chunk doubles. The timeout grows because, on a slow
+ * connection, a repeated request only queues behind the first.
+ */
 const PIECE_TIMEOUT_MAX_MS = 12_000;
-/** Requests for one piece, or reports of one outcome, before the receiver gives up. */
+/** The maximum number of attempts to fetch one snapshot chunk, or to report a transfer's outcome. */
 const ATTEMPTS_MAX = 8;
 const PAUSE_MS = 200;
-/** Pieces asked for ahead: the disk of one side works while the network carries for the other. */
+/** The number of snapshot chunks requested concurrently, so that disk I/O and network transfer overlap. */
 const AHEAD = 3;
 
 interface Listing {
   readonly meta: SnapshotMeta;
   readonly files: readonly SnapshotFile[];
-  /** Size of every piece but a file's last; chosen by the sender. */
+  /** The chunk size chosen by the sender. Only the last chunk of a file may be smaller. */
   readonly pieceBytes: number;
 }
 
@@ -47,12 +57,14 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #running: Promise<void> = Promise.resolve();
   #from: NodeId | null = null;
-  /** Transfers begun since the start. */
+  /** The number of snapshot transfers started since startup. */
   #begun = 0;
   #offer: PeerMessage | null = null;
-  /** For the next piece of this transfer. */
+  /** The timeout for the next chunk request of the current snapshot transfer. */
   #pieceTimeoutMs = PIECE_TIMEOUT_MS;
-  /** Peers that this node has told that no transfer survived its start. */
+  /**
+   * The peers that have been notified that any snapshot transfer from before this node's restart has failed.
+   */
   readonly #met = new Set<NodeId>();
   #isStopping = false;
 
@@ -64,20 +76,24 @@ export class SnapshotReceiver {
     return this.#from !== null;
   }
 
-  /** On the first connection since the start, tells the peer that any transfer to the previous process has failed. */
+  /**
+   * Notifies a peer, on the first connection since startup, that any snapshot transfer to this node's
+   * previous process has failed.
+   */
   met(peer: NodeId): void {
     if (this.#met.has(peer)) return;
     this.#met.add(peer);
     void this.#tellFailed(peer, { isComplete: false });
   }
 
-  /** A leader offers a snapshot. */
+  /** Handles a leader's snapshot offer. Starts the download unless another is in progress. */
   offered(offer: PeerMessage): void {
     const { calls, isAlive } = this.#options;
     if (this.#isStopping) return;
     this.#offer = offer;
     if (this.#from === null) this.#begin(offer);
-    // A quorum may depend on this node, so it does not wait for a dead sender while a new leader offers a snapshot.
+    // Abort a download from an unreachable sender when a new leader offers a snapshot, because a quorum may
+    // depend on this node.
     else if (this.#from !== offer.from && !isAlive(this.#from))
       calls.giveUp(this.#from, SNAPSHOT_METHODS.read);
   }
@@ -90,7 +106,7 @@ export class SnapshotReceiver {
       .catch((error: unknown) => this.#failed(offer, error))
       .finally(() => {
         this.#from = null;
-        // Another leader offered its own meanwhile.
+        // If another leader offered a snapshot during this transfer, download that snapshot next.
         const next = this.#offer;
         if (next !== null && next.from !== offer.from && !this.#isStopping) this.#begin(next);
       });
@@ -105,7 +121,7 @@ export class SnapshotReceiver {
     const { calls, snapshots, idle, onReady } = this.#options;
     const { from } = offer;
     const timeoutMs = PIECE_TIMEOUT_MS;
-    // A snapshot that is being installed may already satisfy the offer.
+    // Wait for any snapshot that is being installed, because it may already satisfy the offer.
     await idle();
     // Loops because the same leader may offer a newer snapshot during the transfer.
     for (let received: SnapshotSource | null = null; !(await this.#hasOffered(from, received)); ) {
@@ -124,25 +140,35 @@ export class SnapshotReceiver {
       .call(from, SNAPSHOT_METHODS.close, { isComplete: true }, { timeoutMs })
       .catch(() => undefined);
     const newest = snapshots.latest();
-    // The stored snapshot may be newer than the offered one; both belong to the same history.
+    // Report the stored snapshot even if it is newer than the offered one. This is safe because both come
+    // from the same committed log.
     if (newest === null || this.#isStopping) return;
     onReady({ ...(this.#offer ?? offer), snapshot: newest.meta });
     void this.#tellInstalled(from, newest.meta.index);
   }
 
-  /** The engine acknowledges only once; if that message were lost, the leader would go on waiting and send no entries. */
+  /**
+   * Notifies the sender once the snapshot is installed, with retries. The Raft engine acknowledges a snapshot
+   * only once, and if that message were lost, the leader would keep waiting and send no entries.
+   */
   async #tellInstalled(from: NodeId, index: LogIndex): Promise<void> {
     await this.#options.idle();
     await this.#tell(from, { isComplete: true, isInstalled: true, index });
   }
 
-  /** Reports a failed transfer, so that the peer offers again without waiting. Stops when a new transfer begins. */
+  /**
+   * Reports a failed snapshot transfer, so that the sender offers the snapshot again without waiting for a
+   * timeout. Stops retrying when a new transfer starts.
+   */
   #tellFailed(to: NodeId, params: CallParams): Promise<void> {
     const begun = this.#begun;
     return this.#tell(to, params, () => this.#begun === begun);
   }
 
-  /** Repeats the report of a transfer's outcome until the peer answers, while `isCurrent` holds. */
+  /**
+   * Reports a snapshot transfer's outcome to the sender. Retries until the sender responds, `isCurrent`
+   * returns false, or the attempts run out.
+   */
   async #tell(to: NodeId, params: CallParams, isCurrent: () => boolean = () => true): Promise<void> {
     const { calls } = this.#options;
     let isTold = false;
@@ -156,8 +182,9 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Whether the newest local snapshot satisfies that leader's offer. Unless it was just `received`, and so checked, it is
-   * verified first: a damaged snapshot must not become the state.
+   * Returns whether the newest local snapshot is intact and at least as new as the one that `from` offered.
+   * Verifies its checksums, so that a corrupt snapshot is never installed, unless it is `received`, which was
+   * verified during the download.
    */
   async #hasOffered(from: NodeId, received: SnapshotSource | null): Promise<boolean> {
     const { snapshots, onWarning } = this.#options;
@@ -178,7 +205,10 @@ export class SnapshotReceiver {
     }
   }
 
-  /** The index that this leader offered last; 0 when another leader has offered since. */
+  /**
+   * Returns the index of the snapshot that `from` last offered, or 0 if another leader has made an offer
+   * since.
+   */
   #wanted(from: NodeId): LogIndex {
     return this.#offer?.from === from ? (this.#offer.snapshot?.index ?? 0) : 0;
   }
@@ -217,12 +247,15 @@ export class SnapshotReceiver {
     }
   }
 
-  /** After a timeout, only one piece is requested at a time. */
+  /** The number of snapshot chunks to request concurrently. It drops to 1 after a timeout. */
   get #ahead(): number {
     return this.#pieceTimeoutMs > PIECE_TIMEOUT_MS ? 1 : AHEAD;
   }
 
-  /** One piece, asked for again and again while the same leader offers. */
+  /**
+   * Fetches one chunk of a snapshot file. Retries after a timeout, unless another leader has offered a
+   * snapshot since.
+   */
   async #piece(from: NodeId, meta: SnapshotMeta, name: string, offset: number): Promise<Uint8Array> {
     const { calls, after } = this.#options;
     const params = { index: meta.index, name, offset };
@@ -234,7 +267,8 @@ export class SnapshotReceiver {
         const isOver = attempt >= ATTEMPTS_MAX || this.#isStopping || this.#offer?.from !== from;
         const isTimeout = error instanceof ClusterError && error.code === "call_timeout";
         if (isOver || !isTimeout) throw error;
-        // Pieces requested together time out together, and double the timeout only once.
+        // Double the timeout that this request used, so that concurrent requests that time out together
+        // double it only once.
         this.#pieceTimeoutMs = Math.max(this.#pieceTimeoutMs, Math.min(2 * timeoutMs, PIECE_TIMEOUT_MAX_MS));
         await pause(after, PAUSE_MS);
       }

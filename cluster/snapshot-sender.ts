@@ -1,6 +1,7 @@
 /**
- * Serves the newest snapshot to peers, in pieces and at a limited rate, and reports each offer's outcome to the core (engine
- * rule 4). A snapshot stays on disk while a peer reads it.
+ * Serves the newest snapshot to peers, in chunks and at a limited rate. A snapshot stays on disk while a peer
+ * reads it. The outcome of every offer is reported to the Raft core, because the leader sends that peer no
+ * entries until then.
  */
 
 import { isDamage } from "../common/errors.js";
@@ -17,30 +18,36 @@ export const SNAPSHOT_METHODS = {
   close: "snapshot-close",
 } as const;
 
-/** Large enough to make the overhead small, small enough not to stall the event loop. */
+/**
+ * The chunk size of snapshot transfers: large enough to keep the overhead low, and small enough not to stall
+ * the event loop.
+ */
 export const SNAPSHOT_PIECE_BYTES = 256 * 1024;
 
 export interface SnapshotSenderOptions {
   readonly calls: Calls;
   readonly snapshots: SnapshotStore;
-  /** Shared by all transfers, to leave disk, network and processor to publishers. */
+  /**
+   * The combined rate limit of all snapshot transfers, which leaves disk, network and CPU capacity for
+   * publishers.
+   */
   readonly bytesPerSecondMax: number;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly monotonicMs: () => number;
   readonly onFailed: (peer: NodeId) => void;
   readonly onInstalled: (peer: NodeId) => void;
-  /** The newest snapshot of this node does not match its manifest. */
+  /** Called when this node's newest snapshot turns out to be corrupt. */
   readonly onDamaged: (error: ClusterError) => void;
 }
 
-/** An offer fails unless the peer opens the snapshot within this time. */
+/** The time within which a peer must start downloading an offered snapshot, or the offer fails. */
 const OFFER_MS = 1_000;
 /**
- * A transfer fails after this long without a request: more than the receiver's longest timeout. A peer that restarts reports
- * the failure itself.
+ * The time without a request after which a snapshot transfer fails. It exceeds the receiver's longest
+ * timeout. A peer that restarts reports the failure itself.
  */
 const IDLE_MS = 15_000;
-/** From the last piece until the peer has installed it and says so. */
+/** The time within which a peer must install a downloaded snapshot and report that it has done so. */
 const INSTALL_MS = 60_000;
 
 interface Transfer {
@@ -48,7 +55,7 @@ interface Transfer {
   index: LogIndex;
   state: "offered" | "reading" | "installing";
   sinceMs: number;
-  /** By file, the end of the furthest piece that was read. */
+  /** The highest offset that the peer has read in each snapshot file, by file name. */
   readonly sent?: Map<string, number>;
 }
 
@@ -57,10 +64,13 @@ const PATIENCE_MS = { offered: OFFER_MS, reading: IDLE_MS, installing: INSTALL_M
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
   readonly #transfers = new Map<NodeId, Transfer>();
-  /** When the next piece may go. */
+  /** The monotonic time at which the rate limit allows the next snapshot chunk to be sent. */
   #freeAtMs = 0;
   #isExamining = false;
-  /** Pieces are read one at a time: on a slow disk several would occupy the threads that append to the log. */
+  /**
+   * The last queued read of a snapshot chunk. Reads run one at a time, because on a slow disk concurrent
+   * reads would occupy the threads that log appends need.
+   */
   #lastRead: Promise<unknown> = Promise.resolve();
 
   constructor(options: SnapshotSenderOptions) {
@@ -71,15 +81,16 @@ export class SnapshotSender {
     calls.handle(SNAPSHOT_METHODS.close, async (from, params) => this.#close(from, params));
   }
 
-  /** The core offered a peer the snapshot at `index`. */
+  /** Records that Raft offered the snapshot at `index` to a peer, and starts the offer's timeout. */
   offered(peer: NodeId, index: LogIndex): void {
     if (this.#transfers.get(peer)?.state === "reading") return;
     this.#set(peer, { held: null, index, state: "offered", sinceMs: this.#options.monotonicMs() });
   }
 
   /**
-   * Fails a transfer in which the offer may be lost or the peer may have crashed while installing; a false alarm costs one
-   * more offer. A peer that is reading resumes by itself.
+   * Fails the snapshot transfer to an unreachable peer, because the offer may have been lost or the peer may
+   * have crashed while installing. A false alarm only costs another offer. A download in progress is not
+   * failed, because the peer resumes it.
    */
   unreachable(peer: NodeId): void {
     const state = this.#transfers.get(peer)?.state;
@@ -88,13 +99,19 @@ export class SnapshotSender {
     this.#options.onFailed(peer);
   }
 
-  /** The lowest entry that a peer will need after the snapshot it is getting; `null` when none gets one. */
+  /**
+   * Returns the lowest log index that a peer will need after its snapshot transfer, or `null` if no transfer
+   * is in progress.
+   */
   neededFrom(): LogIndex | null {
     const indexes = [...this.#transfers.values()].map(({ index }) => index + 1);
     return indexes.length === 0 ? null : Math.min(...indexes);
   }
 
-  /** The index of the snapshot that a peer reads or installs, and the bytes still to be read; otherwise `null`. */
+  /**
+   * Returns the index of the snapshot that a peer is downloading or installing, and the bytes that it has yet
+   * to download. Returns `null` if it is doing neither.
+   */
   unsent(peer: NodeId): { readonly index: LogIndex; readonly bytes: number } | null {
     const transfer = this.#transfers.get(peer);
     if (transfer?.sent === undefined) return null;
@@ -103,7 +120,7 @@ export class SnapshotSender {
     return { index, bytes: files.reduce((sum, { name, bytes }) => sum + bytes - (sent.get(name) ?? 0), 0) };
   }
 
-  /** Drops the transfers that the core no longer waits for, and fails the overdue ones. */
+  /** Discards the snapshot transfers that Raft no longer waits for, and fails those that have timed out. */
   settle(awaits: (peer: NodeId) => boolean): void {
     const nowMs = this.#options.monotonicMs();
     for (const [peer, transfer] of this.#transfers) {
@@ -174,7 +191,10 @@ export class SnapshotSender {
     }
   }
 
-  /** Reports damage of the newest snapshot only. Other disk errors surface at the next use of the disk. */
+  /**
+   * Calls `onDamaged` if `error` means that the newest snapshot is corrupt. Other disk errors surface at the
+   * next use of the disk.
+   */
   #reportDamage(error: unknown, index: LogIndex): void {
     if (
       error instanceof ClusterError &&
@@ -184,7 +204,7 @@ export class SnapshotSender {
       this.#options.onDamaged(error);
   }
 
-  /** Waits until the rate limit allows a piece of this size. */
+  /** Waits until the rate limit allows sending a chunk of this size. */
   async #throttle(bytes: number): Promise<void> {
     const { monotonicMs, after, bytesPerSecondMax } = this.#options;
     const nowMs = monotonicMs();
@@ -193,7 +213,10 @@ export class SnapshotSender {
     if (atMs > nowMs) await pause(after, atMs - nowMs);
   }
 
-  /** Verifies the local snapshot after a peer received it damaged, which the network or the peer may also have caused. */
+  /**
+   * Verifies the local snapshot after a peer reported receiving corrupt data. The report alone proves
+   * nothing, because the network or the peer may be at fault.
+   */
   async #examine(index: LogIndex): Promise<void> {
     const held = this.#isExamining ? null : this.#options.snapshots.hold();
     if (held === null) return;
@@ -212,8 +235,8 @@ export class SnapshotSender {
     const transfer = this.#transfers.get(from);
     if (transfer === undefined) return {};
     if (isInstalled === true) {
-      // Counts in any state, since the report of the last piece may be lost, but not for an older snapshot than this
-      // transfer's.
+      // Accept the installation report in any transfer state, because the earlier report of a completed
+      // download may have been lost. Ignore it if it is for an older snapshot.
       if (typeof index !== "number" || index < transfer.index) return {};
       this.#forget(from);
       this.#options.onInstalled(from);

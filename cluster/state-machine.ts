@@ -1,6 +1,7 @@
 /**
- * Port: the application that replication drives. Opaque bytes come in one agreed order; the application turns them into
- * state. The Ready loop is the only caller of `apply` and `restore`, one call at a time.
+ * The interface of the application that Raft replicates. The application receives opaque payloads in the same
+ * order on every node, and turns them into state. Only the Ready loop calls `apply` and `restore`, one call
+ * at a time.
  */
 
 import type { LogIndex, Term } from "./base/types.js";
@@ -13,18 +14,27 @@ export interface CommittedEntry {
   readonly data: Uint8Array;
 }
 
-/** The whole state as of one index, held still while it is written out. */
+/**
+ * A consistent view of the whole state at one log index, which stays unchanged while it is written to a
+ * snapshot.
+ */
 export interface PinnedState {
-  /** Every entry up to this one is in the pinned state, and is durable without the log. */
+  /**
+   * The index of the last entry included in the pinned state. The effects of all entries up to it are durable
+   * without the log.
+   */
   readonly index: LogIndex;
-  /** Writes the pinned state; `apply` may go on meanwhile. */
+  /** Writes the pinned state to a snapshot. Entries may be applied concurrently. */
   write(sink: SnapshotSink): Promise<void>;
   /** Releases the pinned state. Called once, whether or not `write` worked. */
   release(): void;
 }
 
 export interface StateMachine {
-  /** The last entry whose effect is there after a restart; entries above it are applied again. Asked once, at start. */
+  /**
+   * The index of the last entry whose effects survive a restart. At startup, the entries after it are applied
+   * again.
+   */
   readonly durableIndex: LogIndex;
 
   /**
@@ -34,24 +44,28 @@ export interface StateMachine {
   apply(entries: readonly CommittedEntry[]): void;
 
   /**
-   * Asked after each entry, because a few bytes of log may have large effects. If it gives a promise, nothing is applied until that
-   * resolves, while replication goes on. The promise never rejects.
+   * Lets the state machine apply backpressure. Called after each entry, because a small entry can cause a lot
+   * of work. If it returns a promise, no entries are applied until the promise resolves, although replication
+   * continues. The promise never rejects.
    */
   rest?(): Promise<void> | null;
 
   /**
-   * Whether `apply` can read this payload. A leader asks before it appends a peer's proposal: a payload that cannot be read
-   * would stop every node of the group, at each of its starts. Never throws, changes nothing; `data` may be kept as in
-   * `apply`.
+   * Returns whether `apply` can decode this payload. The leader checks before it appends a peer's proposal,
+   * because an undecodable entry would stop every node, again at each restart. Never throws, and does not
+   * change the state. `data` may be retained without a copy.
    */
   canRead(data: Uint8Array): boolean;
 
-  /** Makes the applied state durable and holds it still for a snapshot. Replication holds one pin at a time. */
+  /**
+   * Makes the applied state durable, and returns a consistent view of it for a snapshot. Only one view is
+   * held at a time.
+   */
   pin(): Promise<PinnedState>;
 
   /**
-   * Whether the newest snapshot holds much data on the disk that the state has deleted, so that a new one, even at the same
-   * index, would free space. Called periodically.
+   * Returns whether `snapshot` keeps a lot of data on disk that has since been deleted from the state, so
+   * that a new snapshot, even at the same index, would free space. Called periodically.
    */
   hasOutgrown(snapshot: SnapshotSource): boolean;
 

@@ -1,11 +1,12 @@
 /**
- * The body of a frame: one append as bytes (pure). Little-endian:
+ * Encodes and decodes log records, without I/O. A record is the body of a frame, and stores one append.
+ * Layout, little-endian:
  *
  *     u8 flags, 3 zero bytes, u32 entry count, f64 index of the first entry (0 without entries)
  *     [flag 1] f64 term, f64 commit, u8 length, vote
  *     [flag 2 or 4] f64 index, f64 term, u32 length, membership as JSON
  *     per entry: f64 term, u8 kind, u32 length
- *     the entries' data one after the other, then zeros to a multiple of 8
+ *     the concatenated data of the entries, padded with zeros to a multiple of 8 bytes
  */
 import { assertInvariant } from "../../common/errors.js";
 import {
@@ -18,13 +19,19 @@ import {
 } from "../base/types.js";
 import { isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
-/** The contents of one frame. */
+/** The contents of one log frame, which are written atomically. */
 export interface LogRecord {
   readonly entries: readonly Entry[];
   readonly hardState?: HardState;
-  /** The log's base. */
+  /**
+   * The snapshot metadata of the index after which the log now starts. It is set when the log is compacted or
+   * a snapshot is installed.
+   */
   readonly marker?: SnapshotMeta;
-  /** True: the marker is an installed snapshot, everything before it is gone. False: entries after it stay (compaction). */
+  /**
+   * Whether `marker` records an installed snapshot, which discards all existing entries. Otherwise it records
+   * a compaction, which keeps the entries after the marker.
+   */
   readonly installs?: boolean;
 }
 
@@ -39,25 +46,28 @@ const MARKER_BYTES = 20;
 const ENTRY_BYTES = 13;
 const VOTE_BYTES_MAX = 255;
 
-/** Frames, and so the bodies in them, are padded to this. */
+/** Log frames and their bodies are padded to a multiple of this many bytes. */
 export const ALIGNMENT = 8;
 
-/** `bytes` rounded up to a multiple of `step`, a power of two or not. */
+/** Rounds `bytes` up to a multiple of `step`, which need not be a power of two. */
 export function roundUp(bytes: number, step: number): number {
   return Math.ceil(bytes / step) * step;
 }
 
-/** A record with its sizes, and the marker's membership as bytes. */
+/**
+ * A log record with its encoded sizes. `conf` is the JSON-encoded membership of the record's snapshot marker,
+ * if it has one.
+ */
 export interface MeasuredRecord {
   readonly record: LogRecord;
   readonly conf: Buffer | null;
-  /** Everything before the entries' data. */
+  /** The encoded size of the record's metadata, which precedes the entries' data. */
   readonly headBytes: number;
-  /** The whole body, padded. */
+  /** The encoded size of the whole record, including padding. */
   readonly bodyBytes: number;
 }
 
-/** Measures a record, so that a segment with enough room can be chosen. */
+/** Computes a record's encoded size, so that a segment with enough free space can be chosen. */
 export function measureRecord(record: LogRecord): MeasuredRecord {
   const { entries, hardState, marker } = record;
   let conf: Buffer | null = null;
@@ -75,7 +85,10 @@ export function measureRecord(record: LogRecord): MeasuredRecord {
   return { record, conf, headBytes, bodyBytes: roundUp(headBytes + dataBytes, ALIGNMENT) };
 }
 
-/** Writes everything before the entries' data at `start`; gives the position after it. */
+/**
+ * Writes a record's metadata (everything before the entries' data) to `target` at offset `start`. Returns the
+ * offset after it.
+ */
 export function writeRecordHead(measured: MeasuredRecord, target: Buffer, start: number): number {
   const { record, conf } = measured;
   const { entries, hardState, marker } = record;
@@ -105,7 +118,10 @@ export function writeRecordHead(measured: MeasuredRecord, target: Buffer, start:
   return at;
 }
 
-/** A body that was read back: the rare parts decoded, the entries still in place. */
+/**
+ * A log record read from disk. The hard state and snapshot marker are decoded up front, and the entries on
+ * demand.
+ */
 export class RecordView {
   readonly firstIndex: LogIndex;
   readonly count: number;
@@ -129,12 +145,15 @@ export class RecordView {
     this.installs = fields.installs;
   }
 
-  /** Term of the `nth` entry, from 0. */
+  /** Returns the term of the record's `nth` entry, counting from 0. */
   term(nth: number): Term {
     return this.#body.readDoubleLE(this.#heads + nth * ENTRY_BYTES);
   }
 
-  /** Entries `from` (included) to `to` (excluded), counted from 0. Their data are views of the body. */
+  /**
+   * Returns the record's entries in [`from`, `to`), counting from 0. Their data are views of the record's
+   * buffer, not copies.
+   */
   entries(from: number, to: number): Entry[] {
     const entries: Entry[] = [];
     let at = this.#heads + this.count * ENTRY_BYTES;
@@ -155,7 +174,10 @@ export class RecordView {
   }
 }
 
-/** A decoded value and the offset after it. A step returns `null` for a short or malformed body. */
+/**
+ * A decoded value and the offset just after it. The decoding functions return `null` instead if the input is
+ * truncated or malformed.
+ */
 interface Decoded<T> {
   readonly value: T;
   readonly at: number;
@@ -185,7 +207,10 @@ function readMarker(body: Buffer, at: number): Decoded<SnapshotMeta> | null {
   return value === null ? null : { value, at: end };
 }
 
-/** True when the entries' heads and data fill the body to its padding. */
+/**
+ * Returns whether the entry headers are valid and, with the entries' data and the padding, fill `body`
+ * exactly.
+ */
 function entriesFit(body: Buffer, heads: number, count: number): boolean {
   let end = heads + count * ENTRY_BYTES;
   if (end > body.byteLength) return false;
@@ -197,7 +222,7 @@ function entriesFit(body: Buffer, heads: number, count: number): boolean {
   return roundUp(end, ALIGNMENT) === body.byteLength;
 }
 
-/** Reads a body whose checksum was right. `null`: it is not a body of this format. */
+/** Parses a frame body whose checksum has been verified. Returns `null` if it is not a valid record. */
 export function readRecord(body: Buffer): RecordView | null {
   if (body.byteLength < FIXED_BYTES) return null;
   const flags = body.readUInt32LE(0);

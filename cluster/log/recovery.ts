@@ -1,11 +1,14 @@
 /**
- * Recovers the log from its directory after a stop or a crash. Every frame is read and checked, oldest segment first. The first
- * frame that does not check is the torn end of the last write if nothing valid follows it (one append is in flight at a time, so
- * only the last frame can be unfinished), and damage if anything does, or if the mark of the log's end says that it was complete: then
- * the log refuses to open and nothing is changed.
+ * Recovers the Raft log from its directory after a shutdown or a crash. Every frame is read and verified,
+ * starting with the oldest segment.
  *
- * A segment has its name only when its header is durable, is named only when the one before it is complete, and is dropped only oldest
- * first. So holes in the numbers, bad headers and sequences that do not go on are damage, at whatever moment a crash came.
+ * Only one append is in flight at a time, so only the last frame can be incomplete. An invalid frame is
+ * therefore treated as a torn write if no valid frame follows it. If one does follow, or if the end mark
+ * shows that the frame was complete, the log is corrupt: it fails to open, and nothing is modified.
+ *
+ * A segment file gets its final name only when its header is durable and the previous segment is complete,
+ * and segments are deleted oldest first. A crash can therefore never cause a missing segment, a bad header or
+ * a gap in the frame sequence; these always mean corruption.
  */
 import { join } from "node:path";
 import { type Disk, readFully, writeFully, zeroFill } from "../../common/disk.js";
@@ -28,18 +31,24 @@ export interface RecoveryOptions {
 }
 
 export interface Recovery {
-  /** Oldest first, without holes; the last is open for appending. Empty in a new directory. */
+  /**
+   * The log's segments, oldest first and consecutively numbered. The last one is open for appending. The list
+   * is empty for a new directory.
+   */
   readonly segments: SegmentFile[];
   readonly state: LogState;
   readonly nextSequence: number;
   readonly tornBytes: number;
-  /** Whether there is a mark of the log's end already. */
+  /** Whether the directory already contains the end mark file, which records the last complete frame. */
   readonly hasEndMark: boolean;
-  /** Files of the pool. */
+  /** The names of the preallocated spare files found in the log directory. */
   readonly spareNames: readonly string[];
 }
 
-/** Large enough to stream, small enough to stay in the processor's cache. */
+/**
+ * The size of the read buffer for recovery: large enough for efficient sequential reads, and small enough to
+ * stay in the CPU cache.
+ */
 const WINDOW_BYTES = 1024 * 1024;
 
 export function logCorrupt(path: string, offset: number, why: string): ClusterError {
@@ -49,7 +58,10 @@ export function logCorrupt(path: string, offset: number, why: string): ClusterEr
   );
 }
 
-/** Opens, checks and repairs. Throws `log_corrupt`, `log_version`, `disk_full`, `disk_failed`. */
+/**
+ * Opens and verifies the log, and clears an incomplete last write. Throws `log_corrupt`, `log_version`,
+ * `disk_full` or `disk_failed`.
+ */
 export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
   const { disk, dir } = options;
   const scan = new Scan(options);
@@ -72,7 +84,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
   }
 }
 
-/** Checks as `recoverLog` does, and changes nothing. */
+/** Verifies the log in the same way as `recoverLog`, but modifies nothing. */
 export async function checkLog(options: RecoveryOptions): Promise<void> {
   const scan = new Scan(options);
   try {
@@ -82,7 +94,7 @@ export async function checkLog(options: RecoveryOptions): Promise<void> {
   }
 }
 
-/** Returns whether the log has an end mark. */
+/** Reads and verifies all segments of the log. Returns whether the log has an end mark file. */
 async function scanAll(
   scan: Scan,
   { disk, dir }: RecoveryOptions,
@@ -96,7 +108,10 @@ async function scanAll(
   return hasEndMark;
 }
 
-/** The numbers of the segments in a directory, in order. Throws `log_corrupt` when one is missing or oddly named. */
+/**
+ * Returns the numbers of the segment files in `names`, in ascending order. Throws `log_corrupt` if a segment
+ * is missing or has an invalid name.
+ */
 function segmentNumbers(directory: string, names: readonly string[]): number[] {
   const numbers: number[] = [];
   for (const name of names) {
@@ -124,7 +139,10 @@ class Scan {
     this.#options = options;
   }
 
-  /** Reads one segment, the next in order. `last`: it is the one that is appended to. */
+  /**
+   * Reads and verifies the next segment. `last` is true for the newest segment, which is opened for
+   * appending.
+   */
   async readSegment(number: number, last: boolean): Promise<void> {
     const { disk, dir, durability } = this.#options;
     const path = join(dir, segmentName(number));
@@ -158,7 +176,10 @@ class Scan {
     this.tail = tailOf(known, reader, this.nextSequence, lastFrameBytes);
   }
 
-  /** The end state must be one that the log can have reached. */
+  /**
+   * Validates the state after all segments are read. Throws `log_corrupt` if entries are missing at the start
+   * of the log, or committed entries at its end.
+   */
   finish(): void {
     const { state } = this;
     const path = this.segments.at(-1)?.path ?? this.#options.dir;
@@ -175,7 +196,10 @@ class Scan {
     }
   }
 
-  /** Every frame up to the end mark must be present. */
+  /**
+   * Throws `log_corrupt` unless the scan found every frame up to sequence number `proven`, which is known to
+   * have been completely written.
+   */
   checkEnd(proven: number): void {
     if (proven < this.nextSequence) return;
     const newest = this.segments.at(-1);
@@ -196,7 +220,10 @@ class Scan {
     }
   }
 
-  /** A segment must continue its predecessor. The oldest takes its starting state from its header. */
+  /**
+   * Throws `log_corrupt` unless a segment starts where the previous one ends. For the oldest segment,
+   * initializes the log state from its header instead.
+   */
   #checkChain(path: string, header: ReadHeader, previous: SegmentFile | undefined): void {
     if (previous === undefined) {
       this.state = new LogState(header.hardState, header.snapshot, header.lastIndex);
@@ -216,7 +243,10 @@ class Scan {
     }
   }
 
-  /** Takes every good frame of a segment; gives the length of the last. Leaves `segment.end` where the first bad one would be. */
+  /**
+   * Replays a segment's frames up to the first invalid one, and leaves `segment.end` at that offset. Returns
+   * the size of the last valid frame.
+   */
   #readFrames(segment: SegmentFile, reader: FrameReader): number {
     let lastFrameBytes = 0;
     for (;;) {
@@ -252,18 +282,21 @@ class Scan {
   }
 }
 
-/** The end of the newest segment. */
+/** The last valid frame of the newest segment, and the size of any incomplete write after it. */
 interface Tail {
-  /** Its last good frame; length 0 when it has none. */
+  /**
+   * The file offset of the segment's last valid frame. `lastFrameBytes` is 0 if the segment has no frames.
+   */
   readonly lastFrameOffset: number;
   readonly lastFrameBytes: number;
-  /** Bytes behind it that an unfinished write left. */
+  /** The number of bytes that an incomplete write left after the last valid frame. */
   readonly tornBytes: number;
 }
 
 /**
- * Measures the torn bytes after the last good frame. In a zeroed file all content there is torn. A recycled file has
- * harmless stale bytes there, so only a valid header marks an unfinished frame.
+ * Measures the incomplete write after a segment's last valid frame. In a zero-filled file, any data there is
+ * from an incomplete write. A recycled file has harmless stale data there, so only a valid frame header
+ * indicates one.
  */
 function tailOf(segment: SegmentFile, reader: FrameReader, sequence: number, lastFrameBytes: number): Tail {
   const { end } = segment;
@@ -272,12 +305,12 @@ function tailOf(segment: SegmentFile, reader: FrameReader, sequence: number, las
 }
 
 /**
- * Repairs the newest segment after a crash: clears the bytes of an unfinished write and makes the recovered frames durable.
- * The last good frame is written once more: a process that died between a write and its sync, or that was told that the sync
- * failed, may have left a frame that is in the page cache and not on the disk (the cache then calls it clean, and a sync
- * does nothing).
+ * Repairs the newest segment after a crash: zeroes the bytes of an incomplete write, and makes the recovered
+ * frames durable. Returns the number of bytes zeroed.
  *
- * Clears the torn bytes and syncs everything that recovery relied on; gives the number of torn bytes.
+ * The last valid frame is rewritten, because it may be only in the page cache if the process died before its
+ * fsync, or if the fsync failed. After a failed fsync the kernel marks the pages clean, so another fsync
+ * alone would do nothing.
  */
 async function repairTail(
   where: { readonly disk: Disk; readonly dir: string; readonly durability: Durability },
@@ -286,7 +319,7 @@ async function repairTail(
 ): Promise<number> {
   const newest = segments.at(-1);
   if (newest === undefined) return 0;
-  // An earlier run may have left syncing to the operating system.
+  // Sync every segment, because the previous process may have run without fsync.
   for (const segment of segments) await segment.file.sync();
   await where.disk.syncDirectory(where.dir);
   if (tail.lastFrameBytes > 0) {

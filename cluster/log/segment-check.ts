@@ -1,4 +1,7 @@
-/** Checks an open segment of the log as the next start would, without blocking and at the caller's pace. */
+/**
+ * Verifies a segment of a running log with the checks of startup recovery. The reads are asynchronous, and
+ * throttled by the caller.
+ */
 import { type Disk, type Pace, readFully } from "../../common/disk.js";
 import { bodyChecks, FRAME_HEADER_BYTES, readFrameHeader } from "./frame.js";
 import type { SegmentFile } from "./segment-file.js";
@@ -6,7 +9,10 @@ import { decodeHeader } from "./segment-header.js";
 
 const READ_BYTES = 256 * 1024;
 
-/** Opens the file by its name, because the log's descriptor would hide that it is missing. May reject with `log_corrupt` too. */
+/**
+ * Returns whether a log segment is intact, or rejects with `log_corrupt` if its header is not. Reopens the
+ * file by path, because the log's open descriptor would not reveal that the file was deleted.
+ */
 export async function isSoundSegment(disk: Disk, segment: SegmentFile, pace: Pace): Promise<boolean> {
   const { path, seed, headerBytes, capacity, end } = segment;
   const file = await disk.open(path, "read");

@@ -1,31 +1,32 @@
 /**
- * One segment of the log on disk: a file of fixed size, header first, frames behind it, then whatever the file held before.
- * A segment gets its name only when its header is durable, so a named file without a good header is damage, never a crash.
+ * A log segment is a file of fixed size: a header, then frames, then zeros or stale data from the file's
+ * previous use. The file gets its final name only once its header is durable, so an invalid header always
+ * means corruption, never a crash.
  */
 import { dirname } from "node:path";
 import { type Disk, type DiskFile, readFullySync, writeFully } from "../../common/disk.js";
 import { decodeHeader, encodeHeader, headerBytesFor, type SegmentHeader, seedOf } from "./segment-header.js";
 
-/** Name of segment `number` in the log's directory. */
+/** Returns the file name of the log segment with the given number. */
 export function segmentName(number: number): string {
   return `${String(number).padStart(10, "0")}.seg`;
 }
 
-/** The number in a segment's name, `null` for any other name. */
+/** Returns the number in a log segment's file name, or `null` if `name` is not a segment name. */
 export function segmentNumber(name: string): number | null {
   const match = /^(\d{10,15})\.seg$/.exec(name);
   const number = Number(match?.[1]);
   return match !== null && segmentName(number) === name ? number : null;
 }
 
-/** A file that is allocated and may become a segment. */
+/** A preallocated file that can become a log segment. */
 export interface SpareFile {
   readonly path: string;
   readonly capacity: number;
   readonly recycled: boolean;
 }
 
-/** An open segment. */
+/** An open segment file of the Raft log. */
 export interface SegmentFile {
   readonly path: string;
   readonly file: DiskFile;
@@ -35,16 +36,22 @@ export interface SegmentFile {
   readonly headerBytes: number;
   /** The initial value of the frames' checksums. */
   readonly seed: number;
-  /** Where the next frame goes. */
+  /** The file offset at which the next frame will be written. */
   end: number;
-  /** The highest index of any entry written here, replaced or not; 0 without entries. */
+  /**
+   * The highest index of any entry written to this segment, including entries that were later replaced, or 0
+   * if it has none.
+   */
   indexMax: number;
 }
 
-/** How a segment is opened for appending: each write durable by itself, or left to the operating system. */
+/**
+ * The durability of log writes. With "fsync", each write is on disk when it completes. With "os", flushing is
+ * left to the operating system.
+ */
 export type Durability = "fsync" | "os";
 
-/** Turns a spare file into a segment: header, then name, each durable before the next. */
+/** Turns a spare file into a log segment: durably writes the header, then durably renames the file. */
 export async function createSegment(
   disk: Disk,
   spare: SpareFile,
@@ -76,7 +83,7 @@ export async function createSegment(
   }
 }
 
-/** Bytes that a segment needs to hold one frame of `frameBytes`. */
+/** Returns the smallest segment size that fits the header and one frame of `frameBytes`. */
 export function capacityFor(
   state: Pick<SegmentHeader, "hardState" | "snapshot">,
   frameBytes: number,
@@ -84,7 +91,7 @@ export function capacityFor(
   return headerBytesFor(state) + frameBytes;
 }
 
-/** Reads the header of an open file. Throws `log_corrupt`, `log_version`. */
+/** Reads the header of an open segment file. Throws `log_corrupt` or `log_version`. */
 export function readHeader(file: DiskFile, path: string): ReturnType<typeof decodeHeader> {
   return decodeHeader(path, (bytes) => {
     const target = Buffer.alloc(bytes);

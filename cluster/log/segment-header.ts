@@ -1,10 +1,13 @@
 /**
- * The header of a segment file (pure): its group and number, the salt of its checksums, and the state of the log at the moment it began,
- * so that the segments before it can be dropped. Little-endian; the first 20 bytes keep their place in every version:
+ * Encodes and decodes the header of a log segment, without I/O. The header holds the Raft group, the segment
+ * number and the checksum salt. It also holds the state of the log when the segment was created, so that
+ * earlier segments can be deleted. The layout is little-endian, and that of the first 20 bytes is the same in
+ * every version:
  *
- *     8 bytes magic, u32 version, u32 header length, u32 CRC-32 of the rest seeded with that of the 16 bytes before
- *     u32 flags, u32 group, u32 zero, f64 number, 8 bytes salt, f64 capacity, f64 first sequence, f64 last index,
- *     u32 length, {"hardState", "snapshot"} as JSON
+ *     8 bytes magic, u32 version, u32 header length,
+ *     u32 CRC-32 of the rest of the header, seeded with the CRC-32 of the first 16 bytes,
+ *     u32 flags, u32 group, u32 zero, f64 number, 8 bytes salt, f64 capacity, f64 first sequence,
+ *     f64 last index, u32 length, {"hardState", "snapshot"} as JSON
  */
 import { crc32 } from "node:zlib";
 import { DAMAGE_REMEDY } from "../../common/errors.js";
@@ -15,7 +18,7 @@ import { fieldsOf, isCount, parseHardState, parseJson, parseMeta, plainMeta } fr
 
 const MAGIC = Buffer.from("JNGLOG\r\n", "latin1");
 
-/** The version that is written, and the newest that is read. */
+/** The log format version that this release writes, and the newest that it can read. */
 const LOG_VERSION = 1;
 
 /** Headers are padded to whole disk sectors. */
@@ -24,29 +27,35 @@ const HEADER_BYTES_MAX = 1024 * 1024;
 const PREFIX_BYTES = 20;
 const FIXED_BYTES = 76;
 const FLAG_RECYCLED = 1;
-/** The range of the number and the salt, from which the checksum seed is computed. */
+/**
+ * The start of the header bytes that hold the segment number and the salt. The checksum seed is computed from
+ * the range [`SEED_FROM`, `SEED_TO`).
+ */
 const SEED_FROM = 32;
 const SEED_TO = 48;
 
 export interface SegmentHeader {
   readonly group: GroupId;
-  /** Counts the segments of this log from 1, without holes. */
+  /** The segment number. A log's segments are numbered consecutively from 1. */
   readonly number: number;
-  /** Two random 32-bit numbers. */
+  /** Two random 32-bit numbers that go into the checksum seed of the segment's frames. */
   readonly salt: readonly [number, number];
-  /** Bytes of the file, this header included. */
+  /** The size of the segment file in bytes, including the header. */
   readonly capacity: number;
-  /** The file was another segment before: the bytes after the last frame are stale. */
+  /**
+   * Whether the file was previously used for another segment, so that the bytes after the last frame are
+   * stale data instead of zeros.
+   */
   readonly recycled: boolean;
-  /** Sequence of the first frame that this segment holds or will hold. */
+  /** The sequence number of the segment's first frame, whether or not it has been written yet. */
   readonly firstSequence: number;
-  /** Last index of the log when the segment began. */
+  /** The log's last index when the segment was created. */
   readonly lastIndex: LogIndex;
   readonly hardState: HardState;
   readonly snapshot: SnapshotMeta | null;
 }
 
-/** A header that was read, with its length and the seed of the segment's checksums. */
+/** A decoded segment header, with its encoded size and the seed of the segment's checksums. */
 export interface ReadHeader extends SegmentHeader {
   readonly headerBytes: number;
   readonly seed: number;
@@ -62,12 +71,12 @@ function stateOf(header: Pick<SegmentHeader, "hardState" | "snapshot">): Buffer 
   );
 }
 
-/** Bytes that a header with this state takes. */
+/** Returns the encoded size, including padding, of a segment header that holds `state`. */
 export function headerBytesFor(state: Pick<SegmentHeader, "hardState" | "snapshot">): number {
   return roundUp(FIXED_BYTES + stateOf(state).byteLength, HEADER_STEP);
 }
 
-/** The header as bytes, padded to whole sectors. */
+/** Encodes a segment header, padded to whole disk sectors. */
 export function encodeHeader(header: SegmentHeader): Buffer {
   const state = stateOf(header);
   const bytes = Buffer.alloc(headerBytesFor(header));
@@ -92,7 +101,7 @@ function checksum(bytes: Buffer): number {
   return crc32(bytes.subarray(PREFIX_BYTES), crc32(bytes.subarray(0, 16)));
 }
 
-/** Seed of the checksums of the frames in a segment that opens with these bytes. */
+/** Returns the seed of a segment's frame checksums, given the segment's encoded header. */
 export function seedOf(bytes: Buffer): number {
   return crc32(bytes.subarray(SEED_FROM, SEED_TO));
 }
@@ -102,8 +111,8 @@ function corrupt(path: string, why: string): ClusterError {
 }
 
 /**
- * Reads the header out of the first bytes of a file. `read` gives that many bytes from the file's start (fewer when the file
- * ends). Throws `log_corrupt`, or `log_version` for a whole header of a newer format.
+ * Decodes a segment header. `read(n)` must return the first `n` bytes of the file, or fewer if the file is
+ * shorter. Throws `log_corrupt`, or `log_version` if the header is intact but its format is too new.
  */
 export function decodeHeader(path: string, read: (bytes: number) => Buffer): ReadHeader {
   const prefix = read(PREFIX_BYTES);
@@ -112,7 +121,7 @@ export function decodeHeader(path: string, read: (bytes: number) => Buffer): Rea
   }
   const version = prefix.readUInt32LE(8);
   const headerBytes = prefix.readUInt32LE(12);
-  // Frames behind it lie at multiples of 8.
+  // The header length must be a multiple of 8, because the frames that follow it are aligned to 8 bytes.
   if (headerBytes < FIXED_BYTES || headerBytes > HEADER_BYTES_MAX || headerBytes % ALIGNMENT !== 0) {
     throw corrupt(path, "the header is damaged");
   }

@@ -1,7 +1,8 @@
 /**
- * The Raft log on disk. One append is one checksummed frame, written by one asynchronous write on an O_DSYNC descriptor over space
- * that is already allocated; nothing else is synced on the way. Appends and markers take turns, so that only the last frame can
- * ever be unfinished. The newest entries stay in memory; of all others only term and place.
+ * The on-disk Raft log. Each append is one checksummed frame, written to preallocated space with a single
+ * asynchronous write on an O_DSYNC descriptor, so it needs no other sync. Appends and compactions run one at
+ * a time, so only the last frame can be incomplete. The newest entries are cached in memory; for older
+ * entries, only the term and file location are.
  */
 
 import { join } from "node:path";
@@ -30,17 +31,20 @@ import {
 import { SegmentPool } from "./segment-pool.js";
 
 export interface SegmentLogOptions {
-  /** The log's own directory; created when it is not there. */
+  /** The directory reserved for the log. It is created if it does not exist. */
   readonly dir: string;
   readonly group: GroupId;
-  /** Size of a segment, the step of compaction: 4 KiB to 1 GiB. */
+  /** The size of a segment file, from 4 KiB to 1 GiB. Compaction frees disk space in whole segments. */
   readonly segmentBytes: number;
-  /** "os": writes are left to the operating system and are lost when the power fails. */
+  /**
+   * Whether writes are synced. With "os", flushing is left to the operating system, so a power failure can
+   * lose writes.
+   */
   readonly durability: Durability;
   readonly disk?: Disk;
-  /** Whether the disk is short of room. */
+  /** Returns whether the disk is low on free space. */
   readonly isTight?: () => boolean;
-  /** Newest entries kept in memory. */
+  /** The maximum size of the in-memory cache of the newest entries. */
   readonly cacheBytesMax?: number;
 }
 
@@ -48,37 +52,53 @@ const MIB = 1024 * 1024;
 const SEGMENT_BYTES_MIN = 4096;
 const SEGMENT_BYTES_MAX = 1024 * MIB;
 const CACHE_BYTES_MAX = 32 * MIB;
-/** The end mark is written after this long without an append, or after `END_RESTS_MAX` such periods. */
+/**
+ * The idle time after which the log records its last complete frame in the end mark file. Under continuous
+ * appends, it does so after `END_RESTS_MAX` such periods.
+ */
 const END_REST_MS = 100;
 const END_RESTS_MAX = 10;
-/** The body's length is 32 bits wide; nothing near it makes sense. */
+/**
+ * The maximum size of a log frame. This is a sanity limit, well below what the 32-bit length field can hold.
+ */
 const FRAME_BYTES_MAX = 1024 * MIB;
 
 export class SegmentLog implements LogStore {
-  /** Of the unfinished write that `open` has cut off. */
+  /** The size of the incomplete last write that `open` discarded, or 0. */
   tornBytes = 0;
   readonly #options: SegmentLogOptions;
   readonly #disk: Disk;
   readonly #pool: SegmentPool;
   readonly #recent: RecentEntries;
   readonly #encoder = new FrameEncoder();
-  /** Oldest first, numbers without holes; the last is appended to. */
+  /** The log's segments, oldest first and consecutively numbered. Appends go to the last one. */
   #segments: SegmentFile[] = [];
   #state = new LogState();
   #nextSequence = 1;
-  /** Serialises appends and compactions. */
+  /**
+   * The last queued append or compaction. Each new operation waits for it, so that they run one at a time.
+   */
   #turn: Promise<void> = Promise.resolve();
-  /** Dropping of old segments: one after the other, oldest first, beside the appends. */
+  /**
+   * The last queued removal of old segments. Removals run one at a time, oldest first, concurrently with
+   * appends.
+   */
   #dropping: Promise<void> = Promise.resolve();
-  /** The running calls of `load`; their segments must stay open. */
+  /** The asynchronous reads in progress, each with the segment that must stay open until it finishes. */
   readonly #loads = new Map<Promise<unknown>, SegmentFile>();
   #failure: Error | null = null;
-  /** `null` where writes are left to the operating system: nothing is known to be on the disk then. */
+  /**
+   * The file that records the last frame known to be on disk. It is `null` with "os" durability, where no
+   * frame is known to be on disk.
+   */
   #endMark: EndMark | null = null;
   #isMarkingEnd = false;
   #isClosed = false;
   readonly #damaged = new WeakSet<SegmentFile>();
-  /** These are not recycled, and neither are the damaged ones. */
+  /**
+   * The segments marked for erasure by `retireFiles`. Like corrupt segments, they are deleted instead of
+   * being recycled.
+   */
   readonly #retired = new WeakSet<SegmentFile>();
   #onDamage: (() => void) | null = null;
 
@@ -117,7 +137,8 @@ export class SegmentLog implements LogStore {
       this.#markEndSoon();
     } catch (error) {
       const opened = this.#segments;
-      // A later `close` must not close these again: their descriptors may belong to other files by then.
+      // Clear the list so that `close` does not close the segments again. By then, their descriptors may
+      // belong to other files.
       this.#segments = [];
       for (const segment of opened) await segment.file.close().catch(() => undefined);
       throw toDiskError(error, `opening the log in ${dir}`);
@@ -160,7 +181,10 @@ export class SegmentLog implements LogStore {
     return entries;
   }
 
-  /** Reads uncached entries from disk; false when the budget did not allow all. Throws `log_corrupt`, `disk_failed`. */
+  /**
+   * Reads uncached entries from disk into `entries`. Returns false if they did not all fit in `budget`.
+   * Throws `log_corrupt` or `disk_failed`.
+   */
   #readOld(
     range: { readonly lo: LogIndex; readonly hi: LogIndex },
     bytesMax: number,
@@ -195,7 +219,8 @@ export class SegmentLog implements LogStore {
   }
 
   #noteDamage(segment: SegmentFile): void {
-    // A segment that was dropped during the read may have been recycled.
+    // Ignore a segment that was removed during the read. Its file may have been recycled, which looks like
+    // corruption.
     if (this.#onDamage === null || this.#damaged.has(segment) || !this.#segments.includes(segment)) return;
     this.#damaged.add(segment);
     this.#onDamage();
@@ -226,7 +251,10 @@ export class SegmentLog implements LogStore {
     };
   }
 
-  /** Stops appending to these segments, and drops them once all are compacted. False while one is left. */
+  /**
+   * Stops appending to the `unwanted` segments, and removes them once all their entries are compacted.
+   * Returns false while any of them remains.
+   */
   async #dropAll(unwanted: WeakSet<SegmentFile>): Promise<boolean> {
     const isLeft = (): boolean => this.#segments.some((segment) => unwanted.has(segment));
     if (!isLeft()) return true;
@@ -247,7 +275,8 @@ export class SegmentLog implements LogStore {
       checkAppend(this.#state, batch);
       const { snapshot } = batch;
       await this.#write(snapshot === undefined ? batch : { ...batch, marker: snapshot, installs: true });
-      // Entries of an abandoned history may have indexes above the snapshot's: all older segments go.
+      // After a snapshot is installed, remove all older segments regardless of their indexes. They may hold
+      // superseded entries with indexes above the snapshot's.
       if (snapshot !== undefined) void this.#drop(this.#segments.length - 1).catch(() => undefined);
       this.#prepareAhead();
       this.#markEndSoon();
@@ -268,7 +297,10 @@ export class SegmentLog implements LogStore {
     if (this.#pool.isWasteful(this.#segments.at(-1)?.capacity ?? 0)) await this.#leaveSegment(marker.index);
   }
 
-  /** Goes on in a small segment, so that a large one can be dropped. Follows the other drops, which make room for it. */
+  /**
+   * Switches to a new, small segment so that the current large one can be deleted. Call it after older
+   * segments have been removed, which frees the disk space for the new one.
+   */
   #leaveSegment(base: LogIndex): Promise<void> {
     return this.#exclusive(async () => {
       await this.#roll(0).catch((error: unknown) => {
@@ -306,7 +338,7 @@ export class SegmentLog implements LogStore {
     await segment.file.close();
   }
 
-  /** Runs `task` after all earlier tasks. */
+  /** Runs `task` after all previously queued tasks. Rejects without running it if the log has failed. */
   #exclusive(task: () => Promise<void>): Promise<void> {
     const done = this.#turn.then(() => {
       if (this.#failure !== null) throw this.#failure;
@@ -316,7 +348,10 @@ export class SegmentLog implements LogStore {
     return done;
   }
 
-  /** Makes one frame durable, then takes it into the state. After a failure nothing is written any more. */
+  /**
+   * Writes a record as one durable frame, then updates the in-memory state. After a write error, the log
+   * accepts no more writes.
+   */
   async #write(record: LogRecord): Promise<void> {
     const measured = measureRecord(record);
     const bytes = FRAME_HEADER_BYTES + measured.bodyBytes;
@@ -358,7 +393,7 @@ export class SegmentLog implements LogStore {
     segment.indexMax = Math.max(segment.indexMax, this.#state.lastIndex);
   }
 
-  /** Begins a new segment with room for a frame of `frameBytes`. */
+  /** Starts a new segment that is large enough for a frame of `frameBytes`. */
   async #roll(frameBytes: number): Promise<SegmentFile> {
     const { dir, group, durability } = this.#options;
     const { hardState, snapshot, lastIndex } = this.#state;
@@ -385,13 +420,16 @@ export class SegmentLog implements LogStore {
     return segment;
   }
 
-  /** Prepares a spare once a quarter of the newest segment is used. */
+  /** Starts preallocating the next segment file once a quarter of the current segment is used. */
   #prepareAhead(): void {
     const newest = this.#segments.at(-1);
     if (newest !== undefined && newest.end > newest.capacity / 4) this.#pool.prepareSoon();
   }
 
-  /** Schedules a write of the end mark, for which no append waits. */
+  /**
+   * Schedules a background write of the end mark, the file that records the last complete frame. Appends do
+   * not wait for it.
+   */
   #markEndSoon(): void {
     if (this.#isMarkingEnd || this.#endMark === null) return;
     this.#isMarkingEnd = true;
@@ -413,7 +451,10 @@ export class SegmentLog implements LogStore {
     }
   }
 
-  /** Writes the end mark. A failure returns false and is harmless: the previous mark still holds. */
+  /**
+   * Records the last complete frame in the end mark file. Returns false on failure, which is harmless because
+   * the previous mark remains valid.
+   */
   async #markEnd(): Promise<boolean> {
     if (this.#failure !== null || this.#endMark === null) return false;
     return this.#endMark.write(this.#nextSequence - 1).then(
@@ -422,7 +463,10 @@ export class SegmentLog implements LogStore {
     );
   }
 
-  /** Lets go of the `count` oldest segments, oldest first, each durably gone before the next: a crash leaves no hole. */
+  /**
+   * Removes the `count` oldest segments, oldest first. Each removal is durable before the next starts, so a
+   * crash cannot leave a gap.
+   */
   #drop(count: number): Promise<void> {
     const dropped = this.#segments.splice(0, count);
     this.#dropping = this.#dropping.then(async () => {

@@ -1,10 +1,14 @@
 /**
- * Files for the segments to come, allocated ahead of need: writing over space that the file has is what makes an append cheap.
- * A segment that compaction lets go of is kept as a spare (at most three); without one, a file is filled with zeros in the background;
- * when even that is not ready, a small file is made on the spot rather than let an append wait for a large one.
- * A tight disk keeps no spares, and gets the smallest files.
+ * A pool of preallocated files for future log segments. Appends are cheap because they overwrite space that
+ * is already allocated.
  *
- * Spares have names of their own and mean nothing to recovery: a crash at any point costs at most the work.
+ * Up to three segments freed by compaction are kept as spare files. If there is no spare, a file is filled
+ * with zeros in the background. If that file is not ready either, a small file is created on demand, so that
+ * an append never waits for a large one. When disk space is low, the pool keeps no spares and creates the
+ * smallest files.
+ *
+ * Spare files have their own naming scheme and recovery does not read them, so a crash loses at most the work
+ * of preparing one.
  */
 
 import { join } from "node:path";
@@ -13,21 +17,37 @@ import { asJob } from "../../common/job-notes.js";
 import { roundUp } from "./record.js";
 import type { SpareFile } from "./segment-file.js";
 
-/** A snapshot frees two segments while one is ready. With less room, each would remove a file and fill another, and both slow the appends. */
+/**
+ * The maximum number of spare segment files. A snapshot frees two segments while one spare is already
+ * waiting. With a lower limit, every snapshot would cause one file to be deleted and another zero-filled, and
+ * both slow down appends.
+ */
 const SPARES_MAX = 3;
-/** Size of a segment that is made on the spot: 4 MiB take a few milliseconds. */
+/**
+ * The size of a segment that is created on demand because no spare file is ready. Allocating 4 MiB takes a
+ * few milliseconds.
+ */
 const EXTENT_BYTES = 4 * 1024 * 1024;
-/** The first segment of a new log: a start should not wait, and most logs of a test stay smaller. */
+/**
+ * The size of a new log's first segment. It is small so that startup is fast, and most logs in tests never
+ * outgrow it.
+ */
 const FIRST_EXTENT_BYTES = 1024 * 1024;
 const PAGE_BYTES = 4096;
-/** Between two MiB of a spare that is filled in the background: appends have the disk for most of the time. */
+/**
+ * The pause after each MiB while a spare file is zero-filled in the background. It leaves most of the disk's
+ * time to appends.
+ */
 const REST_MS = 10;
 
-/** Backoff after a failed spare, in segments: each attempt fills a nearly full disk and makes other writes fail. */
+/**
+ * The initial backoff after preallocating a spare file fails, counted in segments created on demand. Each
+ * attempt fills up a nearly full disk, which makes other writes fail.
+ */
 const RESTS_MIN = 16;
 const RESTS_MAX = 1_024;
 
-/** True for a name of this pool, finished or not. */
+/** Returns whether `name` is the name of a spare segment file, complete or still being filled. */
 export function isSpareName(name: string): boolean {
   return /^spare-\d+\.(?:free|tmp)$/.test(name);
 }
@@ -40,12 +60,17 @@ export class SegmentPool {
   #spares: SpareFile[] = [];
   #serial = 0;
   #filling: Promise<void> | null = null;
-  /** A segment had to be made on the spot: the spare is filled without rests. */
+  /**
+   * Whether a segment had to be created on demand because no spare file was ready. If so, the next spare is
+   * filled without pauses.
+   */
   #isLate = false;
   #stopped = false;
-  /** Spares in a row that could not be filled. */
+  /** The number of consecutive failures to preallocate a spare file. */
   #failures = 0;
-  /** Segments that are made on the spot before another spare is tried. */
+  /**
+   * The remaining backoff: the number of segments to create on demand before preallocation is tried again.
+   */
   #rests = 0;
 
   constructor(disk: Disk, directory: string, segmentBytes: number, isTight = (): boolean => false) {
@@ -55,7 +80,10 @@ export class SegmentPool {
     this.#segmentBytes = segmentBytes;
   }
 
-  /** Takes over the spares that an earlier run left; removes the unfinished, the wrong-sized and the surplus. */
+  /**
+   * Adds the spare files left by a previous process to the pool. Deletes those that are incomplete, have the
+   * wrong size, or are not needed.
+   */
   async adopt(names: readonly string[]): Promise<void> {
     for (const name of names) {
       const path = join(this.#directory, name);
@@ -69,7 +97,10 @@ export class SegmentPool {
     }
   }
 
-  /** A file for a segment of at least `bytes` bytes. `first`: for a log that has no segment yet. */
+  /**
+   * Returns a file of at least `bytes` bytes for a new segment, creating one if no spare fits. `first` is
+   * true for a log's first segment.
+   */
   async take(bytes: number, first: boolean): Promise<SpareFile> {
     const spare = this.#spares[0];
     if (spare !== undefined && spare.capacity >= bytes) {
@@ -83,7 +114,10 @@ export class SegmentPool {
     return { path: await asJob("new log file", this.#fill(capacity, false)), capacity, recycled: false };
   }
 
-  /** Begins to prepare a spare when there is none. A failure is no harm: the next segment is then made on the spot. */
+  /**
+   * Starts preallocating a spare file in the background if there is none. A failure is harmless, because the
+   * next segment is then created on demand.
+   */
   prepareSoon(): void {
     if (this.#isTight()) void this.shrink();
     if (this.#spares.length > 0 || this.#filling !== null || this.#stopped || this.#rests > 0) return;
@@ -93,7 +127,10 @@ export class SegmentPool {
     });
   }
 
-  /** Keeps the file of a segment that is not needed any more, or removes it. Durable when it resolves. */
+  /**
+   * Keeps an obsolete segment's file as a spare, or deletes it if the pool cannot use it. Resolves once the
+   * change is durable.
+   */
   async recycle(path: string, capacity: number): Promise<void> {
     if (capacity === this.#segmentBytes && this.#wantsSpare()) {
       const spare = this.#nextPath("free");
@@ -105,31 +142,39 @@ export class SegmentPool {
     await this.#disk.syncDirectory(this.#directory);
   }
 
-  /** The paths of the spares that still have old entries. They are the caller's to discard. */
+  /**
+   * Removes the spare files that still contain old log entries from the pool, and returns their paths. The
+   * caller must delete them.
+   */
   takeUsed(): string[] {
     const used = this.#spares.filter(({ recycled }) => recycled);
     this.#spares = this.#spares.filter(({ recycled }) => !recycled);
     return used.map(({ path }) => path);
   }
 
-  /** Removes a file that may be missing already, and must not get new entries. Durable when it resolves. */
+  /** Deletes a file that must not be recycled, if it still exists. Resolves once the deletion is durable. */
   async discard(path: string): Promise<void> {
     await unlessMissing(this.#disk.unlink(path));
     await this.#disk.syncDirectory(this.#directory);
   }
 
-  /** On a tight disk, removes the spares. A file that stays is removed at the next start. */
+  /**
+   * Deletes all spare files if disk space is low. A file that cannot be deleted is left for the next startup
+   * to clean up.
+   */
   async shrink(): Promise<void> {
     if (!this.#isTight()) return;
     for (const { path } of this.#spares.splice(0)) await this.#disk.unlink(path).catch(() => undefined);
   }
 
-  /** Whether a segment of this size should be given up before it is full. */
+  /**
+   * Returns whether a segment of this size should be abandoned before it is full, because disk space is low.
+   */
   isWasteful(capacity: number): boolean {
     return capacity > EXTENT_BYTES && this.#isTight();
   }
 
-  /** Resolves when nothing is being prepared any more. */
+  /** Stops background preallocation, and resolves once it has ended. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#filling;
@@ -149,13 +194,16 @@ export class SegmentPool {
       this.#isLate = false;
       this.#failures = 0;
     } catch {
-      // The error surfaces if the next segment cannot be made either.
+      // Back off without reporting the error. It surfaces later if the next segment cannot be created either.
       this.#failures += 1;
       this.#rests = Math.min(RESTS_MAX, RESTS_MIN * 2 ** (this.#failures - 1));
     }
   }
 
-  /** A new file of zeros, synced. `gently`: MiB by MiB, and not to the end when the pool is stopped. */
+  /**
+   * Creates and syncs a zero-filled file, and returns its path. If `gently` is true, syncs and may pause
+   * after each MiB, and ends early when the pool is stopped.
+   */
   async #fill(capacity: number, gently: boolean): Promise<string> {
     const path = this.#nextPath("tmp");
     const file = await this.#disk.open(path, "create");

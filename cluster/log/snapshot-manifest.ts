@@ -1,4 +1,4 @@
-/** A snapshot's list of files (pure): JSON with its own checksum. */
+/** Encodes and decodes a snapshot's manifest: a checksummed JSON document that lists the snapshot's files. */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../base/errors.js";
 import type { GroupId, SnapshotMeta } from "../base/types.js";
@@ -7,7 +7,7 @@ import type { SnapshotFile } from "./snapshot-store.js";
 
 export const MANIFEST_NAME = "manifest.json";
 
-/** The version that is written, and the newest that is read. */
+/** The manifest format version that this release writes, and the newest that it can read. */
 const MANIFEST_VERSION = 1;
 
 export interface SnapshotManifest {
@@ -16,7 +16,7 @@ export interface SnapshotManifest {
   readonly files: readonly SnapshotFile[];
 }
 
-/** True for a name that a file of a snapshot may have. */
+/** Returns whether `name` is a valid name for a file in a snapshot. */
 export function isFileName(name: string): boolean {
   return /^[a-z0-9][a-z0-9.-]*$/.test(name) && name !== MANIFEST_NAME;
 }
@@ -37,7 +37,7 @@ function parseFile(value: unknown): SnapshotFile | null {
   return { name, bytes, crc };
 }
 
-/** Reads a manifest. Throws `snapshot_corrupt`, or `log_version` for one of a newer format. */
+/** Decodes a snapshot manifest. Throws `snapshot_corrupt`, or `log_version` if its format is too new. */
 export function decodeManifest(path: string, bytes: Buffer, group: GroupId): SnapshotManifest {
   const corrupt = (why: string): ClusterError =>
     new ClusterError("snapshot_corrupt", `${path}: ${why}. Nothing was changed; replace this node`);

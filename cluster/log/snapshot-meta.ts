@@ -1,10 +1,14 @@
 /**
- * Text form of hard state and snapshot markers where they are written rarely (segment headers, markers, manifests): JSON
- * under the enclosing format's checksum. Reading gives `null` for anything that is not exactly the shape.
+ * The JSON form of the Raft hard state and of snapshot metadata. It is used in rarely written structures
+ * (segment headers, snapshot markers and manifests), whose checksums cover it. The parsers return `null` for
+ * a value of the wrong shape.
  */
 import type { ConfState, HardState, Member, NodeId, Roster, SnapshotMeta } from "../base/types.js";
 
-/** Exactly the fields of a marker, whatever else the caller's object carries. */
+/**
+ * Returns a deep copy of snapshot metadata for serialization, without any extra properties of the caller's
+ * object.
+ */
 export function plainMeta(meta: SnapshotMeta): SnapshotMeta {
   const { voters, learners, votersOutgoing, learnersNext, autoLeave, roster } = meta.confState;
   return {
@@ -30,12 +34,15 @@ function plainRoster({ clusterId, members, removed }: Roster): Roster {
   return { clusterId, members: Object.fromEntries(entries), removed: [...removed] };
 }
 
-/** An object's fields, or none: lets a reader ask for a field of anything. */
+/**
+ * Returns the properties of `value`, or an empty object if it is not an object. This lets a parser
+ * destructure any input.
+ */
 export function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null ? { ...value } : {};
 }
 
-/** True for the integers that terms, indexes and lengths are made of. */
+/** Returns whether `value` is a non-negative safe integer, as terms, indexes and lengths must be. */
 export function isCount(value: unknown): value is number {
   return typeof value === "number" && Number.isSafeInteger(value) && value >= 0;
 }
@@ -61,7 +68,7 @@ function parseRoster(value: unknown): Roster | null {
   return { clusterId, members: known, removed };
 }
 
-/** A membership out of parsed JSON. */
+/** Converts parsed JSON to a Raft membership. Returns `null` if it is malformed. */
 function parseConfState(value: unknown): ConfState | null {
   const { voters, learners, votersOutgoing, learnersNext, autoLeave, roster } = fieldsOf(value);
   if (!isNodeIds(voters) || !isNodeIds(learners) || !isNodeIds(votersOutgoing)) return null;
@@ -72,7 +79,7 @@ function parseConfState(value: unknown): ConfState | null {
   return parsed === null ? null : { ...votes, roster: parsed };
 }
 
-/** A marker out of parsed JSON. */
+/** Converts parsed JSON to snapshot metadata. Returns `null` if it is malformed. */
 export function parseMeta(value: unknown): SnapshotMeta | null {
   const { index, term, confState } = fieldsOf(value);
   const conf = parseConfState(confState);
@@ -80,14 +87,14 @@ export function parseMeta(value: unknown): SnapshotMeta | null {
   return { index, term, confState: conf };
 }
 
-/** A hard state out of parsed JSON. */
+/** Converts parsed JSON to a Raft hard state. Returns `null` if it is malformed. */
 export function parseHardState(value: unknown): HardState | null {
   const { term, vote, commit } = fieldsOf(value);
   if (!isCount(term) || typeof vote !== "string" || !isCount(commit)) return null;
   return { term, vote, commit };
 }
 
-/** JSON that may be damaged: `undefined` when it does not parse. */
+/** Parses JSON. Returns `undefined` instead of throwing if the text is invalid. */
 export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);

@@ -1,75 +1,98 @@
 /**
- * Port: whole-state snapshots on this node. A snapshot is a small set of named files, written aside, synced, checksummed in
- * a manifest and renamed into place, so that it is there complete or not at all. Implementations: file-snapshot-store.ts
- * (disk), and a memory twin in test/support.
+ * The interface for storing snapshots of the whole state on this node. A snapshot is a small set of named
+ * files. They are written to a temporary location, synced, listed with checksums in a manifest and renamed
+ * into place, so a snapshot appears atomically. file-snapshot-store.ts implements the interface on disk, and
+ * test/support in memory.
  */
 import type { Pace } from "../../common/disk.js";
 import type { SnapshotMeta } from "../base/types.js";
 
-/** Receives the files of one snapshot while it is taken. Names are plain (`[a-z0-9.-]+`), one level. */
+/**
+ * Receives the files of a snapshot that is being written. File names match `[a-z0-9.-]+`, and there are no
+ * subdirectories.
+ */
 export interface SnapshotSink {
-  /** Appends to file `name` (created at the first call). Resolves when the bytes may be reused. */
+  /**
+   * Appends `bytes` to the snapshot file `name`, creating it on the first call. Resolves when the caller may
+   * reuse the buffer.
+   */
   write(name: string, bytes: Uint8Array): Promise<void>;
   /**
-   * Takes the first `bytes` bytes of an existing append-only file as file `name`, sharing its blocks where the disk can (a
-   * hard link). The caller promises that those bytes never change. Returns how many of them the previous snapshot already
-   * had.
+   * Adds the first `bytes` bytes of an existing append-only file to the snapshot as `name`, using a hard link
+   * where possible. Those bytes must never change. Returns how many of them the previous snapshot already
+   * contained.
    */
   link(name: string, sourcePath: string, bytes: number): Promise<number>;
 }
 
-/** One file of a finished snapshot. `crc` is the CRC-32 of its `bytes` bytes. */
+/** One file of a completed snapshot, with its size and the CRC-32 of its contents. */
 export interface SnapshotFile {
   readonly name: string;
   readonly bytes: number;
   readonly crc: number;
 }
 
-/** A finished snapshot, for reading. */
+/** Read access to a completed snapshot. */
 export interface SnapshotSource {
   readonly meta: SnapshotMeta;
   readonly files: readonly SnapshotFile[];
-  /** Up to `length` bytes of file `name` from `offset`; shorter only at the file's end. Throws `snapshot_corrupt` when the file is short. */
+  /**
+   * Reads `length` bytes of the file `name` at `offset`, or fewer at the end of the file. Throws
+   * `snapshot_corrupt` if the file has been truncated.
+   */
   read(name: string, offset: number, length: number): Promise<Uint8Array>;
-  /** Reads every file and compares checksums. Throws `snapshot_corrupt`. */
+  /** Reads every file of the snapshot, and throws `snapshot_corrupt` if a checksum does not match. */
   verify(pace?: Pace): Promise<void>;
-  /** Gives file `name` a second name, sharing its blocks; false where the disk cannot. The caller must not change the bytes. */
+  /**
+   * Creates a hard link to the snapshot file `name` at `path`. Returns false if the file cannot be linked.
+   * The caller must not modify the linked data.
+   */
   linkTo(name: string, path: string): Promise<boolean>;
 }
 
 /** A snapshot that stays readable until `release`, even if a newer one replaces it. */
 export interface HeldSnapshot {
   readonly source: SnapshotSource;
-  /** Call once. */
+  /** Releases the snapshot, so that it can be deleted once it is superseded. Call this exactly once. */
   release(): void;
 }
 
 export interface SnapshotStore {
   /**
-   * Reads the newest manifest, then removes the leftovers of an interrupted `create`. Called once, before anything else.
-   * Throws `snapshot_corrupt` when the manifest is damaged, `log_version` when it is of a newer format; nothing is removed
-   * then.
+   * Loads the newest snapshot's manifest, then removes the leftovers of an interrupted `create`. Must be
+   * called once, before the store is used. Throws `snapshot_corrupt` if the manifest is corrupt and
+   * `log_version` if its format is too new; nothing is removed in either case.
    */
   open(): Promise<void>;
 
-  /** Called before `open`, which then passes over a snapshot with a damaged manifest, and calls `onDamaged`. It stays until the next one. */
+  /**
+   * Makes a later `open` skip a snapshot with a corrupt manifest, and call `onDamaged` instead of throwing.
+   * The corrupt snapshot stays on disk until a new one replaces it.
+   */
   tolerateDamage?(onDamaged: () => void): void;
 
-  /** The newest snapshot, or `null`. */
+  /** Returns the newest snapshot, or `null` if there is none. */
   latest(): SnapshotSource | null;
 
-  /** The newest snapshot, kept while it is read by others; `null` when there is none. */
+  /**
+   * Returns the newest snapshot and protects it from deletion until it is released. Returns `null` if there
+   * is no snapshot.
+   */
   hold(): HeldSnapshot | null;
 
-  /** Whether the disk also has an older snapshot that is still being read, or an unfinished one. */
+  /**
+   * Returns whether the disk holds any snapshot besides the newest: an older one that is still being read, or
+   * an unfinished one.
+   */
   hasOthers?(): Promise<boolean>;
 
-  /** The newest snapshot was found damaged: the next one takes no checksum over from it. */
+  /** Marks the newest snapshot as corrupt, so that the next snapshot reuses none of its checksums. */
   distrust(): void;
 
   /**
-   * Writes a snapshot: `fill` hands over its files; when it resolves they are synced, listed with checksums in a manifest and
-   * renamed into place; older snapshots are then removed. When `fill` rejects nothing changes.
+   * Creates a snapshot from the files that `fill` writes. When `fill` resolves, the files are synced, listed
+   * with checksums in a manifest and renamed into place, and older snapshots are removed. If `fill` rejects,
+   * nothing changes.
    */
   create(meta: SnapshotMeta, fill: (sink: SnapshotSink) => Promise<unknown>): Promise<SnapshotSource>;
 }
