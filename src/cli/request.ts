@@ -97,7 +97,7 @@ async function replyTo(
   return new Reply(new Uint8Array(await buffer(body)), (name) => head.headers[name]?.toString());
 }
 
-/** With the fields of a record. */
+/** Formats a reply as a line of JSON, with the same field names as a message record. */
 function jsonLine(reply: Reply): string {
   const { topic, contentType, userProperties } = reply;
   const bytes = Buffer.from(reply.bytes());

@@ -1,4 +1,4 @@
-/** `jangada retention`: the rules that say how long the topics of a filter keep their messages. */
+/** `jangada retention`: manages the rules for how long the topics that match a filter keep their messages. */
 
 import { createInterface } from "node:readline/promises";
 import * as z from "zod";
@@ -21,7 +21,10 @@ import { verbCommand } from "./base/verbs.js";
 import { call, clientOf } from "./remote/api.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
 
-/** A budget of fewer bytes holds next to nothing, and these digits are the usual ones for MiB and GiB. */
+/**
+ * Matches a size of up to four digits without a unit. So few bytes would hold almost nothing, so the user
+ * probably meant MiB or GiB.
+ */
 export const FEW_BYTES = /^\s*\d{1,4}(\.\d+)?\s*$/;
 
 const budget: Kind<number> = {
@@ -91,7 +94,7 @@ ask before they remove most of them; in a script, try --dry-run first.
   target: logIn,
 });
 
-/** As the arguments of `retention set`, so that a replaced rule can be put back. */
+/** Formats a rule as arguments for `jangada retention set`, so that the user can restore a replaced rule. */
 function ruleWords({ filter, age, bytes, last, whenFull }: RetentionRule): string {
   const flags = [
     age && `--age ${age}`,
@@ -120,12 +123,15 @@ function lostWords({ messages, bytes, topics }: RuleChange["removes"]): string {
   return `${counted(messages, "message")} (${approximateBytes(bytes)}) of ${counted(topics, "topic")}`;
 }
 
-/** A script may have a terminal for its errors alone, or for its input alone. */
+/**
+ * Returns whether to ask for confirmation. Both standard input and standard error must be terminals, because
+ * a script may redirect only one of them.
+ */
 function mayAsk(given: RetentionOptions): boolean {
   return given.yes !== true && given["dry-run"] !== true && process.stdin.isTTY && process.stderr.isTTY;
 }
 
-/** Throws unless the answer is yes. */
+/** Asks a yes/no question on the terminal, and throws `ClientFailure` unless the user confirms. */
 async function confirm(question: string): Promise<void> {
   const terminal = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
   const ended = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
@@ -139,7 +145,8 @@ async function carryOut(
   change: (options: { readonly dryRun: boolean | undefined }) => Promise<RuleChange & { messages?: number }>,
 ): Promise<void> {
   if (mayAsk(given)) {
-    // An older node does not say how many there are.
+    // An older node does not report the total number of messages. The default of 0 then makes any removal
+    // need confirmation.
     const { removes, messages = 0 } = await change({ dryRun: true });
     if (2 * removes.messages > messages)
       await confirm(`This removes ${lostWords(removes)} for good. Go ahead?`);
@@ -201,7 +208,7 @@ async function list(base: URL, _args: readonly string[], given: RetentionOptions
   await print(`${table(Object.keys(COLUMNS), rows)}topics without a rule keep messages for ${limits}\n`);
 }
 
-/** Each limit of a topic with its source. */
+/** Formats each retention limit that applies to a topic, together with where it is configured. */
 export function inForceLines(inForce: RetentionInForce): readonly string[] {
   const { age, ageFrom, bytes, last, rule, nodeBytes, refusing } = inForce;
   const from = { topic: "the topic's own retention", rule: "the rule", node: "the node's --retention-age" };

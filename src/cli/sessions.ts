@@ -1,4 +1,6 @@
-/** `jangada sessions`: the MQTT sessions of the whole group, over HTTP from any node. */
+/**
+ * `jangada sessions`: lists, shows and deletes the cluster's MQTT sessions, through the HTTP API of any node.
+ */
 
 import { hasCode } from "../../clients/js/src/errors.js";
 import type * as Wire from "../../clients/js/src/wire.js";
@@ -44,10 +46,13 @@ export const sessions: CliCommand = verbCommand({
   target: logIn,
 });
 
-/** URLs drop the segments `.` and `..`, and proxies change slashes, so these ids stand in the query. */
+/**
+ * Matches client ids that must be sent in the query instead of the path. URL normalization removes `.` and
+ * `..` segments, and proxies rewrite slashes.
+ */
 const UNFIT_FOR_PATHS = /^\.\.?$|[/\\]/;
 
-/** Sends a request about one session and returns the answer. */
+/** Sends a GET or DELETE request for one session, and returns the response. */
 async function askAbout(
   base: URL,
   id: string,
@@ -64,7 +69,7 @@ async function askAbout(
     call(base, `${method} sessions/${encodeURIComponent(id)}`, {}, { query });
   if (!UNFIT_FOR_PATHS.test(id)) return byPath();
   return call(base, `${method} session`, {}, { query: { id, ...query } }).catch((error: unknown) => {
-    // An older node has only the path.
+    // Fall back to the id in the path, because an older node lacks the route that takes it in the query.
     if (hasCode(error, "not_found") && !/^\.+$/.test(id)) return byPath();
     throw error;
   });
@@ -80,7 +85,8 @@ function cellsOf(session: Wire.Session): readonly string[] {
   const { clientId, connected, node, endsAt, kept, subscriptions, user } = session;
   const end = typeof endsAt === "number" ? `offline, ends ${timeText(endsAt)}` : "offline";
   const place = connected ? `connected to node ${node}` : end;
-  // Only its own node knows the subscriptions of a session that is not kept; see `GET /clients` there.
+  // Count subscriptions only for a persistent session. Those of other sessions are known only to the client's
+  // node (see `GET /clients`).
   const follows = kept ? counted(subscriptions, "subscription") : "not kept";
   return [clientId, place, follows, `lag ${lagText(session)}`, ...(user ? [`user ${user}`] : [])];
 }

@@ -1,4 +1,4 @@
-/** `jangada ticket`: makes an address that streams some filters without any other login. */
+/** `jangada ticket`: creates a signed URL that streams the given topic filters without other credentials. */
 
 import { ticketBody } from "../../clients/js/src/tickets.js";
 import type * as Wire from "../../clients/js/src/wire.js";

@@ -1,4 +1,4 @@
-/** `jangada topics`: list, make, show, delete and copy out topics over HTTP. */
+/** `jangada topics`: lists, creates, shows, deletes, erases and exports topics over HTTP. */
 
 import { setTimeout as wait } from "node:timers/promises";
 import type { Topic } from "../../clients/js/src/topics.js";
@@ -108,7 +108,7 @@ async function show(base: URL, [name = ""]: readonly string[], given: TopicOptio
   const topic = await call<Topic>(base, `GET ${topicPath(name)}`, TOPIC, { query: consistencyOf(given) });
   if (given.json === true) return print(`${JSON.stringify(topic)}\n`);
   const { retentionInForce, ...fields } = topic;
-  // An older node leaves it out.
+  // An older node does not report `retentionInForce`.
   const lines = retentionInForce ? inForceLines(retentionInForce) : [];
   await print(described(fields) + lines.map((line) => `retentionInForce.${oneLine(line)}\n`).join(""));
 }
@@ -131,7 +131,10 @@ async function remove(base: URL, [name = ""]: readonly string[], given: TopicOpt
   if (given.erase && (given.prefix === undefined || given.yes)) await erase(base, [], given);
 }
 
-/** A leader may change meanwhile, so only the first request has to succeed. */
+/**
+ * Starts erasing deleted topics' data, and polls until all members have finished. Retryable errors during
+ * polling are ignored, because the leader may change.
+ */
 async function erase(base: URL, _args: readonly string[], { json }: TopicOptions): Promise<void> {
   const ask = (through?: number): Promise<Wire.Erasure> =>
     call(

@@ -1,6 +1,6 @@
 /**
- * `jangada pub` with a message or record on each line, published in order, one request at a time. After an
- * interruption the user is told how many lines are done and how to resume.
+ * Implements `jangada pub --ndjson` and `--records`, which publish each input line in order, one request at a
+ * time. After an interruption, the command reports how many lines are done and how to resume.
  */
 
 import { constants } from "node:os";
@@ -17,36 +17,45 @@ import { RECORDS_MAX, RecordRequests } from "./pub-records.js";
 import { eventIdIn, type Publisher, type Step } from "./publisher.js";
 import { isUtf8Text, plainLines } from "./saved-lines.js";
 
-/** How the input's lines are interpreted. */
+/** A line-based input format of `jangada pub`, and how its lines are published. */
 export interface LineKind {
   readonly flag: string;
-  /** Lines per request. */
+  /** The maximum number of lines per request. */
   readonly linesMax: number;
-  /** `nextKey` gives the key of the first line that no step has covered. */
+  /**
+   * Publishes the batches, and yields the result of each step. `nextKey` returns the idempotency key for the
+   * first line that has not been handled yet.
+   */
   readonly publish: (
     publisher: Publisher,
     batches: AsyncIterable<LineBatch>,
     nextKey: () => string,
   ) => AsyncIterable<Step>;
-  /** The output for one answer. */
+  /** Formats one response from the node as a line of output. */
   readonly output: (answer: object) => string;
 }
 
-/** A fraction of a node's limits, so that memory and answers stay small. */
+/**
+ * The maximum number of lines per request. Batches use a fraction of the node's limits, to keep memory use
+ * and responses small.
+ */
 const BATCH_LINES_MAX = limits.batchMessagesMax / 4;
 const BATCH_BYTES_MAX = limits.batchBytesMax / 8;
-/** A pipe that pauses gets its lines published after so long. */
+/** How long a pipe may be idle before the lines read so far are published. */
 const BATCH_IDLE_MS = 20;
 
-/** Exit codes of shells begin here for processes that a signal has ended. */
+/** By shell convention, a process killed by a signal has this exit code plus the signal number. */
 const SIGNALLED = 128;
-/** A second signal ends the process at once. */
+/**
+ * The signals on which the command prints how to resume and exits. A repeated signal kills the process
+ * immediately.
+ */
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 const NOT_RETAINED =
   'records were published without their retain flag: for the retained message, publish the last one with "retain":true again with --retain';
 
-/** Every line is a payload. */
+/** The input format of `--ndjson`, in which each line is the payload of one message. */
 export const PAYLOADS: LineKind = {
   flag: "ndjson",
   linesMax: BATCH_LINES_MAX,
@@ -71,7 +80,7 @@ export const PAYLOADS: LineKind = {
   },
 };
 
-/** Every line is a record from `jangada topics export`. */
+/** The input format of `--records`, in which each line is a JSON record from `jangada topics export`. */
 export const RECORDS: LineKind = {
   flag: "records",
   linesMax: RECORDS_MAX,
@@ -80,23 +89,29 @@ export const RECORDS: LineKind = {
 };
 
 export interface LinesRequest {
-  /** The lines are in this file, else on standard input. */
+  /** The file to read the lines from. The default is standard input. */
   readonly file?: string;
-  /** So many lines at the beginning are done already. Blank ones do not count. */
+  /** The number of non-blank lines to skip because an earlier run has published them. */
   readonly skip?: number;
-  /** A request's Idempotency-Key is this key plus the number of its first line. */
+  /**
+   * The prefix of each request's Idempotency-Key, which is followed by the number of the request's first
+   * line.
+   */
   readonly key: string;
-  /** The user gave the key, so an earlier run may have used it. */
+  /** Whether the user supplied the idempotency key, so that an earlier run may already have used it. */
   readonly isAgain: boolean;
-  /** Whole answers are printed. */
+  /** Whether to print each complete response as JSON. */
   readonly json?: boolean;
   readonly retain?: boolean;
 }
 
 /**
- * Publishes all lines. Files, and pipes with a key of the user's, are cut by count and bytes alone, so that the same input under the same key
- * makes the same requests; records need no such rule (pub-records.ts).
- * Throws `ClientFailure`, at the end too when records were left out.
+ * Publishes every line of the input. Throws `ClientFailure` on an error, or at the end if any records had to
+ * be skipped.
+ *
+ * Files, and pipes with a user-supplied key, are batched only by line count and size, never by timing. The
+ * same input and key then produce the same requests, which the node deduplicates. Records do not need this
+ * rule (see pub-records.ts).
  */
 export async function publishLines(
   publisher: Publisher,
@@ -119,7 +134,7 @@ export async function publishLines(
     progress.end();
     note(`stopped: ${resumeAdvice(done.lines, key)}`);
     process.kill(process.pid, signal);
-    // The first process of a container is not ended by a signal that it does not handle.
+    // Exit explicitly as well, because process 1 in a container ignores signals that it has no handler for.
     process.exit(SIGNALLED + constants.signals[signal]);
   };
   for (const signal of SIGNALS) process.once(signal, stop);
@@ -127,7 +142,8 @@ export async function publishLines(
   let wasRetained = false;
   async function* counted(): AsyncGenerator<LineBatch> {
     for await (const batch of askedSkip === undefined ? unlessIndentedJson(batches, kind) : batches) {
-      // A refusal of records is narrowed down to one.
+      // Count one line in flight for records, because a rejected batch is split until the offending record is
+      // found.
       underWay = kind === RECORDS ? 1 : batch.lines;
       yield batch;
       underWay = 0;
@@ -163,10 +179,16 @@ export async function publishLines(
   if (leftOut > 0) throw new ClientFailure("input_failed", `${leftOut} of the lines could not be published`);
 }
 
-/** Brackets alone, or the start of a list or an object that the line leaves open. */
+/**
+ * Matches the first line of multi-line JSON: only opening brackets, or an array or object that the line
+ * leaves open.
+ */
 const OPEN_JSON = /^[[{][\s[{]*$|^\[\s*["{[].*[,[{]$|^\{\s*".*([[{]|[^}\s]\s*,)$/s;
 
-/** The lines of one JSON value would each become a message, and a publish cannot be taken back. */
+/**
+ * Passes `batches` through, but throws if the input looks like pretty-printed JSON. Each of its lines would
+ * become a separate message, and a publish cannot be undone.
+ */
 async function* unlessIndentedJson(
   batches: AsyncIterable<LineBatch>,
   kind: LineKind,
@@ -195,7 +217,7 @@ async function* unlessIndentedJson(
 }
 
 interface Done {
-  /** Input lines, including skipped ones. */
+  /** The number of input lines handled so far, including skipped lines. */
   lines: number;
   published: number;
   inputBytes: number;
@@ -208,7 +230,10 @@ function progressOf(done: Readonly<Done>, input: Input): ProgressLine {
   }));
 }
 
-/** Tells the user how to resume: repeating the whole command could publish lines twice. */
+/**
+ * Returns instructions for resuming an interrupted publish. Simply repeating the command could publish lines
+ * twice.
+ */
 export function resumeAdvice(lines: number, key: string): string {
   return lines === 0
     ? `the same command with --key ${key} publishes nothing twice`

@@ -1,7 +1,10 @@
 /**
- * `jangada pub --records`: many records a request. A request holds a power of two of them under the key of its first line, and a
- * refused one is halved. That finds a bad record, and also the size that an earlier run sent under the same key, however its input
- * arrived. A single record is an ordinary publish, which an older node takes too.
+ * Batches the requests of `jangada pub --records`. Each request has a power-of-two number of records and the
+ * idempotency key of its first line.
+ *
+ * A rejected request is retried at half the size. This isolates an invalid record. It also finds the size
+ * that an earlier run sent with the same key, regardless of how that run's input was chunked. A single record
+ * is sent as an ordinary publish, which older nodes also accept.
  */
 import { shaped } from "../../../clients/js/src/shape.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -12,19 +15,25 @@ import type { Publisher, Step } from "./publisher.js";
 import { type Post, postOf, type Unpublishable, withOwnTime } from "./records.js";
 
 export const RECORDS_MAX = 2_048;
-/** From `RECORDS_MAX` down to 1. */
+/** The batch sizes to try: the powers of two from `RECORDS_MAX` down to 1. */
 const SIZES = Array.from({ length: Math.log2(RECORDS_MAX) + 1 }, (_, halvings) => RECORDS_MAX >> halvings);
 
 const CONFLICT = "idempotency_conflict";
-/** Refusals that fewer records may avoid. */
+/** Error codes for which a smaller batch may succeed. */
 const OF_CONTENT = [CONFLICT, "invalid_request", "payload_too_large", "retained_full", "http_413"];
-/** From an older node, or a proxy that passes only the paths it knows. */
+/**
+ * Error codes that mean the batch route is unavailable, because the node is too old or a proxy blocks unknown
+ * paths.
+ */
 const OF_ROUTE = ["not_found", "http_403", "http_404", "http_405"];
 const LINE_FEED = 0x0a;
 
 interface Line {
   readonly bytes: Uint8Array;
-  /** A failure is thrown once the lines before it are published. */
+  /**
+   * The request for this line, or the reason why there is none. A `ClientFailure` is thrown only after the
+   * preceding lines are published.
+   */
   readonly post: Post | Unpublishable | ClientFailure;
 }
 
@@ -32,7 +41,7 @@ export class RecordRequests {
   readonly #publisher: Publisher;
   readonly #nextKey: () => string;
   readonly #waiting: Line[] = [];
-  /** For this many more requests a single record is tried first. */
+  /** The number of upcoming requests that try a single record first, instead of the largest batch. */
   #singles = 0;
 
   constructor(publisher: Publisher, nextKey: () => string) {
@@ -40,7 +49,10 @@ export class RecordRequests {
     this.#nextKey = nextKey;
   }
 
-  /** Throws `ClientFailure`. */
+  /**
+   * Publishes the records in order, and yields a step for each request or skipped line. Throws
+   * `ClientFailure` on an error.
+   */
   async *publish(batches: AsyncIterable<LineBatch>): AsyncGenerator<Step> {
     let conflict: ClientFailure | undefined;
     for await (const { body } of batches) {
@@ -50,7 +62,8 @@ export class RecordRequests {
         while (this.#waiting[0] !== undefined) yield await this.#step(this.#waiting[0]);
       } catch (failure) {
         if (!(failure instanceof ClientFailure && failure.code === CONFLICT) || this.#isFull()) throw failure;
-        // The earlier request may have held lines that have not arrived yet.
+        // Read more input before reporting the idempotency conflict: the earlier run's request may have
+        // included lines that have not arrived yet.
         conflict = failure;
       }
     }
@@ -74,7 +87,10 @@ export class RecordRequests {
     return { lines: answers.length, answers, wasRetained };
   }
 
-  /** An answer for each published record. */
+  /**
+   * Publishes the next waiting records in one request, trying batch sizes until one is accepted. Returns one
+   * result per published record.
+   */
   async #postMost(first: Post): Promise<readonly object[]> {
     const unfit = this.#waiting.findIndex(({ post }) => !("body" in post));
     const sizes = SIZES.filter((size) => size <= (unfit === -1 ? this.#waiting.length : unfit));
@@ -85,7 +101,8 @@ export class RecordRequests {
       try {
         if (size > 1) return await this.#postMany(size);
         const answer = await this.#publisher.post(first, this.#nextKey());
-        // The earlier run probably sent the next lines singly too.
+        // Larger batches conflicted, so an earlier run sent this record alone. It probably sent the next
+        // records singly too.
         if (refusal?.code === CONFLICT) this.#singles = this.#waiting.length;
         return [answer];
       } catch (failure) {
@@ -111,7 +128,7 @@ export class RecordRequests {
   }
 }
 
-/** Every line of `body` ends with a line feed. */
+/** Splits `body` into lines and parses each as a record. Every line must end with a line feed. */
 function* linesOf(body: Uint8Array): Generator<Line> {
   for (let start = 0; start < body.length; ) {
     const bytes = body.subarray(start, body.indexOf(LINE_FEED, start) + 1);
@@ -119,7 +136,8 @@ function* linesOf(body: Uint8Array): Generator<Line> {
     try {
       const timed = withOwnTime(bytes);
       const post = postOf(timed);
-      // The time may be just what makes its properties too long.
+      // If the record cannot be published, try without the added timestamp property, which may have made the
+      // properties too large.
       yield "unfit" in post ? { bytes, post: postOf(bytes) } : { bytes: timed, post };
     } catch (failure) {
       if (!(failure instanceof ClientFailure)) throw failure;

@@ -1,4 +1,7 @@
-/** `jangada pub`: publishes over HTTP, with an Idempotency-Key so that it may try again without publishing twice. */
+/**
+ * `jangada pub`: publishes over HTTP. Each request has an Idempotency-Key, so that retries do not create
+ * duplicates.
+ */
 
 import type { Query } from "../../../clients/js/src/address.js";
 import { checkDelays, checkMarks, delayedIn, isScheduled } from "../../../clients/js/src/delays.js";
@@ -39,7 +42,7 @@ const ADVICE: Advice = [
   [["tz", "timezone"], "did you mean --zone?"],
 ];
 
-/** Long enough that no two clients ever draw the same. */
+/** The length of a random idempotency key, which is long enough to rule out collisions between clients. */
 const KEY_LENGTH = 24;
 
 export const pub: CliCommand = {
@@ -81,7 +84,8 @@ ${optionsHelp(options)}`,
       await checkMarks((unused) => cancelDelayed(base, topic, unused));
     if (lines !== null) {
       await publishLines(publisher, lines, { ...given, key, isAgain: givenKey !== undefined });
-      // A line of a pipe is published before it is known to be the last.
+      // Send the end marker as a separate empty message, because a piped line is published before it is known
+      // to be the last.
       const ending = new Publisher(base, topic, { end: true });
       if (given.end === true) await publishOne(ending, Buffer.alloc(0), `${key}-end`, given);
     } else if (given.patch || conditionOf(given) || isScheduled(given)) {
@@ -103,7 +107,10 @@ function queryOf(given: PubOptions): Query {
   return { retain, expires, qos, event, end, ...(isDelayed(given) && { delay, at, key }) };
 }
 
-/** An older node would ignore a condition or a schedule in a publish, but it refuses these two routes. */
+/**
+ * Publishes a patch, a conditional message or a schedule through the patch or transaction route. An older
+ * node rejects these routes, whereas it would silently ignore a condition or schedule in a plain publish.
+ */
 async function patchOrCommit(
   base: URL,
   topic: string,
@@ -121,7 +128,7 @@ async function patchOrCommit(
   if (given.patch) return await sendPatch(ask, topic, new Uint8Array(payload), shared);
   const { retain, qos, event, end, delay, at, every, cron, zone, key } = given;
   const flags = { retain, qos, event, end, delay, at, every, cron, zone, key, contentType };
-  // `checkCombination` has refused what this type rules out.
+  // The cast is safe because `checkCombination` has rejected the flag combinations that this type excludes.
   const message = { ...flags, ...shared, topic, payload } as TransactionMessage;
   return onlyResult(await commit(ask, await transactionRequest({ publish: [message] }, shared)));
 }
@@ -137,7 +144,10 @@ async function publishOne(
   await report(publisher.post({ body: payload, headers }, key), key, given);
 }
 
-/** Prints the answer, or says how to repeat a publish whose outcome is unknown. */
+/**
+ * Prints the result of a publish. If the outcome is unknown, throws an error that explains how to retry
+ * safely.
+ */
 async function report(publishing: Promise<object>, key: string, given: PubOptions): Promise<void> {
   const answer = await publishing.catch((failure: unknown) => {
     if (!(failure instanceof ClientFailure && failure.mayBeDone)) throw failure;

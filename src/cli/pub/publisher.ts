@@ -1,4 +1,7 @@
-/** Posts to one topic, for `jangada pub`: one request after another, each tried again under its key until it is known to be committed. */
+/**
+ * Sends the requests of `jangada pub` to one topic, one at a time. A failed request is retried with the same
+ * idempotency key.
+ */
 
 import type { Query } from "../../../clients/js/src/address.js";
 import { retrying } from "../../../clients/js/src/retry.js";
@@ -12,7 +15,10 @@ import { ATTEMPTS_MAX, askOnce, topicPath } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 import type { Post, Unpublishable } from "./records.js";
 
-/** Lines that were published, or one that was left out. `wasRetained`: that of any `Post` among them. */
+/**
+ * The result of one publishing step: either some published lines with the node's responses, or one skipped
+ * line. `wasRetained` is true if any of the published records had the retain flag.
+ */
 export type Step =
   | { readonly lines: number; readonly answers: readonly object[]; readonly wasRetained?: boolean }
   | Unpublishable;
@@ -29,7 +35,10 @@ export class Publisher {
     this.#query = query;
   }
 
-  /** Resolves with the node's answer once the body is committed. `part` is the route below the topic. Throws `JangadaError`. */
+  /**
+   * Posts a body with retries, and resolves with the node's response once it is committed. `part` is the path
+   * after the topic name. Throws `JangadaError` on failure.
+   */
   async post({ body, headers: texts }: Post, key: string, part = "/messages"): Promise<object> {
     const path = topicPath(this.#topic, part);
     const headers = headersOf({ ...texts, "idempotency-key": key });
@@ -38,7 +47,10 @@ export class Publisher {
   }
 }
 
-/** For requests of `@jangada/client` that have an idempotency key. */
+/**
+ * Returns a function that sends `@jangada/client` requests with retries. Use it only for requests that have
+ * an idempotency key.
+ */
 export function askingAgain(base: URL): Ask {
   return (asked) => new Retries(systemClock, noteAway).run(() => askOnce(base, asked));
 }
@@ -47,37 +59,53 @@ function noteAway({ message }: Error): void {
   note(`waiting for the node: ${message}`);
 }
 
-/** Each character of a header is sent as one byte, so the values are encoded as UTF-8 first. */
+/**
+ * Encodes header values as UTF-8 bytes in a Latin-1 string, because Node sends each header character as one
+ * byte.
+ */
 function headersOf(texts: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(texts).map(([name, text]) => [name, Buffer.from(text).toString("latin1")]),
   );
 }
 
-/** The time limit for a node that has never answered; the user is waiting. */
+/**
+ * How long to retry a node that has never responded. The limit is lower than after an outage, because the
+ * user is waiting.
+ */
 const TRYING_MS_MAX = 30_000;
-/** The time limit for a node that has answered before: a slow restart takes 30 s, and an election may follow. */
+/**
+ * How long to retry a node that has responded before. A slow restart takes 30 s, and an election may follow.
+ */
 const AWAY_MS_MAX = 60_000;
 
-/** How long `pub` tries a request again: briefly at first, and through a restart once the node has answered. */
+/**
+ * The retry policy of `jangada pub`. It gives up early on a node that has never responded, and otherwise
+ * keeps retrying long enough to outlast a restart.
+ */
 export class Retries {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #onAway: (failure: Error) => void;
   #hasAnswered = false;
 
-  /** `onAway` is called once a request, when a node that has answered before stays unavailable. */
+  /**
+   * `onAway` is called at most once per request, when a node that has responded before remains unavailable.
+   */
   constructor(clock: Pick<Clock, "monotonicMs">, onAway: (failure: Error) => void) {
     this.#clock = clock;
     this.#onAway = onAway;
   }
 
-  /** Throws the last failure, or the last with an unknown outcome: a later refusal does not rule out an earlier success. */
+  /**
+   * Runs `task` with retries. On giving up, throws the last failure with an unknown outcome if there was one,
+   * because that attempt may have succeeded. Otherwise throws the last failure.
+   */
   async run<Result>(task: () => Promise<Result>): Promise<Result> {
     let firstFailureMs: number | undefined;
     const result = await retrying(task, {
       waitMs: (failure, attempt) => {
         const nowMs = this.#clock.monotonicMs();
-        // A rate limit is no outage, so the wait for it does not count, however long it is.
+        // Restart the time limit after rate limiting, which is not an outage and may last any length of time.
         if (firstFailureMs === undefined || failure.code === "rate_limited") firstFailureMs = nowMs;
         const isInTime = this.#hasAnswered
           ? nowMs - firstFailureMs < AWAY_MS_MAX
@@ -94,7 +122,7 @@ export class Retries {
   }
 }
 
-/** Throws `bad_answer` unless this is the answer to a publish. */
+/** Returns the event id in a publish response. Throws `bad_answer` if the response has none. */
 export function eventIdIn(answer: object): string {
   return shaped<Wire.Published>(answer, { id: "string" }).id;
 }

@@ -1,4 +1,7 @@
-/** Messages as records, a JSON line each: as `jangada topics export` takes them out of a topic, and how they are published again. */
+/**
+ * Handles message records, which are one line of JSON each: fetches them for `jangada topics export`, and
+ * converts them back to publish requests.
+ */
 
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
@@ -11,8 +14,8 @@ import { jsonOf, topicPath } from "../remote/http.js";
 import { isUtf8Text } from "./saved-lines.js";
 
 /**
- * A topic's stored messages, oldest first. Reports messages that retention removes meanwhile. Throws
- * `ClientFailure`.
+ * Yields a topic's stored messages, oldest first. Prints a note if retention removes messages during the
+ * export. Throws `ClientFailure` if a request fails.
  */
 export function recordsOf(base: URL, topic: string): AsyncIterable<Wire.Envelope> {
   const onGap = (gap: Wire.Gap): void =>
@@ -24,16 +27,16 @@ export function recordsOf(base: URL, topic: string): AsyncIterable<Wire.Envelope
 /** A record from the user's input, whose fields may have any type. */
 type InputRecord = { readonly [Name in keyof Wire.Envelope]?: unknown };
 
-/** Control characters that JSON leaves as they are within strings. */
+/** Matches the control characters (DEL and C1) that `JSON.stringify` does not escape. */
 const BARE_CONTROLS = /[\u007f-\u009f]/g;
 
-/** The record on one line, fit for a terminal, that parses to the very same. */
+/** Formats a JSON record as one line that is safe for a terminal and still parses to the same value. */
 export function recordLine(record: string): string {
   const harmless = record.replace(BARE_CONTROLS, (bare) => `\\u00${bare.charCodeAt(0).toString(16)}`);
   return `${oneLine(harmless)}\n`;
 }
 
-/** The payload's own bytes; `null` where a record has none. */
+/** Returns a record's payload as bytes, or `null` if the record has no payload field. */
 export function payloadIn({ payload, payloadBase64 }: InputRecord): Buffer | null {
   if (typeof payload === "string") return Buffer.from(payload);
   return typeof payloadBase64 === "string" ? Buffer.from(payloadBase64, "base64") : null;
@@ -42,22 +45,31 @@ export function payloadIn({ payload, payloadBase64 }: InputRecord): Buffer | nul
 export interface Post {
   readonly body: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
-  /** The record has the retain flag. The request does not, since an old value must not replace a live one unasked. */
+  /**
+   * Whether the exported record had the retain flag. The request omits the flag, so that an old value does
+   * not unexpectedly replace the current retained message.
+   */
   readonly wasRetained?: boolean;
 }
 
-/** A record that HTTP cannot publish, though MQTT could, and why. */
+/** Describes why a record that is valid in MQTT cannot be published over HTTP. */
 export interface Unpublishable {
   readonly unfit: string;
 }
 
-/** The node's limit, less the request line (escaping can triple a topic) and the standard headers. */
+/**
+ * The header bytes available for message properties: the node's limit minus the request line
+ * (percent-encoding can triple a topic's length) and the standard headers.
+ */
 const HEADER_BYTES_MAX = limits.headerBytesMax - 3 * limits.topicBytesMax - 1_024;
 
-/** A node takes a body of this type for a batch. */
+/** Matches the content type that a node interprets as a batch of messages. */
 export const NDJSON = /^application\/x-ndjson\b/i;
 
-/** The record's line with its `timestamp` as a user property, by which a series puts the copy at its old time. One that has it stays. */
+/**
+ * Adds a record's `timestamp` as a user property, so that time series place the republished message at its
+ * original time. Returns the line unchanged if it already has that property or cannot take another.
+ */
 export function withOwnTime(line: Uint8Array): Uint8Array {
   if (!isUtf8Text(line)) return line;
   const record = recordIn(Buffer.from(line).toString());
@@ -70,8 +82,8 @@ export function withOwnTime(line: Uint8Array): Uint8Array {
 }
 
 /**
- * The request that republishes a record with its type and properties. Throws `ClientFailure` `input_failed`
- * for an invalid record.
+ * Builds the request that republishes a record with its content type and properties. Throws `ClientFailure`
+ * with the code `input_failed` for an invalid record.
  */
 export function postOf(line: Uint8Array): Post | Unpublishable {
   if (!isUtf8Text(line)) throw notOne("it is not UTF-8; save the input as UTF-8");
@@ -92,7 +104,8 @@ export function postOf(line: Uint8Array): Post | Unpublishable {
     "jangada-user-property": pairs.map((texts) => texts.map(escaped).join("=")).join(", "),
     "jangada-response-topic": typeof responseTopic === "string" ? escaped(responseTopic) : "",
   }).filter((header): header is [string, string] => typeof header[1] === "string" && header[1] !== "");
-  // Empty correlation data differs from none.
+  // Send this header even if it is empty, because empty correlation data differs from absent correlation
+  // data.
   if (typeof correlationData === "string") headers.push(["jangada-correlation-data", correlationData]);
   const headerBytes = headers.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
   if (pairs.length > limits.userPropertiesMax || headerBytes > HEADER_BYTES_MAX)
@@ -112,13 +125,13 @@ function notOne(why: string): ClientFailure {
   return new ClientFailure("input_failed", `a line of the input cannot be published as a record: ${why}`);
 }
 
-/** Name and value of a user property. */
+/** Returns the name and value of an unvalidated user property as strings. */
 function textsOf(pair: unknown): readonly [string, string] {
   const [name, value] = Array.isArray(pair) ? pair : [];
   return [String(name), String(value)];
 }
 
-/** Lone surrogates, which a URL cannot hold, become U+FFFD. */
+/** Percent-encodes `text`. Lone surrogates, which cannot be encoded, become U+FFFD. */
 function escaped(text: string): string {
   return encodeURIComponent(Buffer.from(text).toString());
 }

@@ -1,6 +1,7 @@
 /**
- * Lines as editors and shells save them (byte-order mark, UTF-16, CR line ends), turned into UTF-8 with LF. Lines may also be binary, so
- * bytes change only where the start of the input shows such a text. The result does not depend on how the input is cut into chunks.
+ * Converts line-based input with a byte order mark, UTF-16 or CR line endings to UTF-8 with LF. Lines may
+ * also be binary, so the input is converted only if its beginning looks like such text. The result does not
+ * depend on chunk boundaries.
  */
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../base/limits/limits.js";
@@ -15,10 +16,13 @@ const LF = 0x0a;
 const CR = 0x0d;
 const SPACE = 0x20;
 const UTF8_MARK_BYTES = 3;
-/** The most that is read to find the first line end. */
+/** The maximum number of bytes to buffer while looking for the first line ending. */
 const HEAD_BYTES_MAX = limits.payloadBytesMax;
 
-/** The converted input; its length is estimated from the part read so far. Reading throws `ClientFailure` `input_failed` for broken UTF-16. */
+/**
+ * Returns `input` converted to UTF-8 with LF line endings. Its length is estimated from the part read so far.
+ * Reading invalid UTF-16 throws `ClientFailure` with the code `input_failed`.
+ */
 export function plainLines(input: Input): Input {
   const bytes = { read: 0, given: 0 };
   async function* counted(chunks: Chunks, side: keyof typeof bytes): Chunks {
@@ -35,12 +39,18 @@ export function plainLines(input: Input): Input {
   };
 }
 
-/** Unmarked UTF-16 is often valid UTF-8, but full of zero bytes. */
+/**
+ * Returns whether `bytes` is UTF-8 text. Zero bytes are rejected, because UTF-16 without a byte order mark is
+ * often valid UTF-8.
+ */
 export function isUtf8Text(bytes: Uint8Array): boolean {
   return isUtf8(bytes) && !bytes.includes(0);
 }
 
-/** The same bytes, the first chunk grown until it `isEnough`, is `HEAD_BYTES_MAX` long, or is the whole input. */
+/**
+ * Yields the same bytes as `chunks`, but merges the first chunks until `isEnough` is true, `HEAD_BYTES_MAX`
+ * is reached, or the input ends.
+ */
 async function* withHead(chunks: Chunks, isEnough: (head: Buffer) => boolean): Chunks {
   let head: Buffer | null = Buffer.alloc(0);
   for await (const chunk of chunks) {
@@ -56,7 +66,10 @@ async function* withHead(chunks: Chunks, isEnough: (head: Buffer) => boolean): C
   if (head !== null) yield head;
 }
 
-/** Binary lines may begin with the two bytes of UTF-16's mark, so it counts only with a Latin first character or a line end in UTF-16. */
+/**
+ * Returns the encoding that a byte order mark indicates, or `null`. Binary data may start like a UTF-16 mark,
+ * so UTF-16 also requires a Latin-1 first character or a line ending.
+ */
 function encodingOf(head: Uint8Array): Encoding | null {
   const marked = markedEncoding(head);
   if (marked === null || marked === "utf-8") return marked;
@@ -80,7 +93,9 @@ async function* asUtf8(chunks: Chunks): Chunks {
   if (decode !== undefined) yield decode();
 }
 
-/** The decoder is called without a chunk at the end of the input. */
+/**
+ * Returns a function that converts UTF-16 chunks to UTF-8. Call it without a chunk at the end of the input.
+ */
 function decoderOf(encoding: Encoding): (chunk?: Uint8Array) => Uint8Array {
   const decoder = new TextDecoder(encoding, { fatal: true });
   const broken = new ClientFailure(
@@ -94,13 +109,16 @@ function decoderOf(encoding: Encoding): (chunk?: Uint8Array) => Uint8Array {
     } catch {
       throw broken;
     }
-    // UTF-32 begins with the same mark, and decodes with a NUL after each character.
+    // Reject UTF-32, which starts with the same byte order mark and decodes with a NUL after each character.
     if (text.includes("\0")) throw broken;
     return Buffer.from(text);
   };
 }
 
-/** CR ends lines only in a text that has no LF; elsewhere it may be part of a payload. */
+/**
+ * Returns whether the input is text with CR line endings. If it has an LF or binary data, a CR may be part of
+ * a payload instead.
+ */
 function hasCrLines(head: Uint8Array): boolean {
   return head.includes(CR) && head.every((byte) => byte >= SPACE || byte === CR || byte === TAB);
 }

@@ -1,6 +1,7 @@
 /**
- * How a command calls a node: by a method of `@jangada/client`, or by `call` and `rowsOf` where the client lacks the
- * route, a parameter, or a part of the answer that `--json` prints. The types of the answers are the client's.
+ * The HTTP API calls of the CLI. Commands use `@jangada/client` where possible. They use `call` and `rowsOf`
+ * if the client lacks a route, a parameter, or a response field that `--json` prints. Response types come
+ * from the client.
  */
 
 import { Access, Grants, Issuers, Limits } from "../../../clients/js/src/access.js";
@@ -19,7 +20,10 @@ import { approximateBytes } from "../../config/units.js";
 import { ClientFailure } from "../base/failure.js";
 import { askOnce, withRetryAfter } from "./http.js";
 
-/** The client's way to this node. A request waits, and is sent again, while the node asks for that. */
+/**
+ * Returns the function through which `@jangada/client` sends requests to the node at `base`. It retries when
+ * the node asks the client to wait.
+ */
 export function sendTo(base: URL): Send {
   return (request) => withRetryAfter(() => askOnce(base, request));
 }
@@ -46,11 +50,17 @@ export function clientOf(base: URL): Client {
 interface CallOptions {
   readonly query?: Query;
   readonly body?: object;
-  /** A call with a time limit of its own is sent only once, even if the node asks it to wait. */
+  /**
+   * A custom response timeout. If it is set, the request is sent only once, even if the node asks for a
+   * retry.
+   */
   readonly answerMsMax?: number | undefined;
 }
 
-/** `shape` names fields that every release answers with, and so tells a node from another server. Throws `JangadaError`. */
+/**
+ * Calls an API route and returns its JSON response. `shape` lists fields that every release returns, to
+ * detect a server that is not a Jangada node. Throws `JangadaError` on failure.
+ */
 export async function call<Answer extends object>(
   base: URL,
   route: `${Request["method"]} ${string}`,
@@ -65,7 +75,7 @@ export async function call<Answer extends object>(
   return shaped<Answer>((await answer) ?? withoutBody, shape);
 }
 
-/** As bytes, which keep a large access document off the heap. */
+/** Serializes a JSON request body to a `Buffer`, which keeps a large access document off the heap. */
 function contentOf(value: object): Pick<Request, "headers" | "body"> {
   const body = Buffer.from(JSON.stringify(value));
   if (body.length > limits.accessDocumentBytesMax)
@@ -79,14 +89,17 @@ function contentOf(value: object): Pick<Request, "headers" | "body"> {
 interface List {
   readonly path: string;
   readonly query?: Query;
-  /** The field of a page that has the rows, if it is not named like the path. */
+  /** The response field that contains the rows. The default is the value of `path`. */
   readonly field?: string;
   readonly cursorName?: string;
   readonly limit?: number;
   readonly onGap?: (gap: Wire.Gap) => void;
 }
 
-/** The rows of a list, from its largest pages. A page without a cursor is the last. Throws `JangadaError`. */
+/**
+ * Yields all rows of a paginated list, by default with the largest page size. Stops after a page without a
+ * cursor. Throws `JangadaError` on failure.
+ */
 export function rowsOf<Row extends object>(
   base: URL,
   { path, query, field = path, cursorName, limit = limits.listLimitMax, onGap }: List,
@@ -100,7 +113,7 @@ export function rowsOf<Row extends object>(
   return paged<Row>(send, { path, query: { ...query, limit } }, field, shape, cursorName);
 }
 
-/** The query of the flag `--local`. */
+/** Returns the `consistency` query parameter that corresponds to the `--local` flag. */
 export function consistencyOf({ local }: { readonly local?: boolean }): Query {
   return { consistency: local === true ? "local" : undefined };
 }

@@ -1,4 +1,6 @@
-/** Turns HTTP and connection errors into a `ClientFailure` in the words of the command line, and says when to try again. */
+/**
+ * Converts HTTP and connection errors to a `ClientFailure` worded for CLI users, and decides when to retry.
+ */
 
 import {
   hasCode,
@@ -14,23 +16,27 @@ import { oneLine } from "../base/output.js";
 import { tlsCause } from "../tls/tls-failure.js";
 import { withRemedy } from "./identity.js";
 
-/** Codes of Node's HTTP parser. */
+/** Matches the error codes of Node's HTTP parser, which mean that the server does not speak HTTP. */
 const NOT_HTTP = /^HPE_/;
 
-/** Converts an error of a request or of reading its answer. An abort is returned unchanged. */
+/**
+ * Converts a network error from sending a request or reading its response to a `ClientFailure`. An
+ * `AbortError` is returned unchanged.
+ */
 export function connectionFailure(thrown: unknown, url: URL): unknown {
   if (!(thrown instanceof Error) || thrown.name === "AbortError") return thrown;
   if (thrown instanceof SilenceError) return silenceOf(url);
   const cause: NodeJS.ErrnoException = thrown;
   const { code = "", syscall } = cause;
-  // A name with several addresses fails with an `AggregateError` when none of them can be reached.
+  // A host name with several addresses fails with an `AggregateError` when none of them can be reached.
   if (NEVER_ARRIVED.has(code) || syscall === "connect" || cause instanceof AggregateError) {
     return new ClientFailure(
       "unreachable",
       `no node answers at ${url.origin} (${code}): it does not run there, or is still starting; --url names another`,
     );
   }
-  // Nothing was sent, and another try ends the same.
+  // Report a TLS error as unreachable and not retryable: the request was never sent, and a retry would fail
+  // in the same way.
   const ofTls = tlsCause(cause);
   if (ofTls !== undefined) {
     return new ClientFailure("unreachable", `TLS with ${url.origin} failed (${code}): ${ofTls}`);
@@ -44,13 +50,16 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
   });
 }
 
-/** The failure of a node that does not answer in time. */
+/** Returns the error for a node that does not respond in time. */
 export function silenceOf({ origin }: URL): ClientFailure {
   const said = `${origin} accepts connections, but the node there does not answer; is it stopped, or overloaded?`;
   return new ClientFailure("no_answer", said, { retryable: true });
 }
 
-/** A node's refusal as a failure with the node's code. Throws `SilenceError`. */
+/**
+ * Converts an HTTP error response to a `ClientFailure` with the node's error code. Throws `SilenceError` if
+ * reading the body times out.
+ */
 export async function problemOf({ head, body }: HttpAnswer): Promise<ClientFailure> {
   const { statusCode = 0, statusMessage, headers } = head;
   const text = await textOf(body).catch((error: unknown) => {
@@ -67,7 +76,10 @@ export async function problemOf({ head, body }: HttpAnswer): Promise<ClientFailu
   );
 }
 
-/** The routes that older nodes lack, with their name in a message. The first match counts. */
+/**
+ * The routes that older nodes lack, each with the feature name to use in error messages. The first match
+ * wins.
+ */
 const LATER_ROUTES: readonly (readonly [path: RegExp, feature: string])[] = [
   [/^consumers/, "consumers"],
   [/^delayed\/all/, "`delayed clear`"],
@@ -82,7 +94,10 @@ export function missingFeature({ origin }: URL, feature: string, remedy = "upgra
   return new ClientFailure("not_found", `the node at ${origin} has no ${feature}: ${remedy}, or check --url`);
 }
 
-/** Gives the `not_found` of a route that older nodes lack its remedy. Any other failure is returned unchanged. */
+/**
+ * Replaces a `not_found` error with advice to upgrade, if `path` is a route that older nodes lack. Other
+ * failures are returned unchanged.
+ */
 export function withUpgradeAdvice(failure: unknown, base: URL, path: string): unknown {
   if (!hasCode(failure, "not_found")) return failure;
   if (/^(access|damage|erasure|retained)/.test(path))
@@ -91,7 +106,10 @@ export function withUpgradeAdvice(failure: unknown, base: URL, path: string): un
   return feature === undefined ? failure : missingFeature(base, feature);
 }
 
-/** Headers, queries and routes in error texts, with their command-line equivalents. */
+/**
+ * Replacements that turn the headers, query parameters and routes in a node's error messages into their CLI
+ * equivalents.
+ */
 const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["ask for ?consistency=local", "ask with --local"],
   ["use ?from=earliest", "use --from earliest"],
@@ -104,7 +122,8 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["?delay=", "--delay"],
   ["?at=", "--at"],
   ["?key=", "--key"],
-  // `pub` sends a condition or a schedule as a transaction of one message.
+  // Remove the index prefixes, which appear because `pub` sends a condition or a schedule as a one-message
+  // transaction.
   ["publish[0]: ", ""],
   ["if[0]: ", ""],
   ...["delay", "at", "every", "cron", "zone"].map((name) => [`"${name}"`, `--${name}`] as const),
@@ -113,15 +132,18 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ...["event", "last", "since", "presence", "info", "grace", "timeout", "reply", "match", "client"].map(
     (name) => [`?${name}=`, `--${name}`] as const,
   ),
-  // The command adds a remedy of its own.
+  // Remove the node's advice on authentication, because the CLI appends its own.
   [": send a name and password (curl -u NAME) or a bearer token, or log in on the dashboard", ""],
   [": an administrator can grant it", ""],
-  // Only `pub` has a key, and names it.
+  // Only `pub` sends an idempotency key, and it prints its own retry advice with that key.
   ["; ask again with the same Idempotency-Key", ""],
   ["this Idempotency-Key", "this --key"],
 ];
 
-/** `retryAfterMs` is from the answer's `Retry-After`. */
+/**
+ * Rewrites a node's error message to use CLI flags and commands. `retryAfterMs` comes from the response's
+ * `Retry-After` header.
+ */
 export function inCommandWords(text: string, retryAfterMs: number | undefined): string {
   const wait = retryAfterMs === undefined ? "in a moment" : `after ${retryAfterMs / 1_000} s`;
   return COMMAND_WORDS.reduce(
@@ -131,8 +153,8 @@ export function inCommandWords(text: string, retryAfterMs: number | undefined): 
 }
 
 /**
- * Whether a retry may succeed. If the node `hasAnswered` before, an unreachable node is down; otherwise its address is
- * probably wrong.
+ * Returns whether a retry may succeed. An unreachable node is retried only if it has responded before,
+ * because otherwise the address is probably wrong.
  */
 export function isWorthRetrying(failure: unknown, hasAnswered: boolean): boolean {
   if (!(failure instanceof ClientFailure)) return false;
@@ -140,10 +162,15 @@ export function isWorthRetrying(failure: unknown, hasAnswered: boolean): boolean
 }
 
 const FIRST_WAIT_MS_MAX = 500;
-/** A proxy may ask for an hour, and a user is waiting. */
+/**
+ * The longest `Retry-After` delay that is honoured. A proxy may ask for an hour, which is too long for a
+ * waiting user.
+ */
 const RETRY_AFTER_MS_MAX = 30_000;
 
-/** The wait after failed attempt number `attempt`: the answer's `Retry-After`, if any, plus jitter. */
+/**
+ * Returns the delay after failed attempt number `attempt`: the response's `Retry-After`, if any, plus jitter.
+ */
 export function retryWaitMs(attempt: number, retryAfterMs = 0): number {
   return Math.min(retryAfterMs, RETRY_AFTER_MS_MAX) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
 }

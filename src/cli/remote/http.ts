@@ -1,4 +1,4 @@
-/** Carries the requests of `@jangada/client` over `node:http`, with this run's login and TLS options. */
+/** Sends `@jangada/client` requests over `node:http`, with the command's credentials and TLS options. */
 
 import {
   addressAt,
@@ -19,9 +19,12 @@ import { connectionFailure, problemOf, retryWaitMs, withUpgradeAdvice } from "./
 import { proofFor } from "./identity.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
-/** Above a node's own deadlines: 10 s for a request, 14 s for a change of members. */
+/**
+ * The default response timeout. It exceeds the node's own deadlines of 10 s for a request and 14 s for a
+ * membership change.
+ */
 export const SILENCE_MS_MAX = 15_000;
-/** Attempts at a node that has not served this command yet. */
+/** The maximum number of attempts for a request to a node that has not served this command yet. */
 export const ATTEMPTS_MAX = 5;
 
 export const urlOption: Option<string> = {
@@ -30,7 +33,10 @@ export const urlOption: Option<string> = {
   help: `the node's HTTP address (default: JANGADA_URL, or the address stored in the data directory, or ${DEFAULT_URL})`,
 };
 
-/** The node to talk to: flag, then `JANGADA_URL`, then this machine. Throws `ConfigError`. */
+/**
+ * Returns the node's base URL from `--url`, `JANGADA_URL` or the local default, in that order. Throws
+ * `ConfigError` if the variable is invalid.
+ */
 export function nodeUrl(flag: string | undefined): URL {
   const variable = process.env["JANGADA_URL"];
   const fromVariable = (): string =>
@@ -42,22 +48,28 @@ export function nodeUrl(flag: string | undefined): URL {
   return url;
 }
 
-/** `topics/NAME` followed by `rest`. Throws `invalid_topic` for the empty name. */
+/** Returns the API path `topics/NAME` followed by `rest`. Throws `invalid_topic` if the name is empty. */
 export function topicPath(topic: string, rest = ""): string {
   if (topic === "") throw new ClientFailure("invalid_topic", "the topic is empty");
   return pathOfTopic(topic, rest);
 }
 
-/** A request of the client, whose body may also be a `Buffer`. */
+/** A request as in `@jangada/client`, except that its body may also be a `Buffer`. */
 export type NodeRequest = Omit<Request, "body"> & Pick<HttpRequest, "body">;
 
-/** As `open`, and gives the JSON of the answer; `undefined` if a change is answered without a body. */
+/**
+ * Sends a request once and returns the parsed JSON response, or `undefined` for an empty response to a method
+ * other than GET.
+ */
 export async function askOnce(base: URL, request: NodeRequest): Promise<unknown> {
   const text = await textOf((await open(base, request)).body);
   return text === "" && request.method !== "GET" ? undefined : jsonOf(text);
 }
 
-/** Runs any request, and again after the wait that the node asks for. Throws the last failure. */
+/**
+ * Runs `task`, and retries it after a delay when the node asks the client to wait. Throws the last failure
+ * after `ATTEMPTS_MAX` attempts.
+ */
 export function withRetryAfter<Result>(task: () => Promise<Result>): Promise<Result> {
   return retrying(task, {
     waitMs(failure, attempt) {
@@ -70,8 +82,8 @@ export function withRetryAfter<Result>(task: () => Promise<Result>): Promise<Res
 }
 
 /**
- * Sends a request once, and resolves when a successful answer begins. The request and the body throw `ClientFailure`,
- * which is `no_answer` when nothing comes for `answerMsMax`.
+ * Sends a request once, and resolves when the headers of a successful response arrive. Both this call and
+ * reading the body throw `ClientFailure`, with the code `no_answer` if no data arrives for `answerMsMax`.
  */
 export async function open(base: URL, request: NodeRequest): Promise<HttpAnswer> {
   const { path, query, signal, answerMsMax: silenceMsMax = SILENCE_MS_MAX, ...parts } = request;
@@ -101,7 +113,7 @@ async function openAt(url: URL, asked: HttpRequest): Promise<HttpAnswer> {
   if (isNewWarning(warning)) noteWarning(warning);
   if (statusCode < 300) return { head: answer.head, body: withFailures(answer.body, url) };
   const problem = await problemOf(answer).catch(fail);
-  // The node has started, and written a new secret, while the request was on its way.
+  // Retry if the local secret has changed, which means that the node started while the request was in flight.
   if (statusCode === 401 && proofFor(url).mqtt.password !== proof.mqtt.password)
     return await openAt(url, asked);
   throw problem;
@@ -115,7 +127,7 @@ async function* withFailures(body: AsyncIterable<Buffer>, url: URL): AsyncGenera
   }
 }
 
-/** The JSON object of an answer. Throws `ClientFailure` when there is none. */
+/** Parses a response body as a JSON object. Throws `ClientFailure` if it is anything else. */
 export function jsonOf(answer: string): object {
   let value: unknown;
   try {

@@ -1,4 +1,7 @@
-/** The login of this run: its credentials for HTTP and MQTT, and the remedy when a node refuses them. */
+/**
+ * Holds the running command's credentials, applies them to HTTP and MQTT connections, and suggests remedies
+ * when a node rejects them.
+ */
 
 import { resolve } from "node:path";
 import querystring from "node:querystring";
@@ -10,34 +13,40 @@ import { localSecretFor } from "./local-nodes.js";
 export type Identity =
   | { readonly by: "password"; readonly user: string; readonly password: string }
   | { readonly by: "token"; readonly token: string }
-  /** The address has the proof. */
+  /** Authenticates with a ticket that is already part of the URL. */
   | { readonly by: "ticket" }
-  /** The secret of the node that is asked, if the directory has it; else no login. */
+  /**
+   * Authenticates with the node's local secret from this data directory, or connects anonymously if there is
+   * none.
+   */
   | { readonly by: "directory"; readonly directory: string };
 
 let identity: Identity | undefined;
 
-/** Every request from now on is made with this login. */
+/** Sets the credentials for all subsequent requests. */
 export function actAs(chosen: Identity): void {
   identity = chosen;
 }
 
 export interface Proof {
-  /** The address to connect to, without a name and a password. */
+  /** The URL to connect to, with any user name and password removed. */
   readonly url: URL;
   readonly headers: Readonly<Record<string, string>>;
-  /** Both are `undefined` without a login. */
+  /** The credentials for an MQTT CONNECT. Both fields are `undefined` for an anonymous client. */
   readonly mqtt: { readonly username: string | undefined; readonly password: string | undefined };
   readonly isLocal: boolean;
 }
 
-/** A name and a password within the address come first: a proxy may ask for them, and HTTP has one header for both. */
+/**
+ * Returns the credentials to send to the URL `asked`. A user name and password in the URL take precedence,
+ * because a proxy may require them and there is only one Authorization header.
+ */
 export function proofFor(asked: URL): Proof {
   const url = new URL(asked);
   url.username = "";
   url.password = "";
   if (asked.username !== "" || asked.password !== "") {
-    // As curl has it: a % that escapes nothing stands for itself.
+    // Decode leniently, as curl does: a `%` that does not start an escape sequence is kept.
     return basic(url, querystring.unescape(asked.username), querystring.unescape(asked.password));
   }
   if (identity?.by === "password") return basic(url, identity.user, identity.password);
@@ -49,13 +58,18 @@ export function proofFor(asked: URL): Proof {
   return { ...bearer(url, local.secret), isLocal: true };
 }
 
-/** RFC 7617. */
+/**
+ * Returns credentials for HTTP Basic authentication (RFC 7617), and the same user name and password for MQTT.
+ */
 function basic(url: URL, username: string, password: string): Proof {
   const authorization = `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}`;
   return { url, headers: { authorization }, mqtt: { username, password }, isLocal: false };
 }
 
-/** The MQTT library sends no password without a name; the node ignores the name beside a token. */
+/**
+ * Returns credentials for a bearer token. MQTT gets a placeholder user name, which the node ignores, because
+ * the MQTT library sends no password without one.
+ */
 function bearer(url: URL, password: string): Proof {
   const headers = { authorization: `Bearer ${password}` };
   return { url, headers, mqtt: { username: "jangada-cli", password }, isLocal: false };
@@ -63,12 +77,12 @@ function bearer(url: URL, password: string): Proof {
 
 const REFUSALS: ReadonlySet<string> = new Set(["login_required", "login_failed", "not_authorized"]);
 
-/** Whether a node refused for want of a login or a right. */
+/** Returns whether `failure` is an authentication or authorization error. */
 export function isRefusal(failure: unknown): failure is ClientFailure {
   return failure instanceof ClientFailure && REFUSALS.has(failure.code);
 }
 
-/** A refusal with the user's next step; any other failure as it is. */
+/** Appends advice to an authentication or authorization error. Other failures are returned unchanged. */
 export function withRemedy(failure: ClientFailure): ClientFailure {
   if (!REFUSALS.has(failure.code)) return failure;
   return new ClientFailure(failure.code, `${failure.message}; ${remedyOf(failure.code)}`);
@@ -88,11 +102,17 @@ function remedyOf(code: string): string {
   return `log in with --user NAME or JANGADA_TOKEN, or name the node's --data-dir${looked}`;
 }
 
-/** Reason codes of MQTT 5.0 (2.4) after which another try ends the same. */
+/**
+ * The MQTT 5.0 reason codes (section 2.4) for failed authentication and authorization. Retrying does not help
+ * with either.
+ */
 const BAD_PASSWORD = 0x86;
 const NOT_AUTHORIZED = 0x87;
 
-/** The failure for a CONNACK or a SUBACK with such a code. `what` describes the client's request. */
+/**
+ * Returns a `ClientFailure` if `packet` is a CONNACK or SUBACK that reports an authentication or
+ * authorization error. `what` names the denied action in the message.
+ */
 export function mqttRefusal(
   packet: Packet,
   what: string,

@@ -1,4 +1,7 @@
-/** The nodes whose data directories this program can read, and the addresses to which their secrets may go. */
+/**
+ * Finds local nodes through their data directories, and ensures that a node's local secret is sent only to
+ * that node's address.
+ */
 import { readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
 import { networkInterfaces } from "node:os";
@@ -17,7 +20,10 @@ import { pathIn } from "../tls/client-tls.js";
 
 export const DEFAULT_DIRECTORY: string = SETTINGS.dataDir.defaultValue;
 
-/** The data directory that a flag, a variable or the config file names, in the order of `serve`. Throws `ConfigError` for a bad `--config`. */
+/**
+ * Returns the data directory set by a flag, an environment variable or the settings file, with the same
+ * precedence as `serve`. Throws `ConfigError` if the `--config` file is unreadable or invalid.
+ */
 export async function namedDirectory(flag?: string, configFlag?: string): Promise<string | undefined> {
   const named = flag ?? pathIn("JANGADA_DATA_DIR");
   const path = configFlag ?? pathIn("JANGADA_CONFIG");
@@ -27,15 +33,17 @@ export async function namedDirectory(flag?: string, configFlag?: string): Promis
   try {
     return layerOfFile(readUpTo(path, SETTINGS_FILE_BYTES_MAX), path).values.dataDir ?? DEFAULT_DIRECTORY;
   } catch (error) {
-    // The variable may be set for a whole machine, whose other accounts cannot read the file.
+    // Ignore the error if the path came from `JANGADA_CONFIG`, which may be set system-wide although only
+    // some accounts can read the file.
     if (configFlag === undefined) return undefined;
     throw new ConfigError(`flag --config: ${asError(error).message}`);
   }
 }
 
 /**
- * The node of the directory and those that `npm run cluster` keeps below it. The newest comes first: a node that was killed leaves its
- * file behind, and another may have its port by now.
+ * Returns the secrets and addresses of the nodes in `directory` and in the subdirectories that
+ * `npm run cluster` creates. The newest comes first, because a killed node leaves its file behind and another
+ * node may now have its port.
  */
 export function localNodes(directory: string): readonly LocalSecret[] {
   return [directory, ...numberedIn(directory), ...numberedIn(join(directory, "cluster"))]
@@ -53,8 +61,11 @@ export function localNodes(directory: string): readonly LocalSecret[] {
 }
 
 /**
- * The node that runs with a directory which the user has not named, preferably the one at `usualAddress`. A killed node leaves
- * its file behind, so the port is tried. A folder may come from anywhere and must not send a login to another machine.
+ * Finds a running node in a data directory that the user did not name, preferring `usualAddress`. Returns
+ * `undefined` if none runs, or if the directory lists no other address.
+ *
+ * Each port is probed, because a killed node leaves its file behind. Only local addresses are accepted, so
+ * that an untrusted directory cannot redirect credentials to another machine.
  */
 export async function runningNode(directory: string, usualAddress: string): Promise<LocalSecret | undefined> {
   const nodes = localNodes(directory);
@@ -76,7 +87,10 @@ function ownEndpoint(address: string): { readonly host: string; readonly port: n
   return isOwn ? { host, port: Number(port) } : undefined;
 }
 
-/** On this machine a connection is taken or refused at once, unless a firewall drops it. */
+/**
+ * The timeout for probing a local port. A local connection is accepted or refused immediately, unless a
+ * firewall drops it.
+ */
 const PROBE_MS_MAX = 1_000;
 
 async function listens(address: string): Promise<boolean> {
@@ -99,7 +113,10 @@ function numberedIn(directory: string): readonly string[] {
 
 const DEFAULT_PORTS = { http: 80, mqtt: 1883 } as const;
 
-/** The secret of the node that listens at `url`, and the `host:port` to send it to. It is read anew: each start of a node changes it. */
+/**
+ * Returns the local secret of the node that listens at `url`, and the `host:port` to send it to. The secret
+ * is read on every call, because it changes whenever the node starts.
+ */
 export function localSecretFor(
   directory: string,
   url: URL,
@@ -107,7 +124,8 @@ export function localSecretFor(
   const protocol = url.protocol.slice(0, -1);
   if (protocol !== "http" && protocol !== "mqtt") return undefined;
   const port = url.port || DEFAULT_PORTS[protocol];
-  // Another program may listen on the other loopback address, so the name is replaced by the address that the node has.
+  // Replace `localhost` with the node's actual loopback address, because another program may listen on the
+  // other one.
   const names = url.hostname === "localhost" ? ["127.0.0.1", "[::1]"] : [url.hostname];
   const node = localNodes(directory).find((one) => names.some((name) => one[protocol] === `${name}:${port}`));
   return node && { secret: node.secret, host: node[protocol] };

@@ -1,4 +1,4 @@
-/** The flags and variables by which every client command finds its node and logs in. */
+/** Handles the flags and environment variables with which client commands locate a node and authenticate. */
 import { resolve } from "node:path";
 import { ConfigError } from "../../base/errors.js";
 import { path, printable } from "../../config/kinds.js";
@@ -32,12 +32,15 @@ export type NodeOptions = Given<typeof nodeOptions>;
 
 export interface Target {
   readonly base: URL;
-  /** `mqtt://host:port`, where the data directory gave the node's addresses. */
+  /** The node's `mqtt://host:port` URL, if its addresses were read from the data directory. */
   readonly mqtt: string | undefined;
   readonly identity: Identity;
 }
 
-/** Chooses the login of all later requests, and gives the node's HTTP address. Throws `ConfigError` and `ClientFailure`. */
+/**
+ * Sets the credentials and TLS options for all later requests, and returns the node's HTTP URL. Throws
+ * `ConfigError` for invalid flags, and `ClientFailure` if no node is found.
+ */
 export async function logIn(given: NodeOptions, mayAsk = true): Promise<URL> {
   const { base, identity } = await targetOf(given, mayAsk);
   await chooseTls(given, base.protocol === "https:");
@@ -45,13 +48,17 @@ export async function logIn(given: NodeOptions, mayAsk = true): Promise<URL> {
   return base;
 }
 
-/** The data directory also gives the address, unless that is named. */
+/**
+ * Determines the node's addresses and the credentials to use. Without `--url` or `JANGADA_URL`, the addresses
+ * come from the data directory.
+ */
 export async function targetOf(given: NodeOptions, mayAsk = true): Promise<Target> {
   const named = await namedDirectory(given["data-dir"], given.config);
   const directory = named ?? DEFAULT_DIRECTORY;
   const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
   const node = hasUrl ? undefined : await nodeOf(named);
-  // The default address may be another node than the one that the flag means.
+  // Do not fall back to the default address, which may belong to a different node than `--data-dir` or
+  // `--config` refers to.
   if (node === undefined && !hasUrl && (given["data-dir"] ?? given.config) !== undefined) {
     throw new ClientFailure(
       "unreachable",
@@ -71,7 +78,10 @@ async function nodeOf(named: string | undefined): Promise<LocalSecret | undefine
     : localNodes(named)[0];
 }
 
-/** A value from a file, such as a Kubernetes secret or an env file saved on Windows, may end with its line end. */
+/**
+ * Returns an environment variable without trailing line breaks, which a Kubernetes secret or an env file
+ * saved on Windows may add.
+ */
 function variable(name: string): string | undefined {
   return process.env[name]?.replace(/[\r\n]+$/, "") || undefined;
 }
@@ -82,7 +92,7 @@ async function namedIdentity(flag: string | undefined, mayAsk: boolean): Promise
   if (token !== undefined) {
     if (user !== undefined) throw new ConfigError("both JANGADA_USER and JANGADA_TOKEN are set: unset one");
     const bare = token.trim().replace(/^bearer +/i, "");
-    // RFC 6750, 2.1.
+    // Check the bearer token syntax of RFC 6750, 2.1.
     if (!/^[\w.~+/-]+=*$/.test(bare))
       throw new ConfigError(
         "variable JANGADA_TOKEN: must be the token alone, without quotes, spaces or line breaks",
@@ -90,7 +100,7 @@ async function namedIdentity(flag: string | undefined, mayAsk: boolean): Promise
     return { by: "token", token: bare };
   }
   if (user === undefined) return undefined;
-  // Not quoted: after the colon may stand a password, as curl takes it.
+  // Do not quote the value in the error, because it may be `user:password` as in curl.
   if (user.includes(":"))
     throw new ConfigError(
       "HTTP cannot carry a user's name with a colon; a password goes in JANGADA_PASSWORD",

@@ -1,4 +1,4 @@
-/** What several commands read about a node and its cluster. */
+/** Queries for node and cluster status that several commands share. */
 
 import { type Figures, figuresOf } from "../../../clients/figures.js";
 import { hasCode } from "../../../clients/js/src/errors.js";
@@ -9,13 +9,19 @@ import { ClientFailure } from "../base/failure.js";
 import { call, consistencyOf } from "./api.js";
 import { open, withRetryAfter } from "./http.js";
 
-/** Gives `null` for a route that a node of an older release lacks. */
+/**
+ * Returns `null` for a `not_found` error, which means that an older node lacks the route. Rethrows other
+ * errors.
+ */
 export function unlessOlder(failure: unknown): null {
   if (hasCode(failure, "not_found")) return null;
   throw failure;
 }
 
-/** Empty for an older node, and for a login that may not read them. */
+/**
+ * Returns the response of `GET /node`, or an empty object if the node is too old or the user lacks
+ * permission.
+ */
 export function nodeFacts(base: URL): Promise<Partial<Wire.Node>> {
   return call<Wire.Node>(base, "GET node").catch((failure: unknown) => {
     if (hasCode(failure, "not_found", "login_required", "not_authorized")) return {};
@@ -23,12 +29,17 @@ export function nodeFacts(base: URL): Promise<Partial<Wire.Node>> {
   });
 }
 
-/** Whether the node serves every client without a login, as an older release does. */
+/**
+ * Returns whether the node accepts all clients without authentication. A release that predates authentication
+ * counts as open.
+ */
 export async function isOpen(base: URL): Promise<boolean> {
   return (await call<Wire.Identity>(base, "GET login").catch(unlessOlder))?.open !== false;
 }
 
-/** `local`: as this node sees it, which needs no leader. */
+/**
+ * Returns the cluster status. With `local`, returns the node's own view, which is available without a leader.
+ */
 export async function clusterOf(base: URL, local: boolean, answerMsMax?: number): Promise<Wire.Cluster> {
   const query = consistencyOf({ local });
   const cluster = await call<Wire.Cluster>(base, "GET cluster", {}, { query, answerMsMax });
@@ -42,7 +53,10 @@ export async function metricsOf(base: URL): Promise<Figures> {
   return figuresOf(await textOf(body), Date.now());
 }
 
-/** `startsCheck`: the node begins to read all its files. */
+/**
+ * Returns the node's report of corrupt files. With `startsCheck`, the node also starts verifying all its
+ * files.
+ */
 export function damageOf(base: URL, startsCheck = false): Promise<Wire.DamageReport> {
   const route = startsCheck ? "POST damage/check" : "GET damage";
   return call(base, route, { nodeId: "string", files: "array", checking: "boolean" });

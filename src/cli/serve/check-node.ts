@@ -1,4 +1,7 @@
-/** `jangada serve --check`: says what a start would warn of, remove or refuse, in lines like those of `jangada doctor`. */
+/**
+ * `jangada serve --check`: reports what startup would warn about, delete or reject, in the output format of
+ * `jangada doctor`.
+ */
 
 import { constants } from "node:os";
 import { asError, systemCode } from "../../../common/errors.js";
@@ -9,9 +12,13 @@ import type { ServeConfig } from "../../config/config.js";
 import { loadAndCheck, warnOfChoices } from "../../node/launch.js";
 import { oneLine } from "../base/output.js";
 
-/** Gives the exit code that a start would have, or 0 if the node would run. Throws `ConfigError` as `runNode` does. */
+/**
+ * Checks whether the node would start. Returns exit code 0 if so, and 1 otherwise. Throws `ConfigError` in
+ * the same cases as `runNode`.
+ */
 export async function checkNode(config: ServeConfig, warnings: readonly string[]): Promise<number> {
-  // The exit removes the copy of the state, which has signing keys.
+  // Call `process.exit` on a signal, so that the exit handler deletes the temporary copy of the state, which
+  // contains signing keys.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
     process.on(signal, () => process.exit(128 + constants.signals[signal]));
   const warn = (facts: object, text: string): void => say("hm  ", withFacts(text, facts));

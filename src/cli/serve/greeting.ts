@@ -1,4 +1,7 @@
-/** The text that a node prints on a terminal when it is ready: its addresses, and commands that work as they stand. */
+/**
+ * Formats the banner that a node prints on a terminal when it is ready: its addresses, and example commands
+ * to paste.
+ */
 
 import { realpathSync } from "node:fs";
 import { networkInterfaces } from "node:os";
@@ -12,7 +15,10 @@ import { oneLine } from "../base/output.js";
 import { DEFAULT_URL } from "../remote/http.js";
 import { DEFAULT_DIRECTORY } from "../remote/local-nodes.js";
 
-/** For a node that listens everywhere, the line with the addresses that a device needs. */
+/**
+ * Returns the banner line with this machine's external IPv4 addresses, or no lines unless the node listens on
+ * all interfaces.
+ */
 export function networkLines(listening: string, interfaces = networkInterfaces()): readonly string[] {
   if (localAddress(listening) === listening) return [];
   const addresses = Object.values(interfaces)
@@ -21,11 +27,16 @@ export function networkLines(listening: string, interfaces = networkInterfaces()
   return addresses.length === 0 ? [] : [`  Network    other machines reach it at ${addresses.join(", ")}`];
 }
 
-/** The words that start `script` from another terminal in `folder`. `path` is the PATH variable. */
+/**
+ * Returns the shell command that runs `script` from another terminal in `folder`. `path` is the value of the
+ * PATH variable.
+ */
 export function programWords(script: string, folder: string, path: string): string {
-  // In any other case npx could ask the registry for a package of this name.
+  // Suggest npx only for a local installation. Otherwise npx might download a package of this name from the
+  // registry.
   if (script === resolve(folder, "node_modules/.bin/jangada")) return "npx jangada";
-  // npm adds .bin directories to PATH for its own children only.
+  // Ignore `.bin` directories in PATH: npm adds them only for its own child processes, so another terminal
+  // lacks them.
   const isOnPath = path.split(delimiter).includes(dirname(script)) && basename(dirname(script)) !== ".bin";
   if (isOnPath) return quoted(basename(script));
   const file = realpathSync(script);
@@ -41,7 +52,8 @@ export function greeting(
   const program = programWords(process.argv[1] ?? "", process.cwd(), process.env["PATH"] ?? "");
   const url = `http://${localAddress(http)}`;
   const urlFlag = url === DEFAULT_URL && !process.env["JANGADA_URL"] ? "" : ` --url ${quoted(url)}`;
-  // A node with users takes the commands only with the secret in its directory.
+  // Add `--data-dir` for a non-default directory. Once the node has users, the example commands need the
+  // local secret stored there.
   const isDefault = isEdge || resolve(dataDir) === resolve(DEFAULT_DIRECTORY);
   const flag = isDefault ? urlFlag : `${urlFlag} --data-dir ${quoted(dataDir)}`;
   const lines = [

@@ -1,6 +1,6 @@
 /**
- * Runs one node from start to exit code: logs the ready line and the reason for the exit, and handles the signals that
- * docs/monitoring.md lists.
+ * Runs a node from startup to exit. Logs when it is ready and why it exits, and handles the signals listed in
+ * docs/monitoring.md.
  */
 
 import { closeSync } from "node:fs";
@@ -22,14 +22,18 @@ async function loggerFor(level: LogLevel): Promise<Logger> {
   if (!process.stdout.isTTY) return createLogger(level);
   const { default: pretty } = await import("pino-pretty");
   const terminal = pretty({ translateTime: "SYS:HH:MM:ss.l", singleLine: true, sync: true });
-  // A write to a closed terminal throws, which would cut an orderly stop short.
+  // Write only while the terminal is open. A write to a closed terminal throws, which would abort a graceful
+  // shutdown.
   return createLogger(level, keepingEscapes({ write: (line) => void (isatty(1) && terminal.write(line)) }));
 }
 
-/** Runs a node until it is told to stop or has to; gives the exit code. Throws `ConfigError` for a bad secret or TLS file, before anything runs. */
+/**
+ * Runs a node until it is stopped or fails, and returns the exit code. Throws `ConfigError` before startup if
+ * a secret or TLS file is invalid.
+ */
 export async function runNode(config: ServeConfig, warnings: readonly string[] = []): Promise<number> {
   keepTickShape();
-  // No --log-level silences the ready line or a fatal one.
+  // Use a separate logger for the ready message and fatal errors, so that `--log-level` cannot suppress them.
   const loud = await loggerFor("info");
   const log = await loggerFor(config.logLevel);
   const death = dieOnUncaught(loud);
@@ -37,7 +41,7 @@ export async function runNode(config: ServeConfig, warnings: readonly string[] =
   warnOfChoices(config, log, warnings);
 
   const starting = loadAndStart(config, { logger: log, stopAsked: stopping, onCertificate });
-  // A failed start is told below; a stop that was asked for meanwhile must not make it an unhandled rejection.
+  // Prevent an unhandled rejection if a stop is requested during startup. Startup errors are reported below.
   starting.catch(() => undefined);
   let node: RunningNode;
   try {
@@ -69,7 +73,7 @@ interface Signals extends Required<Pick<StartOptions, "onCertificate">> {
 }
 
 function handleSignals(loud: Logger, log: Logger): Signals {
-  // The operator waits for the answer to a signal, so only the level `silent` holds it back.
+  // Log the outcome of a signal at every level except `silent`, because the operator is waiting for it.
   const answers = log.audit ?? log;
   let onCertificate: Signals["onCertificate"] = () => undefined;
   const certificate = new Promise<ServedCertificate | null>((resolve) => {
@@ -81,12 +85,15 @@ function handleSignals(loud: Logger, log: Logger): Signals {
   return { stopping: firstStopSignal(loud, reload), onCertificate };
 }
 
-/** One Ctrl-C under `npm start` comes twice, from the terminal and from npm: so close together they are one. */
+/**
+ * Signals within this interval count as one. Under `npm start`, one Ctrl-C arrives twice: from the terminal
+ * and from npm.
+ */
 const SAME_SIGNAL_MS = 200;
 
 /**
- * Resolves with the first SIGTERM or SIGINT, or when the terminal closes. From then on the process has `limits.shutdownMs` left,
- * also when it is still starting; a second SIGTERM or SIGINT exits at once.
+ * Resolves on the first SIGTERM or SIGINT, or when the terminal closes. The process then has
+ * `limits.shutdownMs` to exit, even if it is still starting. A second SIGTERM or SIGINT exits immediately.
  */
 function firstStopSignal(loud: Logger, reload: () => void): Promise<NodeJS.Signals> {
   return new Promise((resolve) => {
@@ -112,7 +119,10 @@ function dieLate(loud: Logger): void {
   process.exit(fatal(loud, late, "the node exits without finishing its shutdown"));
 }
 
-/** Rejects with an uncaught error, after which the process's state is unknown and it must end. */
+/**
+ * Returns a promise that rejects on an uncaught exception or unhandled rejection. The process must then exit,
+ * because its state is unknown.
+ */
 function dieOnUncaught(loud: Logger): Promise<never> {
   return new Promise((_resolve, reject) => {
     let dying = false;
@@ -126,7 +136,10 @@ function dieOnUncaught(loud: Logger): Promise<never> {
   });
 }
 
-/** Logs an expected error by its code, any other with its stack. Returns the exit code. */
+/**
+ * Logs a fatal error, with its code if it is expected and otherwise with its stack trace. Returns exit code
+ * 1.
+ */
 function fatal(loud: Logger, thrown: unknown, what: string): number {
   const error = asError(thrown);
   const isExpected = "code" in error && (error.name === "FatalError" || error.name === "ClusterError");
@@ -135,12 +148,15 @@ function fatal(loud: Logger, thrown: unknown, what: string): number {
   return 1;
 }
 
-/** A shell that exits may send SIGHUP to its jobs a moment before its terminal closes. */
+/**
+ * How long after a SIGHUP to check again whether the terminal has closed. An exiting shell may send the
+ * signal just before that happens.
+ */
 const CLOSING_MS = 1_000;
 
 /**
- * Calls `stop` at a SIGHUP that comes from the closing of the terminal on standard output or standard error, since the node would
- * otherwise keep its ports unseen. At any other SIGHUP it calls `reload`.
+ * Handles SIGHUP. Calls `stop` if the terminal on standard output or standard error has closed, so that the
+ * node does not hold its ports unnoticed. Otherwise calls `reload`.
  */
 function onHangUp(stop: () => void, reload: () => void): void {
   const terminals = [1, 2].filter(isatty);
@@ -152,7 +168,10 @@ function onHangUp(stop: () => void, reload: () => void): void {
   });
 }
 
-/** At its exit Node restores the settings of its terminal, and aborts if that has closed. It skips closed descriptors. */
+/**
+ * On exit, closes the descriptors of a terminal that has gone away. Otherwise Node tries to restore that
+ * terminal's settings and aborts.
+ */
 function exitDespiteClosedTerminal(): void {
   const terminals = [0, 1, 2].filter(isatty);
   process.on("exit", () => {
@@ -174,7 +193,10 @@ async function reloadTls(certificate: ServedCertificate | null, log: Logger): Pr
   else say(changed ? "the TLS files were reloaded" : "the TLS files were reloaded, and had not changed");
 }
 
-/** Scripts written for mosquitto send these. By default Node opens its debugger at the first, and dies at the second. */
+/**
+ * Logs and ignores SIGUSR1 and SIGUSR2, which scripts written for mosquitto send. By default, Node starts its
+ * debugger on SIGUSR1 and exits on SIGUSR2.
+ */
 function ignoreUserSignals(log: Logger): void {
   for (const signal of ["SIGUSR1", "SIGUSR2"] as const)
     process.on(signal, () =>

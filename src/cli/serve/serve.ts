@@ -1,4 +1,7 @@
-/** `jangada serve`: reads the configuration; its reader and the node are loaded only then, so that the client commands start quickly. */
+/**
+ * `jangada serve`: loads the configuration and runs a node. The code for both is imported lazily, so that
+ * client commands start quickly.
+ */
 
 import type { ConfigSources, ServeConfig } from "../../config/config.js";
 import { parseFlags } from "../../config/flags.js";
@@ -13,7 +16,10 @@ export const settingOptions: Options = {
   ...Object.fromEntries([...NAMED_SETTINGS].map(([name, { key }]) => [name, SETTINGS[key]])),
 };
 
-/** No setting: in a variable or the file, it would keep a service from ever starting. */
+/**
+ * The `--check` flag. It is not a regular setting, because in an environment variable or the settings file it
+ * would keep a service from ever starting.
+ */
 const checkOptions = {
   check: {
     kind: toggle(),
@@ -52,7 +58,10 @@ ${settingsHelp()}`,
   },
 };
 
-/** The configuration that `jangada serve` would have, or `help` when that is asked for. Throws `ConfigError`. */
+/**
+ * Loads the configuration that `jangada serve` would use with `argv`, or returns "help" if help was
+ * requested. Throws `ConfigError` if it is invalid.
+ */
 export async function nodeConfig(
   argv: readonly string[],
   warn?: ConfigSources["warn"],

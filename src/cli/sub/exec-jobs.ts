@@ -1,4 +1,7 @@
-/** `jangada sub --consumer --exec`: a worker that runs a command for each job, and answers by its exit status. */
+/**
+ * `jangada sub --consumer --exec`: a worker that runs a command for each job, and acknowledges or retries the
+ * job depending on the exit status.
+ */
 
 import { setMaxListeners } from "node:events";
 import { Crew } from "../../../clients/js/src/crew.js";
@@ -11,13 +14,22 @@ import type { JobReplies } from "./job-replies.js";
 import { answer, jobsOf, nameOf, type Work } from "./jobs.js";
 import { NotStarted, whyNotStarted } from "./not-started.js";
 
-/** npm passes on the Ctrl-C that the terminal has already sent to this process, so one key makes two signals. */
+/**
+ * Signals within this interval count as one. Under npm, one Ctrl-C arrives twice: from the terminal and from
+ * npm.
+ */
 const SAME_SIGNAL_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-/** After a pull has found nothing, another loop's pull may still bring a job. */
+/**
+ * How long to wait after an empty pull before giving up on the command, because a concurrent pull may still
+ * return a job.
+ */
 const OTHER_PULLS_MS = 1_000;
 
-/** A job whose command could not be started. Its loop stands still, and so keeps the lease. */
+/**
+ * A job that is set aside because its command could not be started. Its `jobs` iterator stays suspended,
+ * which keeps the job's lease alive.
+ */
 interface Kept {
   readonly job: HeldJob;
   readonly ending: Ending;
@@ -50,9 +62,12 @@ export class Worker {
     this.#left = work.count;
   }
 
-  /** Resolves with the exit code once no command runs any more. Throws the first failure of a loop. */
+  /**
+   * Processes jobs in `concurrency` parallel loops, and resolves with the exit code once all commands have
+   * finished. Throws the first error of any loop.
+   */
   async run(concurrency: number): Promise<number> {
-    // Each loop listens to the signal.
+    // Remove the listener limit, because every loop listens to this abort signal.
     setMaxListeners(0, this.#stopping.signal);
     for (const signal of SIGNALS) process.on(signal, this.#onSignal);
     const loops = Array.from({ length: concurrency }, () => this.#loop().catch(this.#fail));
@@ -65,7 +80,7 @@ export class Worker {
     return this.#isLastAnswerTaken ? 0 : 1;
   }
 
-  /** Pulls one job at a time, so that a job never waits here while another worker is idle. */
+  /** Pulls and runs jobs one at a time, so that no job is queued here while another worker is idle. */
   async #loop(): Promise<void> {
     let jobs = this.#jobs();
     while (this.#takeTurn()) {
@@ -103,7 +118,10 @@ export class Worker {
     return jobsOf(this.#work, () => 1, this.#stopping.signal, { crew: this.#crew, onEmpty: this.#onEmpty });
   }
 
-  /** With no job left that could show that the command works, the worker stops. */
+  /**
+   * Handles an empty pull. Stops the worker if the command has failed to start, and no job is left that could
+   * show that it works.
+   */
   readonly #onEmpty = (): void => {
     if (!this.#notStarted.hasKeptJobs) return;
     clearTimeout(this.#verdict);
@@ -122,7 +140,10 @@ export class Worker {
     await Promise.all(kept.map(({ job, jobs }) => answer(job, GIVE_BACK).then(() => jobs.return(null))));
   }
 
-  /** Counted before the pull, so that the loops together take no more than `--count`. */
+  /**
+   * Reserves one of the `--count` jobs, and returns false if none is left. It is called before each pull, so
+   * that concurrent loops do not exceed the count.
+   */
   #takeTurn(): boolean {
     this.#left -= 1;
     return this.#left >= 0;
@@ -141,7 +162,8 @@ export class Worker {
       note(`${nameOf(job)}: its lease was lost, so its command was ended`);
       return true;
     }
-    // A service manager signals the commands together with the worker. That is no fault of the job.
+    // Give the job back instead of failing it if the command was interrupted by the shutdown. A service
+    // manager signals the commands together with the worker.
     if (this.#signals > 1 || (this.#signals > 0 && mayBeSignalled(ending))) return answer(job, GIVE_BACK);
     const reason = reasonOf(ending);
     if (replies !== null) return this.#failRequest(job, replies, reason);
@@ -149,12 +171,15 @@ export class Worker {
     return answer(job, { outcome: "retry", reason });
   }
 
-  /** `null` for a job that is no request, or without `--respond`. */
+  /** Returns the reply sender for a job, or `null` if the job has no response topic or `--respond` is off. */
   #repliesTo({ record }: HeldJob): JobReplies | null {
     return record.responseTopic === undefined ? null : this.#replies;
   }
 
-  /** The job is done: a retry would carry out a command whose caller was told that it failed. */
+  /**
+   * Sends an error reply and acknowledges the job. A retry would execute a request whose caller was already
+   * told that it failed.
+   */
   async #failRequest(job: HeldJob, replies: JobReplies, reason: string): Promise<boolean> {
     note(`${nameOf(job)}: ${reason}`);
     const isSent = await replies.fail(job, `the responder's command failed: ${reason}`);
@@ -166,7 +191,10 @@ export class Worker {
     this.#stopping.abort();
   };
 
-  /** The first signal lets the commands finish, the second asks them to end, and the third kills them. */
+  /**
+   * Handles a stop signal. The first lets running commands finish, the second sends them SIGTERM, and the
+   * third SIGKILL.
+   */
   readonly #onSignal = (): void => {
     if (performance.now() - this.#signalledMs < SAME_SIGNAL_MS) return;
     this.#signalledMs = performance.now();

@@ -1,4 +1,7 @@
-/** Follows `$SYS` topics. They are not stored, so no event stream has them: they come by MQTT over WebSocket, on the node's HTTP port. */
+/**
+ * Subscribes to `$SYS` topics with MQTT over WebSocket on the node's HTTP port. They are not stored, so they
+ * are not available over SSE.
+ */
 
 import { once } from "node:events";
 import mqtt, { type IClientOptions } from "mqtt";
@@ -12,10 +15,13 @@ import { nodeFacts } from "../remote/node-facts.js";
 import { clientTls } from "../tls/client-tls.js";
 import type { Subscriber } from "./stream.js";
 
-/** MQTT 5.0, 2.4. */
+/** The lowest reason code that indicates a failure (MQTT 5.0, 2.4). */
 const FIRST_FAILURE_CODE = 0x80;
 
-/** Runs until the consumer ends it or it is aborted; reconnects after a drop. Throws `ClientFailure`. */
+/**
+ * Passes `$SYS` messages to `onMessage` until it returns "end" or `signal` is aborted. Reconnects if the
+ * connection drops. Throws `ClientFailure` if subscribing fails.
+ */
 export async function followSys(
   base: URL,
   filters: readonly string[],
@@ -31,14 +37,15 @@ export async function followSys(
   const asked = addressAt(base, "mqtt");
   const { url, headers, mqtt: login, isLocal } = proofFor(asked);
   const client = mqtt.connect({
-    // The library would read an address in a string with `url.parse()`, of which Node 24 warns on standard error.
+    // Pass the URL through options. The library would parse a URL string with `url.parse()`, for which Node
+    // 24 prints a warning.
     protocol: url.protocol === "https:" ? "wss" : "ws",
     transformWsUrl: () => url.href.replace(/^http/, "ws"),
     protocolVersion: 5,
     connectTimeout: SILENCE_MS_MAX,
     reconnectOnConnackError: true,
     resubscribe: false,
-    // For a proxy; the node reads the login from CONNECT.
+    // The HTTP credentials are only for a proxy. The node authenticates the CONNECT packet.
     wsOptions: { headers: isLocal ? {} : headers, ...clientTls().options },
     ...(login as IClientOptions),
   });
@@ -73,7 +80,8 @@ export async function followSys(
           ),
         );
     });
-    // The client reads the next packet after `next`, so a slow reader costs no memory here.
+    // Apply backpressure: the client reads the next packet only after `next()`, so nothing is buffered for a
+    // slow reader.
     client.handleMessage = ({ topic, payload }, next) => {
       const record = { topic, timestamp: Date.now(), payload: payload.toString() };
       onMessage(record).then((answer) => (answer === "end" ? resolve() : next()), reject);

@@ -1,4 +1,4 @@
-/** Runs the command of `--exec` for one job. Nothing of a message ever becomes part of the command's text. */
+/** Runs the `--exec` command for one job. Message data is never interpolated into the shell command. */
 import { type SpawnOptions, spawn, spawnSync } from "node:child_process";
 import type { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -11,27 +11,45 @@ import { hasProcesses, IS_WINDOWS, SHELL, signalSession, Watchdog } from "./job-
 
 const SIGNALS = "TERM INT HUP";
 /**
- * Node gives a child a socket, which a program cannot open as /dev/stdin, so `cat` makes a real pipe of it. A service manager
- * signals every process, so this shell and `cat` ignore that: the command gets all of its input, and is waited for. A first,
- * empty line says that the watchdog knows of the command, or a worker that is killed at once would leave it running.
+ * The shell script that wraps a job's command, which is passed as `$1`.
+ *
+ * - `cat` turns standard input into a real pipe. Node gives a child a socket, which cannot be opened as
+ *   /dev/stdin.
+ * - The wrapper and `cat` ignore stop signals, which a service manager sends to every process. The command
+ *   thus gets all of its input, and is waited for.
+ * - `read` waits for an empty line, which the worker sends after registering the command with the watchdog.
+ *   Otherwise a worker that is killed right away would leave the command running.
  */
 const WRAPPER = `trap '' ${SIGNALS}; read -r _ || exit; command -p cat | { trap - ${SIGNALS}; exec ${SHELL} -c "$1"; }`;
-/** In a pipeline or a substitution, a signal can end a program unnoticed, and the next one then works on half its input. */
+/**
+ * Matches a shell pipeline or command substitution. In these, a signal can kill a program without affecting
+ * the exit status, and the next program then processes truncated input.
+ */
 const HIDES_A_STATUS = /\$\(|`|(?<!\|)\|(?!\|)/;
-/** How long a command may take to end once its lease is lost. */
+/** The time between SIGTERM and SIGKILL for a command whose job has lost its lease. */
 const LOST_GRACE_MS = 5_000;
 const POLL_MS = 100;
-/** A shell reports a command that a signal has ended with a status above this. */
+/** An exit status above this value is how a shell reports that a command was killed by a signal. */
 const SIGNALLED = 128;
-/** A command can be seen to end before the worker sees a signal that both were sent. */
+/**
+ * How long to wait for the worker's own signal after a command was killed. If both were signalled, the
+ * command's exit may be observed first.
+ */
 const SIGNAL_LAG_MS = 250;
 
-/** A signal would end the command's shell at once. With a trap, it waits for the running program, and goes on if that succeeds. */
+/**
+ * Prefixes `command` with a trap, so that a signal does not kill its shell immediately. The shell waits for
+ * the running program, and continues if that succeeds, unless a pipeline or substitution could hide a
+ * failure.
+ */
 function patient(command: string): string {
   return `trap '${HIDES_A_STATUS.test(command) ? "" : "[ $? = 0 ] || "}exit 143' ${SIGNALS}; ${command}`;
 }
 
-/** How a command ended. `output` is there if it was asked for, and `null` if it was too long for a message. */
+/**
+ * The outcome of a job's command: an exit status, a signal or a spawn error. `output` is set only if it was
+ * captured, and is `null` if it was too large for a message.
+ */
 export type Ending =
   | { readonly status: number; readonly output?: Buffer | null }
   | { readonly signal: string }
@@ -41,7 +59,10 @@ export function mayBeSignalled(ending: Ending): boolean {
   return !("status" in ending) || ending.status > SIGNALLED;
 }
 
-/** A shell's syntax error has an ordinary exit status, and would fail every job. Throws `ConfigError`. */
+/**
+ * Throws `ConfigError` if `command` is empty or not valid shell syntax. At run time, a syntax error looks
+ * like an ordinary failure and would fail every job.
+ */
 export function checkSyntax(command: string): void {
   if (command.trim() === "") throw new ConfigError("flag --exec: the command is empty");
   if (IS_WINDOWS) return;
@@ -49,7 +70,10 @@ export function checkSyntax(command: string): void {
   if (status) throw new ConfigError(`flag --exec: the shell cannot read it: ${oneLine(stderr.trim())}`);
 }
 
-/** The worker's variables. Unless `passesLogin`, Jangada's own are left out, since they hold logins and lead to secrets. */
+/**
+ * Returns the environment for job commands. Unless `passesLogin` is set, omits the worker's `JANGADA_*`
+ * variables (except `JANGADA_CA`), because they contain credentials or paths to secrets.
+ */
 export function environmentOf(base: URL, consumer: string, passesLogin: boolean): NodeJS.ProcessEnv {
   const url = new URL(base);
   if (!passesLogin) {
@@ -64,11 +88,17 @@ export function environmentOf(base: URL, consumer: string, passesLogin: boolean)
   };
 }
 
-/** W3C Trace Context, 3.2 and 3.3. A publisher chooses these texts, and a NUL in a variable would fail every start. */
+/**
+ * The valid formats of `traceparent` and `tracestate` (W3C Trace Context, 3.2 and 3.3). Publishers control
+ * these values, and a NUL in an environment variable would keep the command from starting.
+ */
 const TRACEPARENT = /^(?!ff)[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(-[!-~]{1,200})?$/;
 const TRACESTATE = /^[\t -~]{1,16384}$/;
 
-/** A message's trace replaces the worker's own, whose state belongs to another trace. */
+/**
+ * Returns the trace context variables for a message with a valid `traceparent`. Both are overridden, because
+ * the worker's own `TRACESTATE` belongs to a different trace.
+ */
 function traceVariables(record: MessageRecord): NodeJS.ProcessEnv {
   const parent = propertyOf(record, "traceparent") ?? "";
   const state = propertyOf(record, "tracestate") ?? "";
@@ -76,7 +106,10 @@ function traceVariables(record: MessageRecord): NodeJS.ProcessEnv {
   return { TRACEPARENT: parent, TRACESTATE: TRACESTATE.test(state) ? state : undefined };
 }
 
-/** Reads on beyond the limit, so that a full pipe does not stop the command halfway. */
+/**
+ * Collects a command's output, or resolves with `null` if it is too large. Keeps reading beyond the limit, so
+ * that a full pipe does not block the command.
+ */
 function outputOf(stream: Readable): Promise<Buffer | null> {
   const chunks: Buffer[] = [];
   let bytes = 0;
@@ -92,7 +125,7 @@ function outputOf(stream: Readable): Promise<Buffer | null> {
 export class JobCommand {
   readonly #command: string;
   readonly #environment: NodeJS.ProcessEnv;
-  /** The sessions of the running commands. */
+  /** The POSIX session ids of the running commands. */
   readonly #running = new Set<number>();
   readonly #watchdog = new Watchdog(({ message }) =>
     note(`commands may outlive a killed worker: ${message}`),
@@ -107,7 +140,10 @@ export class JobCommand {
     return this.#running.size;
   }
 
-  /** Ends the command if the job's lease is lost. `stopping` says that it may have been signalled. Never rejects. */
+  /**
+   * Runs the command for `job`, and terminates it if the job's lease is lost. An aborted `stopping` means
+   * that the command may have received a stop signal too. Never rejects.
+   */
   async run(job: HeldJob, stopping: AbortSignal, keepsOutput = false): Promise<Ending> {
     const { session, ended } = this.#start(job, keepsOutput);
     if (session === undefined) return await ended;
@@ -119,7 +155,8 @@ export class JobCommand {
     job.lost.addEventListener("abort", onLost);
     const ending = await ended;
     if (mayBeSignalled(ending) && !stopping.aborted) await sleep(SIGNAL_LAG_MS);
-    // A signal may have ended a script, but not the program that it started. The job must not come again beside that.
+    // After an interruption, wait for all of the command's processes. A signal may have killed a script but
+    // not its child, and the job must not be redelivered while that child runs.
     const isCutShort = (stopping.aborted || job.lost.aborted) && !("status" in ending && ending.status === 0);
     while (isCutShort && hasProcesses(session)) await sleep(POLL_MS);
     job.lost.removeEventListener("abort", onLost);
@@ -144,7 +181,8 @@ export class JobCommand {
     const options: SpawnOptions = { env, stdio: ["pipe", keepsOutput ? "pipe" : "inherit", "inherit"] };
     let session: number | undefined;
     const ended = new Promise<Ending>((resolve) => {
-      // In a session of its own, the command does not get the terminal's Ctrl-C, and can finish.
+      // Start the command in its own session (`detached`), so that it does not receive the terminal's Ctrl-C
+      // and can finish.
       const child = IS_WINDOWS
         ? spawn(this.#command, { ...options, shell: true })
         : spawn(SHELL, ["-c", WRAPPER, "jangada", patient(this.#command)], { ...options, detached: true });
@@ -161,7 +199,7 @@ export class JobCommand {
         else end(status === null ? { signal: String(signal) } : { status });
       });
       if (session !== undefined) this.#watchdog.watch(this.#running.add(session));
-      // A command need not read its input.
+      // Ignore write errors, because a command may exit without reading its input.
       child.stdin?.on("error", () => undefined);
       if (!IS_WINDOWS) child.stdin?.write("\n");
       child.stdin?.end(new TopicMessage(record).bytes());
@@ -174,7 +212,7 @@ export class JobCommand {
     for (const session of this.#running) signalSession(session, signal);
   }
 
-  /** Call it when no command runs any more. */
+  /** Stops the watchdog process. Call this only after all commands have finished. */
   close(): void {
     this.#watchdog.close();
   }

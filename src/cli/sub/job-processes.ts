@@ -1,6 +1,7 @@
 /**
- * The processes of a job. Its command leads a session, and a program in it may make a process group of its own, as `timeout`
- * does. Linux tells the members of a session; elsewhere only the first group is known.
+ * Finds and signals the processes of a job. Each command runs in its own POSIX session, in which programs
+ * such as `timeout` may create more process groups. On Linux, /proc lists all of them. Elsewhere, only the
+ * first group is known.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
@@ -8,7 +9,11 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 export const IS_WINDOWS = process.platform === "win32";
 export const SHELL = "/bin/sh";
 
-/** Each line of its input lists the sessions. It kills at once, since a command's input may have been cut short. */
+/**
+ * The watchdog's shell script. Each input line lists the session ids of the running commands, and when the
+ * input closes, the script kills those of the last line. It uses SIGKILL because a command's input may have
+ * been truncated.
+ */
 const WATCHDOG = `trap '' TERM INT HUP
 while read -r line; do sessions=$line; done
 [ -n "$sessions" ] || exit
@@ -19,7 +24,7 @@ for file in /proc/[0-9]*/stat; do
   case " $sessions " in *" $4 "*) kill -s KILL -- "-$3";; esac
 done`;
 
-/** The living process groups of a session. */
+/** Returns the ids of the process groups in a POSIX session that still have a running process. */
 function groupsOf(session: number): ReadonlySet<number> {
   if (!existsSync("/proc/self/stat")) return new Set(signalGroup(session, 0) ? [session] : []);
   const groups = new Set<number>();
@@ -29,7 +34,7 @@ function groupsOf(session: number): ReadonlySet<number> {
       const [state, , group, owner] = line.slice(line.lastIndexOf(")") + 2).split(" ");
       if (Number(owner) === session && state !== "Z") groups.add(Number(group));
     } catch {
-      // It has ended meanwhile.
+      // The process exited after /proc was listed.
     }
   }
   return groups;
@@ -51,9 +56,12 @@ export function signalSession(session: number, signal: NodeJS.Signals): void {
   for (const group of groupsOf(session)) signalGroup(group, signal);
 }
 
-/** A process beside the worker that kills the running commands when the worker is gone, however it has ended. */
+/**
+ * A helper process that kills the running commands when the worker exits, even if the worker crashes or is
+ * killed.
+ */
 export class Watchdog {
-  // Windows ends a process's children by itself.
+  // No watchdog is needed on Windows, which terminates child processes together with their parent.
   readonly #process: ChildProcess | undefined = IS_WINDOWS
     ? undefined
     : spawn(SHELL, ["-c", WATCHDOG], { env: {}, stdio: ["pipe", "ignore", "ignore"], detached: true });

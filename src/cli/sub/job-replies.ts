@@ -1,4 +1,4 @@
-/** `--respond`: sends what a job's command has printed to the caller of a request. */
+/** Implements `--respond`, which publishes the output of a job's command as the reply to a request. */
 
 import { JangadaError } from "../../../clients/js/src/errors.js";
 import { TopicMessage } from "../../../clients/js/src/message.js";
@@ -22,7 +22,10 @@ export class JobReplies {
     this.#topics = new ReplyTopics(sendTo(base));
   }
 
-  /** Why the request must not be run; `null` if it can be answered. The caller chooses the topic, but the worker's rights write it. */
+  /**
+   * Returns why a request's response topic is not allowed, or `null` if it is. The check is needed because
+   * the caller chooses the topic, but the reply is published with the worker's permissions.
+   */
   async refusalOf({ record }: HeldJob): Promise<string | null> {
     try {
       await this.#topics.of(new TopicMessage(record), this.#allowed ? { replyTopics: this.#allowed } : {});
@@ -35,7 +38,10 @@ export class JobReplies {
     }
   }
 
-  /** Resolves with whether a node took the reply. Never rejects. */
+  /**
+   * Publishes `output` as the reply, or an error reply if that fails. Resolves with whether a node accepted
+   * `output`. Never rejects.
+   */
   async send(job: HeldJob, output: Uint8Array): Promise<boolean> {
     if (await this.#publish(job, output, [])) return true;
     await this.fail(job, "the command has run, but its output could not be sent");

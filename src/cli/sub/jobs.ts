@@ -1,4 +1,7 @@
-/** A consumer's jobs with the loop of `@jangada/client`, over the command line's own requests. */
+/**
+ * Pulls and acknowledges a consumer's jobs, using the pull loop of `@jangada/client` with the CLI's HTTP
+ * transport.
+ */
 
 import type { JangadaError } from "../../../clients/js/src/errors.js";
 import { type Answer, GIVE_BACK } from "../../../clients/js/src/leases.js";
@@ -9,18 +12,24 @@ import { note, oneLine } from "../base/output.js";
 import { askOnce, SILENCE_MS_MAX } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 
-/** How long one round of tries for an answer takes. Once the user has asked to stop, it is brief, and the last. */
+/**
+ * How long one round of retries for an acknowledgement lasts. After a stop request, there is one last round
+ * with the shorter limit below.
+ */
 const ANSWER_MS_MAX = 60_000;
 const STOPPING_ANSWER_MS_MAX = 3_000;
 
 export interface Work {
   readonly base: URL;
   readonly consumer: string;
-  /** The command ends after so many jobs. */
+  /** The number of jobs after which the worker exits (`--count`). */
   readonly count: number;
 }
 
-/** `max` gives the size of the next pull. The loop throws `JangadaError` when the node refuses for good. */
+/**
+ * Yields a consumer's jobs until `signal` is aborted. `max` returns the size of the next pull. Throws
+ * `JangadaError` on an error that is not retryable.
+ */
 export function jobsOf(
   { base, consumer }: Work,
   max: () => number,
@@ -61,7 +70,10 @@ export function jobsOf(
   return pulling(source, signal);
 }
 
-/** Sends an answer, and tells the user if it may not have counted. Resolves with whether a node took it. Never rejects. */
+/**
+ * Reports a job's outcome to the node, and warns if the job may be redelivered. Resolves with whether a node
+ * confirmed the request. Never rejects.
+ */
 export async function answer(job: HeldJob, given: Answer): Promise<boolean> {
   try {
     if (!(await job.answer(given)) && given !== GIVE_BACK)

@@ -1,27 +1,37 @@
 /**
- * Whose fault it is when the command of `--exec` cannot be started. It is the job's if the command runs for other jobs.
- * Until that is known the job is kept, and spends no attempt, so that a wrong command makes no dead letters.
+ * Decides whether the job or the command is at fault when the `--exec` command cannot be started. The job is
+ * at fault if the command runs for other jobs. Until that is known, the job is set aside without using an
+ * attempt, so that a broken command creates no dead letters.
  */
 import type { Ending } from "./job-command.js";
 
-/** A shell's statuses for a command that it cannot start (POSIX, Shell Command Language, 2.8.2). */
+/**
+ * Explanations for the exit statuses with which a shell reports that it cannot start a command (POSIX, Shell
+ * Command Language, 2.8.2).
+ */
 const CAUSES: ReadonlyMap<number, string> = new Map([
   [126, "it is not executable (exit status 126); try chmod +x"],
   [127, "it, or a program that it calls, was not found (exit status 127)"],
 ]);
-/** A command that has run may have been removed since, so it is trusted for only so many jobs in a row. */
+/**
+ * The number of consecutive jobs that are blamed for start failures after the command has run. It is limited
+ * because the command may have been removed since.
+ */
 const BLAMED_MAX = 3;
-/** So many jobs in a row show that the command is wrong. */
+/** The number of consecutive jobs with a start failure after which the command is considered broken. */
 const KEPT_MAX = 100;
 
-/** `undefined` for a command that was started. */
+/** Returns why the command could not be started, or `undefined` if it did start. */
 export function whyNotStarted(ending: Ending): string | undefined {
   if ("error" in ending) return ending.error.message;
   return "status" in ending ? CAUSES.get(ending.status) : undefined;
 }
 
 export class NotStarted<Job> {
-  /** The ids of the jobs that were blamed since the command last ran; `undefined` if it has never run. */
+  /**
+   * The ids of the jobs that were blamed for a start failure since the command last ran, or `undefined` if it
+   * has never run.
+   */
   #blamed: Set<string> | undefined;
   readonly #kept: Job[] = [];
 
@@ -33,7 +43,10 @@ export class NotStarted<Job> {
     return this.#kept.length >= KEPT_MAX;
   }
 
-  /** Returns whether the job with this id is to blame. If not, the caller keeps it here. */
+  /**
+   * Returns whether a start failure counts against the job with this id. If not, the caller must set the job
+   * aside with `keep()`.
+   */
   blames(id: string): boolean {
     if (this.#blamed !== undefined && this.#blamed.size < BLAMED_MAX) this.#blamed.add(id);
     return this.#blamed?.has(id) === true;
@@ -43,7 +56,10 @@ export class NotStarted<Job> {
     this.#kept.push(job);
   }
 
-  /** The command has run, so the kept jobs, which this returns, were to blame. */
+  /**
+   * Records that the command started successfully. Returns the jobs that were set aside, which are now known
+   * to have caused their own failures.
+   */
   hasRun(): readonly Job[] {
     this.#blamed = new Set();
     return this.take();

@@ -1,4 +1,4 @@
-/** The flags of a presence, which `sub` and `ticket` share. The node checks their values. */
+/** The presence flags shared by `jangada sub` and `jangada ticket`. The node validates their values. */
 import { printable, text } from "../../config/kinds.js";
 
 export const presenceFlags = {

@@ -1,4 +1,7 @@
-/** `jangada sub --consumer`: prints each job, and acknowledges it once the system has taken its line. */
+/**
+ * `jangada sub --consumer`: prints each job, and acknowledges it once its line has been written to standard
+ * output.
+ */
 import { GIVE_BACK } from "../../../clients/js/src/leases.js";
 import { deferOutputErrors, printThrough } from "../base/output.js";
 import { answer, jobsOf, type Work } from "./jobs.js";
@@ -6,9 +9,12 @@ import type { LineOf } from "./sub-lines.js";
 
 const PULL_MAX = 100;
 
-/** Resolves with the exit code. */
+/**
+ * Prints and acknowledges jobs until `work.count` is reached, the output closes or `signal` is aborted.
+ * Resolves with the exit code.
+ */
 export async function printJobs(work: Work, lineOf: LineOf, signal: AbortSignal): Promise<number> {
-  // A closed pipe must not end the program before the other jobs are given back.
+  // Do not exit on a closed pipe before the unprinted jobs have been returned to the consumer.
   deferOutputErrors();
   let left = work.count;
   let code = 0;
@@ -16,7 +22,7 @@ export async function printJobs(work: Work, lineOf: LineOf, signal: AbortSignal)
   for await (const job of jobsOf(work, () => Math.min(left, PULL_MAX), signal)) {
     const outcome = await printThrough(lineOf(job.record), signal);
     if (outcome === "failed") code = 1;
-    // Not awaited, so that the answers of one pull share a request.
+    // Do not await, so that the acknowledgements for one pull are batched in one request.
     answered = answer(job, outcome === "written" ? { outcome: "done" } : GIVE_BACK).then((isTaken) => {
       if (!isTaken) code = 1;
     });

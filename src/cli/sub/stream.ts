@@ -1,4 +1,7 @@
-/** Follows stored topics with the parser and the resume loop of `@jangada/client`, over the command line's own requests. */
+/**
+ * Subscribes to stored topics over SSE, using the parser and reconnect loop of `@jangada/client` with the
+ * CLI's HTTP transport.
+ */
 
 import { StringDecoder } from "node:string_decoder";
 import type { Query } from "../../../clients/js/src/address.js";
@@ -31,15 +34,21 @@ import { note, oneLine } from "../base/output.js";
 import { open, topicPath } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 
-/** A `$SYS` message has no id and no offset. */
+/** A message to print. The fields are optional because a `$SYS` message has no id or offset. */
 export type PrintedRecord = Partial<MessageRecord>;
 
 export interface Subscriber {
   /** Aborting ends the subscription without an error. */
   readonly signal: AbortSignal;
-  /** The next message waits for the promise. "end" ends the subscription. */
+  /**
+   * Called for each message. The next message is delivered after the promise resolves, unless it resolves
+   * with "end".
+   */
   readonly onMessage: (record: PrintedRecord) => Promise<"go on" | "end">;
-  /** The connection is gone and will be made again. `lossless`: nothing is missed, since there is an id to resume from. */
+  /**
+   * Called when the connection is lost, before reconnecting. `lossless` is true if there is an event id to
+   * resume from, so that no message is missed.
+   */
   readonly onDrop: (reason: string, lossless: boolean) => void;
 }
 
@@ -56,8 +65,9 @@ export interface Asked {
 }
 
 /**
- * Runs until the subscriber ends it, `until` is reached or its only topic is deleted. Throws `ClientFailure`
- * when the node refuses for good.
+ * Passes a stream's messages to the subscriber, reconnecting as needed. Returns when the subscriber ends the
+ * stream, `until` is reached, or its only topic is deleted. Throws `ClientFailure` on an error that is not
+ * retryable.
  */
 export async function followStream(
   route: StreamRoute,
@@ -76,7 +86,8 @@ export async function followStream(
         hasAnswered = true;
       },
       onLost(attempt, failure) {
-        // Behind a proxy, during an upgrade, the next node may be a new one again.
+        // Retry `unsupported` if the stream worked before. During a rolling upgrade, a proxy may send the
+        // next attempt to an upgraded node.
         const isOneOld = hasAnswered && failure?.code === "unsupported";
         if (failure !== undefined && !isOneOld && !isWorthRetrying(failure, hasAnswered)) throw failure;
         const reason = failure?.code === "no_answer" ? "the node has gone silent" : failure?.message;
@@ -93,7 +104,10 @@ export async function followStream(
   }
 }
 
-/** One filter has a stream of its own, which ends when its topic is deleted; records keep every byte and the id. */
+/**
+ * Returns the SSE route for `filters`. A single filter uses the topic's own stream, which ends when the topic
+ * is deleted. The JSON format preserves binary payloads and event ids.
+ */
 export function streamRoute(base: URL, filters: readonly string[]): StreamRoute {
   const [only] = filters;
   return only !== undefined && filters.length === 1
@@ -107,11 +121,12 @@ async function* connection(
   cursor: Cursor,
   signal: AbortSignal,
 ): AsyncGenerator<StreamItem> {
-  // The user's text goes in the query, since a header cannot carry every character.
+  // Use `Last-Event-ID` only when resuming. The user's `--from` value goes in the query, because a header
+  // cannot carry every character.
   const isResumed = typeof cursor === "object" && cursor.after !== from;
   const headers = { accept: STREAM_TYPES, ...(isResumed && { "last-event-id": cursor.after }) };
   const query = { retained, from: isResumed ? undefined : from, ...streamQuery(more, cursor === "live") };
-  // Ends the request also when its body is never read.
+  // Use a separate controller to abort the request on return, even if its body was never read.
   const over = new AbortController();
   const end = (): void => over.abort();
   signal.addEventListener("abort", end);
@@ -145,7 +160,10 @@ export function noteGap(gap: Gap): void {
   note(`gap: ${gapCause(gap)}: ${oneLine(JSON.stringify(gap))}`);
 }
 
-/** Only a restore or a recovery makes a stream resume before the reader's position. */
+/**
+ * Returns an explanation for a gap in a stream. If the stream resumed before the reader's position, the cause
+ * must be a restore or a recovery.
+ */
 function gapCause({ after, resumedAt, nothingLeft }: Gap): string {
   if (nothingLeft) return NO_LONGER_KEPT;
   return positionIn(resumedAt) < positionIn(after)

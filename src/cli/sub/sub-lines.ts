@@ -1,4 +1,7 @@
-/** How `jangada sub` writes a message: its bytes, its record, or a text with letters that stand for its parts. */
+/**
+ * Formats messages for `jangada sub`: as the raw payload, as a JSON record, or with a template of `%`
+ * placeholders.
+ */
 
 import { eventOf } from "../../../clients/js/src/message.js";
 import { ConfigError } from "../../base/errors.js";
@@ -8,7 +11,10 @@ import type { PrintedRecord } from "./stream.js";
 
 export type LineOf = (record: PrintedRecord) => string | Uint8Array;
 
-/** The format letters, the same as mosquitto_sub's where it has them. */
+/**
+ * The placeholders of a `--format` template, keyed by letter. They match those of mosquitto_sub where it has
+ * an equivalent.
+ */
 const LETTERS: Readonly<Record<string, readonly [what: string, of: (record: PrintedRecord) => unknown]>> = {
   t: ["topic", ({ topic }) => topic],
   p: ["payload", ({ payload, payloadBase64 }) => payload ?? payloadBase64],
@@ -27,8 +33,8 @@ const PLACEHOLDERS = [
 export const LETTERS_HELP = ["Placeholders in --format:", ...PLACEHOLDERS].join("\n  ");
 
 /**
- * Throws `ConfigError` for an invalid format. Payloads are untrusted, so their control characters never reach
- * a terminal.
+ * Returns the message formatter for a `--format` value, or throws `ConfigError` if the value is invalid.
+ * Payloads are untrusted, so their control characters are never written to a terminal.
  */
 export function linesAs(format: string, isForTerminal: boolean): LineOf {
   if (format === "payload") return isForTerminal ? harmlessPayloadLine : payloadLine;
@@ -55,10 +61,13 @@ function payloadLine(record: PrintedRecord): Uint8Array {
   return Buffer.concat([bytesOf(record), Buffer.from("\n")]);
 }
 
-/** Control characters but for tabs and line feeds. */
+/** Matches all control characters except tab and line feed. */
 const TERMINAL_CONTROLS = /(?![\t\n])\p{Cc}/gu;
 
-/** A pipe gets no event name, since a program reads the payloads. */
+/**
+ * Formats a payload for a terminal, with control characters replaced and the event name as a prefix. Piped
+ * output has no prefix, because programs parse it.
+ */
 function harmlessPayloadLine(record: PrintedRecord): string {
   const event = eventOf(record);
   const name = event === undefined ? "" : `[${oneLine(event)}] `;

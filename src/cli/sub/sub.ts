@@ -27,7 +27,10 @@ import { printJobs } from "./print-jobs.js";
 import { followStream, type StreamRoute, type Subscriber, streamRoute } from "./stream.js";
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
 
-/** Each command that runs, or waits for a job, has a connection. */
+/**
+ * The largest value of `--concurrency`. Each command that is running or waiting for a job needs its own
+ * connection.
+ */
 const CONCURRENCY_MAX = 1_000;
 
 const options = {
@@ -89,7 +92,7 @@ const ADVICE: Advice = [
   [["q", "qos"], "sub needs no QoS: it resumes where it stopped after a lost connection"],
 ];
 
-/** Event ids begin with a number. */
+/** Matches a `--from` value that is a keyword. An event id never matches, because it starts with a digit. */
 const WORD = /^[a-z]+$/i;
 
 /** How long a stopped subscription waits for its output to be read. */
@@ -138,7 +141,7 @@ ${LETTERS_HELP}`,
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, stop);
     const sys = filters.filter((filter) => filter.startsWith("$SYS/"));
     const stored = filters.filter((filter) => !sys.includes(filter));
-    // A column of bare numbers tells a person nothing.
+    // Show topic names for `$SYS` on a terminal, because the payloads alone are unlabelled numbers.
     const defaultFormat = process.stdout.isTTY && sys.length > 0 ? "%t %p" : "payload";
     const lineOf = linesAs(given.format ?? defaultFormat, process.stdout.isTTY);
     const ticket = given.ticket === undefined ? undefined : await ticketRoute(given.ticket, given);
@@ -154,7 +157,7 @@ ${LETTERS_HELP}`,
     const more = { last, since, presence, info, grace, until } as const;
     if (stored.length > 0 || sys.length === 0)
       sources.push(followStream(ticket ?? streamRoute(base, stored), { from, retained, more }, subscriber));
-    // Loaded only here, so that other subscriptions start without the MQTT client.
+    // Import lazily, so that other subscriptions start without loading the MQTT library.
     if (sys.length > 0)
       sources.push(import("./follow-sys.js").then(({ followSys }) => followSys(base, sys, subscriber)));
     await Promise.race(sources).finally(() => ended.abort());
@@ -162,7 +165,7 @@ ${LETTERS_HELP}`,
   },
 };
 
-/** The flags that only a stream of stored topics has. */
+/** The flags that apply only to a stream of stored topics, and not to `$SYS` topics or a consumer. */
 const STREAM_FLAGS = [
   "last",
   "since",
@@ -174,7 +177,7 @@ const STREAM_FLAGS = [
   "ticket",
 ] as const;
 
-/** Throws `ConfigError`. */
+/** Throws `ConfigError` if the topic filters are missing, too many, or incompatible with the flags. */
 function checkFilters(filters: readonly string[], given: SubOptions): void {
   if (given.ticket !== undefined && filters.length > 0)
     throw new ConfigError("sub takes no FILTER with --ticket, which has its own");
@@ -187,7 +190,10 @@ function checkFilters(filters: readonly string[], given: SubOptions): void {
     throw new ConfigError(`flag --${flag}: not for $SYS topics, which are not stored`);
 }
 
-/** The ticket's stream, at its own node or that of `--url`. The ticket is the only login. */
+/**
+ * Returns the stream route for a ticket URL, on the ticket's node or the one given by `--url`. The ticket is
+ * used instead of any other credentials.
+ */
 async function ticketRoute(ticket: string, given: SubOptions): Promise<StreamRoute> {
   if (!/^https?:.*[?&]ticket=/.test(ticket) || !URL.canParse(ticket))
     throw new ConfigError("flag --ticket: the whole address that jangada ticket prints, in quotes");
@@ -231,7 +237,8 @@ async function consume(consumer: string, filters: readonly string[], given: SubO
   }
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => ended.abort());
   const code = await printJobs(work, lineOf, ended.signal);
-  // A line that is still unread is no loss: its job was given back.
+  // After a stop signal, exit even if some output is unread. Nothing is lost, because those jobs were
+  // returned to the consumer.
   if (ended.signal.aborted) setTimeout(() => process.exit(code), STOP_MS_MAX);
   return code;
 }
@@ -241,11 +248,11 @@ function dropNote(reason: string, lossless: boolean): string {
   return `${oneLine(reason)}; ${rest}`;
 }
 
-/** Prints messages until `count` is reached. */
+/** Returns a message handler that prints each message, and ends the subscription after `count` messages. */
 function printer(lineOf: LineOf, count: number): Subscriber["onMessage"] {
   let left = count;
   return async (record) => {
-    // Counted before the wait for the reader: two sources share the count.
+    // Decrement before awaiting the write, because the SSE and `$SYS` subscriptions share this counter.
     left -= 1;
     if (left >= 0) await print(lineOf(record));
     return left > 0 ? "go on" : "end";

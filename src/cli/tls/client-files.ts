@@ -1,4 +1,4 @@
-/** Reads the files of `--ca`, `--cert` and `--cert-key` in the formats that a node takes. */
+/** Reads the `--ca`, `--cert` and `--cert-key` files, in the same formats that a node accepts. */
 import { existsSync } from "node:fs";
 import { format, parse } from "node:path";
 import { createSecureContext, type SecureContext } from "node:tls";
@@ -7,7 +7,10 @@ import { yamlText } from "../../config/encoding.js";
 import { trustedPems } from "../../services/security/authorities.js";
 import { authoritiesOf, pairOf, readTlsFile } from "../../services/security/certificate-files.js";
 
-/** The reader's messages are about a node's flags. */
+/**
+ * Replacements that adapt the TLS file reader's error messages, which are written for a node, to client
+ * commands.
+ */
 const CLIENT_WORDS = [
   ["--tls-key", "--cert-key"],
   ["the node's account", "this account"],
@@ -15,7 +18,10 @@ const CLIENT_WORDS = [
   ["-out server.", "-out client."],
 ] as const;
 
-/** Throws `ConfigError`. */
+/**
+ * Creates a TLS context from optional CA, certificate and key files. Throws `ConfigError` if a file is
+ * unreadable or invalid.
+ */
 export async function clientContext(ca?: string, cert?: string, key?: string): Promise<SecureContext> {
   try {
     return createSecureContext({

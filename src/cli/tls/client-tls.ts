@@ -1,4 +1,4 @@
-/** The CA that the client commands trust and the certificate that they show, for this run of the program. */
+/** Holds the running command's TLS configuration: the trusted CA and the client certificate. */
 
 import type { Agent } from "node:https";
 import type { SecureContext } from "node:tls";
@@ -19,14 +19,17 @@ export const tlsOptions = {
 type TlsOptions = Given<typeof tlsOptions>;
 
 export interface ClientTls {
-  /** For `tls.connect` and its kin. */
+  /** The options to pass to `tls.connect` and similar functions. */
   readonly options: { readonly secureContext?: SecureContext };
-  /** For HTTPS requests, if a CA or a certificate was given. */
+  /** The agent for HTTPS requests. It is set only if a CA or a client certificate was given. */
   readonly agent?: Agent;
   readonly hasCertificate: boolean;
 }
 
-/** Servers close idle connections after 5 s or more, and a request must not meet that. */
+/**
+ * The idle timeout of keep-alive connections. Servers close idle connections after 5 s or more, and a request
+ * must not race with that.
+ */
 const IDLE_MS_MAX = 4_000;
 
 const PUBLIC: ClientTls = { options: {}, hasCertificate: false };
@@ -40,7 +43,10 @@ export function caFile(given: TlsOptions): string | undefined {
   return given.ca ?? pathIn("JANGADA_CA");
 }
 
-/** For a plain address the variables are ignored, but a flag is refused: the user expects encryption. Throws `ConfigError`. */
+/**
+ * Sets the TLS configuration from flags and environment variables. For an unencrypted address, the variables
+ * are ignored, but a TLS flag throws `ConfigError` because the user expects encryption.
+ */
 export async function chooseTls(given: TlsOptions, isEncrypted: boolean): Promise<void> {
   current = PUBLIC;
   if (!isEncrypted) {
@@ -52,7 +58,8 @@ export async function chooseTls(given: TlsOptions, isEncrypted: boolean): Promis
   }
   const ca = caFile(given);
   const cert = given.cert ?? pathIn("JANGADA_CERT");
-  // The variable's key belongs to the variable's certificate, if there is one.
+  // If `--cert` overrides `JANGADA_CERT`, ignore `JANGADA_CERT_KEY`, which belongs to the overridden
+  // certificate.
   const isReplaced = given.cert !== undefined && Boolean(process.env["JANGADA_CERT"]);
   const key = given["cert-key"] ?? (isReplaced ? undefined : pathIn("JANGADA_CERT_KEY"));
   if (key !== undefined && cert === undefined)
@@ -68,7 +75,10 @@ export async function chooseTls(given: TlsOptions, isEncrypted: boolean): Promis
   };
 }
 
-/** The path in an environment variable, unless that is empty. */
+/**
+ * Returns the path in an environment variable with `~` expanded, or `undefined` if the variable is unset or
+ * empty.
+ */
 export function pathIn(variable: string): string | undefined {
   return withHome(process.env[variable] ?? "") || undefined;
 }

@@ -1,10 +1,13 @@
-/** Cause and remedy of a TLS handshake that failed, by Node's error code. */
+/** Explains the cause and remedy of a failed TLS handshake, based on Node's error code. */
 import type { PeerCertificate } from "node:tls";
 import { oneLine } from "../base/output.js";
 
 const UNKNOWN_AUTHORITY = /SELF_SIGNED|^UNABLE_TO_/;
 
-/** The first match counts. An alert is the server's verdict on this client. */
+/**
+ * Patterns for TLS error codes, each with its explanation. The first match wins. An `ALERT` code means that
+ * the server rejected this client.
+ */
 const CAUSES: readonly (readonly [RegExp, string])[] = [
   [/CERTIFICATE_REQUIRED/, "the server requires a client certificate; give --cert FILE"],
   [
@@ -42,13 +45,14 @@ export function isUnknownAuthority(code: string | null): boolean {
   return UNKNOWN_AUTHORITY.test(code ?? "");
 }
 
-/** `undefined` for an error that is not about TLS. */
+/** Returns the cause and remedy of a TLS error, or `undefined` if the error is not about TLS. */
 export function tlsCause(error: {
   readonly code?: unknown;
   readonly cert?: PeerCertificate;
   readonly message?: string;
 }): string | undefined {
-  // A write that meets the failure has OpenSSL's reason only in its message.
+  // Derive the code from the message for `EPROTO`, because a failed write reports OpenSSL's reason only
+  // there.
   const code =
     error.code === "EPROTO"
       ? `ERR_SSL_${error.message?.toUpperCase().replaceAll(" ", "_")}`

@@ -1,10 +1,13 @@
-/** GET /overview as text for `jangada top`, and lag as text. */
+/** Formats the response of `GET /overview` for `jangada top`, and formats lag values. */
 
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { formatBytes, formatNumber } from "../../../common/format.js";
 import { oneLine, table } from "../base/output.js";
 
-/** Such as `~1200 (+30/s)`, for an estimate that grows. */
+/**
+ * Formats a lag with its trend. For example, `~1200 (+30/s)` is an estimate that grows by 30 messages per
+ * second.
+ */
 export function lagText({
   lag,
   lagExact,
@@ -51,7 +54,7 @@ export function topicTable(topics: Wire.Overview["topics"]): string {
   );
 }
 
-/** A node of an older release reports no consumers. */
+/** Formats the consumers as a table. The list defaults to empty, because an older node does not report it. */
 export function consumerTable(consumers: Wire.Overview["consumers"] = []): string {
   return table(
     ["lag", "open", "dead", "state", "consumer"],

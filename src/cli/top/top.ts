@@ -1,4 +1,4 @@
-/** `jangada top`: a refreshing view of the cluster and one node, until Ctrl-C. */
+/** `jangada top`: shows a periodically refreshed view of the cluster and one node, until Ctrl-C. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Figures, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
@@ -56,7 +56,7 @@ ${optionsHelp(options)}`,
   },
 };
 
-/** `null` from a release without the route. */
+/** Fetches the cluster overview, or returns `null` if the node is too old to have that route. */
 function overviewOf(base: URL): Promise<Wire.Overview | null> {
   const shape = { problems: "array", nodes: "array", topics: "array", publishers: "array" } as const;
   return call<Wire.Overview>(base, "GET overview", shape, { query: { since: Date.now() } }).catch(
