@@ -1,4 +1,7 @@
-/** Asks the voters for their wall clocks, and the leader for the log's time. */
+/**
+ * Polls the voters for their wall-clock times, and the leader for the log time (the monotonic clock written
+ * into log entries).
+ */
 
 import type { ClockPoll, LeaderTime, TimeBounds } from "../common/log-time.js";
 import type { NodeId, Ticker } from "./base/types.js";
@@ -8,7 +11,10 @@ import type { RaftCore } from "./raft-core.js";
 
 const METHOD = "wall-clock";
 const TIMEOUT_MS_MIN = 1_000;
-/** A wall clock that gains or loses more within one poll has been set. */
+/**
+ * The maximum drift between the wall clock and the monotonic clock during one poll. A larger difference means
+ * that the wall clock was stepped.
+ */
 const DRIFT_MS_MAX = 1_000;
 
 type Core = Pick<RaftCore, "leaderId" | "followedTerm" | "logTime">;
@@ -16,7 +22,7 @@ type Core = Pick<RaftCore, "leaderId" | "followedTerm" | "logTime">;
 interface Answer {
   /** The voter's wall clock minus the local monotonic clock. */
   readonly offsetMs: number;
-  /** The log's time at the voter minus the local monotonic clock, if the voter has it. */
+  /** The voter's log time minus the local monotonic clock, or `null` if the voter reported no log time. */
   readonly logOffsetMs: number | null;
   readonly ageMs: number;
   readonly isOlder: boolean;
@@ -47,15 +53,21 @@ export class WallClocks {
     calls.handle(METHOD, async () => ({ params: { wallMs: own.nowMs(), timeMs: null, ...core.logTime() } }));
   }
 
-  /** Returns `null` when no majority responds in time. `onLeaderTime` does not wait for the other voters. */
+  /**
+   * Polls all voters' clocks, and returns the time bounds that a majority supports, or `null` if no majority
+   * responds in time. Calls `onLeaderTime` as soon as the leader responds, without waiting for the other
+   * voters.
+   */
   async poll(onLeaderTime: (time: LeaderTime) => void): Promise<ClockPoll | null> {
     const asked = this.#voters();
     const { leaderId } = this.#core;
-    // This node may not have applied the entry that made the leader a voter.
+    // Ask the leader even if it is not a known voter, because this node may not have applied its promotion
+    // yet.
     if (leaderId !== "" && !asked.includes(leaderId)) void this.#ask(leaderId, onLeaderTime);
     const all = await Promise.all(asked.map((voter) => this.#ask(voter, onLeaderTime)));
     const nowMs = this.#own.monotonicMs();
-    // If this node's clock was set meanwhile, its reading could make a majority with a clock that was never wrong at the same time.
+    // Discard this node's reading if its wall clock was stepped during the poll. Otherwise two clocks that
+    // were wrong at different moments could form a majority.
     const isSet = ({ offsetMs }: Answer): boolean =>
       Math.abs(this.#own.nowMs() - nowMs - offsetMs) > DRIFT_MS_MAX;
     const answers = all.filter(
@@ -90,7 +102,8 @@ export class WallClocks {
       .catch(() => null);
     const atMs = own.monotonicMs();
     const ageMs = atMs - askedMs;
-    // A node that was frozen may read an old answer before its timer runs.
+    // Check the timeout explicitly, because a process that was suspended may read a stale response before its
+    // timer fires.
     if (answer === null || ageMs > this.#timeoutMs) return null;
     const { wallMs, timeMs, lagMs, offsetMs } = fieldsOf(answer.params);
     const isLeader = voter === this.#core.leaderId && term === this.#core.followedTerm;
@@ -102,7 +115,11 @@ export class WallClocks {
   }
 }
 
-/** More than half of `voters` clocks have reached the earliest time, and more than half have not passed the latest. `null` for too few. */
+/**
+ * Returns the time bounds that a majority supports: more than half of all `voters` have a clock at or after
+ * `earliestMs`, and more than half at or before `latestMs`. Returns `null` if there are too few readings for
+ * a majority.
+ */
 export function boundsOf(clocksMs: readonly number[], voters: number): TimeBounds | null {
   const sorted = [...clocksMs].sort((a, b) => a - b);
   const half = Math.floor(voters / 2);

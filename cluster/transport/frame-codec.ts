@@ -1,16 +1,16 @@
 /**
- * Frames between peers as bytes. Pure. On the wire, little-endian:
+ * Encodes and decodes the frames of the peer protocol, without I/O. Wire format, little-endian:
  *
  *     u32 length of the body, u32 CRC-32 of the body, then the body: kind u8, group u16, and per kind
  *       raft:               the message (message-codec.ts)
  *       proposal:           the payload
- *       request, response:  u32 length + JSON of the small facts, then the bytes of a response
+ *       request, response:  u32 length + JSON fields, then a response's binary data
  *       handshake:          JSON (handshake.ts)
  *       ping, pong:         nothing
  *
- * Which version of the format both sides speak is agreed in the handshake; a kind that it does not have ends the connection. A large
- * payload is never copied on the way out (a frame is a list of parts) and at most once on the way in: a frame that came in one chunk is
- * a view of it.
+ * The protocol version is agreed in the handshake, and an unknown frame kind closes the connection. Large
+ * payloads are sent without copying, because an encoded frame is a list of buffers. A received frame is
+ * copied only if it spans several socket reads; otherwise it is a view of the read buffer.
  */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../base/errors.js";
@@ -18,17 +18,23 @@ import type { GroupId } from "../base/types.js";
 import { decodeMessage, encodeMessageParts } from "./message-codec.js";
 import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport.js";
 
-/** Newest version of the peer protocol that this release speaks, and the oldest. Covers frames and handshake. */
+/**
+ * The newest version of the peer protocol that this release supports. The version covers the frames and the
+ * handshake.
+ */
 export const PROTOCOL_VERSION = 1;
 export const PROTOCOL_VERSION_OLDEST = 1;
 
-/** Ceiling on a body from a proven peer. The largest legitimate one is an append of some 16 MiB, so this is generous. */
+/**
+ * The maximum size of a frame body from an authenticated peer. It leaves a wide margin over the largest
+ * legitimate frame, an append of about 16 MiB.
+ */
 export const BODY_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Ceiling before authentication: twice the longest possible hello. */
+/** The maximum size of a frame body before authentication: twice the longest possible HELLO message. */
 export const HANDSHAKE_BODY_BYTES_MAX = 4 * 1024;
 
-/** Kinds of bodies. A number is never used again for something else. */
+/** The frame types of the peer protocol. A number is never reused for a different type. */
 export const WireKind = {
   Raft: 1,
   Proposal: 2,
@@ -40,7 +46,9 @@ export const WireKind = {
   Challenge: 17,
   Proof: 18,
   Verdict: 19,
-  /** These four are sent only between an edge and its member. */
+  /**
+   * `Notice`, `Entries`, `Records` and `Floors` are sent only between an edge and the member that serves it.
+   */
   Notice: 32,
   Entries: 33,
   Records: 34,
@@ -54,24 +62,27 @@ const FRAME_HEADER_BYTES = 8;
 const BODY_HEADER_BYTES = 3;
 const HEADERS_BYTES = FRAME_HEADER_BYTES + BODY_HEADER_BYTES;
 const METHOD_LENGTH_MAX = 128;
-/** Room for a body that comes in several chunks, to begin with. */
+/** The initial buffer size for a frame body that arrives in several chunks. */
 const BODY_BEGIN_BYTES = 256 * 1024;
 
-/** A frame on its way out: parts to be written one after the other. */
+/** An encoded outgoing frame, as a list of buffers to write in order. */
 export interface EncodedFrame {
   readonly parts: readonly Uint8Array[];
   readonly byteLength: number;
 }
 
-/** A frame on its way in: checked, its content not looked at yet. */
+/** A received frame whose checksum has been verified, but whose content has not been decoded yet. */
 export interface WireFrame {
   readonly kind: WireKind;
   readonly group: GroupId;
-  /** A view whose bytes no longer change. */
+  /** The frame's content, as a view of a buffer that is never overwritten. */
   readonly content: Buffer;
 }
 
-/** Encodes a frame for a peer. Large payloads are among the parts by reference: they must not change until they are sent. */
+/**
+ * Encodes a frame for a peer. Large payloads are referenced, not copied, so they must not change until they
+ * are sent.
+ */
 export function encodeFrame(frame: PeerFrame): EncodedFrame {
   switch (frame.kind) {
     case "raft":
@@ -89,7 +100,7 @@ export function encodeFrame(frame: PeerFrame): EncodedFrame {
   }
 }
 
-/** Encodes a frame of the link itself: a step of the handshake, a ping or a pong. */
+/** Encodes a connection-level frame, such as a handshake message, a ping or a pong. */
 export function encodeLinkFrame(kind: WireKind, content: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(HEADERS_BYTES + content.byteLength);
   bytes.set(content, HEADERS_BYTES);
@@ -97,7 +108,10 @@ export function encodeLinkFrame(kind: WireKind, content: Uint8Array): Buffer {
   return bytes;
 }
 
-/** Decodes a peer's frame; `null` for a frame of the link itself. Throws `peer_frame`. */
+/**
+ * Decodes a Raft, proposal, request or response frame. Returns `null` for other kinds, such as handshake
+ * messages and pings. Throws `peer_frame` if the content is malformed.
+ */
 export function decodeFrame({ kind, group, content }: WireFrame): PeerFrame | null {
   switch (kind) {
     case WireKind.Raft:
@@ -113,7 +127,7 @@ export function decodeFrame({ kind, group, content }: WireFrame): PeerFrame | nu
   }
 }
 
-/** The error for bytes that no peer of this release sends. */
+/** Creates the `peer_frame` error for received data that violates the peer protocol. */
 export function malformedFrame(what: string): ClusterError {
   return new ClusterError(
     "peer_frame",
@@ -121,7 +135,10 @@ export function malformedFrame(what: string): ClusterError {
   );
 }
 
-/** Writes both headers into the room at the beginning of the first part. */
+/**
+ * Completes a frame by writing its length, checksum, kind and group into the space reserved at the start of
+ * `first`.
+ */
 function seal(kind: WireKind, group: GroupId, first: Buffer, ...rest: readonly Uint8Array[]): EncodedFrame {
   first.writeUInt8(kind, FRAME_HEADER_BYTES);
   first.writeUInt16LE(group, FRAME_HEADER_BYTES + 1);
@@ -199,8 +216,9 @@ function toFailure(value: unknown): ResponseFrame["error"] {
 }
 
 /**
- * Cuts a stream of chunks into frames: `push` a chunk, then take `next` until it gives `null`. Chunks become the decoder's. After it
- * threw `peer_frame` nothing more can be had from the stream.
+ * Splits a byte stream into frames. Call `push` with a chunk, then call `next` until it returns `null`. The
+ * decoder takes ownership of the chunks. Once it has thrown `peer_frame`, the rest of the stream cannot be
+ * decoded.
  */
 export class FrameDecoder {
   #bodyBytesMax: number;
@@ -208,7 +226,7 @@ export class FrameDecoder {
   #at = 0;
   readonly #header = Buffer.alloc(FRAME_HEADER_BYTES);
   #headerBytes = 0;
-  /** A body that came in several chunks, as far as it is there. */
+  /** The buffer that collects a frame body spanning several chunks, or `null` if there is none. */
   #body: Buffer | null = null;
   #bodyBytes = 0;
 
@@ -216,7 +234,7 @@ export class FrameDecoder {
     this.#bodyBytesMax = bodyBytesMax;
   }
 
-  /** From the next frame on, bodies may be this large. */
+  /** Sets the maximum body size, starting with the next frame. */
   allow(bodyBytesMax: number): void {
     this.#bodyBytesMax = bodyBytesMax;
   }
@@ -240,7 +258,10 @@ export class FrameDecoder {
     return { kind, group: body.readUInt16LE(1), content: body.subarray(BODY_HEADER_BYTES) };
   }
 
-  /** Whether the header is whole; the length is judged as soon as it is. */
+  /**
+   * Consumes frame header bytes from the current chunk, and returns whether the header is complete. Validates
+   * the body length as soon as it is.
+   */
   #readHeader(): boolean {
     if (this.#headerBytes === FRAME_HEADER_BYTES) return true;
     const copied = this.#chunk.copy(
@@ -257,7 +278,10 @@ export class FrameDecoder {
     return true;
   }
 
-  /** The body when it is whole: a view of the chunk if it is all there, else a buffer of its own. */
+  /**
+   * Consumes body bytes from the current chunk. Returns the body once it is complete, and `null` until then.
+   * A body within a single chunk is returned as a view, without copying.
+   */
   #readBody(length: number): Buffer | null {
     const from = this.#at;
     const here = Math.min(length - this.#bodyBytes, this.#chunk.byteLength - from);
@@ -274,14 +298,15 @@ export class FrameDecoder {
   }
 
   /**
-   * The buffer of a body of `length` bytes with room for `needed`: it grows with the bytes received, not with the announced
-   * length.
+   * Returns the body buffer, grown to at least `needed` and at most `length` bytes. Memory is allocated as
+   * data arrives, not up front for the announced length.
    */
   #roomFor(needed: number, length: number): Buffer {
     const body = this.#body;
     if (body !== null && body.byteLength >= needed) return body;
     const roomy = Math.max(needed, BODY_BEGIN_BYTES, 2 * (body?.byteLength ?? 0));
-    // Not from the pool: the body is large, and a receiver may keep views of it for long.
+    // Bypass Node's buffer pool, because the body is large and a receiver may hold views of it for a long
+    // time.
     const larger = Buffer.allocUnsafeSlow(Math.min(length, roomy));
     body?.copy(larger, 0, 0, this.#bodyBytes);
     this.#body = larger;

@@ -1,24 +1,29 @@
 /**
- * The mutual authentication of two nodes, before the first frame. No sockets and no time here: bodies in, bodies out.
+ * The handshake in which two nodes authenticate each other before they exchange other frames. This module
+ * only transforms message bodies, and uses no sockets or timers.
  *
- *     dialer   -> HELLO      protocol versions, its identity, the id and the directory tag it dials, the lane, a nonce
+ *     dialer   -> HELLO      protocol versions, its identity, the expected id and tag, the lane, a nonce
  *     acceptor -> CHALLENGE  its versions, its identity, a nonce, and a MAC over everything so far
  *     dialer   -> PROOF      a MAC over everything so far
- *     acceptor -> VERDICT    "" for welcome or the code of a refusal, a text, and a MAC over everything and that code
+ *     acceptor -> VERDICT    a rejection code ("" to accept), a text, and a MAC that also covers the code
  *
- * A MAC is HMAC-SHA256 with the cluster's secret over a role's name, HELLO and CHALLENGE as they went over the wire. Both nonces are
- * in it, so an old proof proves nothing, and each role has its own name, so none can be reflected to its sender. Without a secret the key
- * is empty and the path the same: then it only keeps honest nodes of different clusters apart.
+ * Each MAC is an HMAC-SHA256, keyed with the cluster secret, over a role name and the exact bytes of HELLO
+ * and CHALLENGE. The two nonces prevent replay, and the distinct role names prevent a MAC from being
+ * reflected to its sender. Without a secret, the same steps run with an empty key, which only keeps nodes of
+ * different clusters from connecting by mistake.
  *
- * Inside TLS each MAC also covers the connection's binding (peer-tls.ts). An acceptor with TLS says so in its CHALLENGE, under the MAC, so a dialer
- * cannot be talked down to a plain connection.
+ * Over TLS, each MAC also covers the channel binding (peer-tls.ts). An acceptor announces TLS support in its
+ * CHALLENGE, which the MAC covers, so a dialer cannot be downgraded to plaintext.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { isNodeId, type NodeId } from "../base/types.js";
 import { malformedFrame, PROTOCOL_VERSION, PROTOCOL_VERSION_OLDEST, parseFacts } from "./frame-codec.js";
 import type { CallParams, Lane } from "./transport.js";
 
-/** Why a node is not let in. Every one but `peer_unauthorized` is told only to a peer that knows the secret. */
+/**
+ * The reason why a handshake was rejected. All codes except `peer_unauthorized` are revealed only to a peer
+ * that knows the cluster secret.
+ */
 export type RefusalCode =
   | "peer_unauthorized"
   | "peer_version"
@@ -31,42 +36,54 @@ export type RefusalCode =
 /** A node's identity as it states it in a handshake. */
 export interface PeerIdentity {
   readonly id: NodeId;
-  /** "" before the node belongs to a cluster. */
+  /** The id of the node's cluster, or "" if it does not belong to one yet. */
   readonly clusterId: string;
-  /** The tag of the node's data directory. */
+  /** A random value that identifies the node's data directory, so that peers can detect a lost disk. */
   readonly tag: string;
   /** The `host:port` that peers dial. */
   readonly address: string;
 }
 
-/** The local side of a handshake. */
+/** This node's identity, secret and TLS state for one handshake. */
 export interface HandshakeSelf extends PeerIdentity {
   /** The cluster's secret; empty for none. */
   readonly secret: Uint8Array;
-  /** The channel binding of a TLS connection; empty or missing for a plain one. */
+  /**
+   * The TLS channel binding of the connection (RFC 9266). It is empty or absent for a plaintext connection.
+   */
   readonly binding?: Uint8Array;
-  /** The node takes TLS at its peer port. */
+  /** Whether this node accepts TLS on its peer port. */
   readonly hasTls?: boolean;
-  /** For a dialer: the tag that its roster has for the dialled member; "" or missing if it has none. */
+  /**
+   * The data directory tag that the dialing node expects the other node to have. It is "" or absent if
+   * unknown.
+   */
   readonly toTag?: string;
 }
 
-/** The acceptor's decision on a dialer. */
+/** The outcome of a handshake on the accepting side: who dialed, and whether that node was accepted. */
 export interface Decision {
   readonly peer: PeerIdentity;
   readonly lane: Lane;
-  /** `null` when the peer was admitted. */
+  /** The reason why the peer was rejected, or `null` if it was accepted. */
   readonly refusal: RefusalCode | null;
-  /** Set if the dialer has proved the secret, and knows this node's id with another data directory. */
+  /**
+   * Set if the dialing node is authenticated, but associates this node's id with a different data directory.
+   */
   readonly expectsOtherDirectory?: true;
 }
 
-/** Checks the membership of a peer that has proved the secret; `null` admits it. */
+/**
+ * Checks the membership of an authenticated peer. Returns the reason to reject it, or `null` to accept it.
+ */
 export type Admit = (peer: PeerIdentity) => RefusalCode | null;
 
 interface Hello extends PeerIdentity {
   readonly to: NodeId;
-  /** "" if the dialer does not know it, or runs release 1.0.0 or older. */
+  /**
+   * The data directory tag that the dialing node expects the accepting node to have. It is "" if the dialer
+   * does not know the tag, or runs release 1.0.0 or older.
+   */
   readonly toTag: string;
   readonly lane: Lane;
   readonly oldest: number;
@@ -96,10 +113,16 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
 
 const SHUT_OUT =
   "jangada recover has made a new cluster without this node: join it with --join, a new --node-id and an empty --data-dir";
-/** Keeps a cluster id within `TEXT_LENGTH_MAX`. */
+/**
+ * The maximum number of previous cluster ids embedded in a recovered cluster's id, which must fit in
+ * `TEXT_LENGTH_MAX`.
+ */
 const FORMER_IDS_MAX = 8;
 
-/** The id of a recovered cluster: `fresh`, then the ids before it, by which it recognises their members. */
+/**
+ * Returns the id for a recovered cluster: `fresh`, followed by the previous cluster ids. These let the new
+ * cluster recognize members of the clusters that it replaced.
+ */
 export function successorId(former: string, fresh: string): string {
   return [fresh, ...former.split("-", FORMER_IDS_MAX)].join("-");
 }
@@ -113,12 +136,15 @@ export function refusalText(code: RefusalCode): string {
   return REFUSAL_TEXTS[code];
 }
 
-/** Unpredictable, so that a recorded proof cannot be replayed. */
+/** Returns a cryptographically random nonce, so that a recorded handshake cannot be replayed. */
 export function drawNonce(): Uint8Array {
   return randomBytes(NONCE_BYTES);
 }
 
-/** The dialing side: `hello`, then `answer` the challenge, then read the `verdict`. */
+/**
+ * The dialing side of the peer handshake. It sends HELLO, responds to the CHALLENGE with a PROOF, and then
+ * reads the VERDICT.
+ */
 export class DialerHandshake {
   readonly #self: HandshakeSelf;
   readonly #hello: Buffer;
@@ -142,7 +168,10 @@ export class DialerHandshake {
     return this.#hello;
   }
 
-  /** The proof to send and the acceptor's identity; `null` when the acceptor does not know the secret. */
+  /**
+   * Verifies the CHALLENGE message, and returns the proof to send and the accepting node's identity. Returns
+   * `null` if that node does not know the cluster secret.
+   */
   answer(
     content: Buffer,
   ): { readonly proof: Uint8Array; readonly peer: PeerIdentity; readonly hasTls: boolean } | null {
@@ -153,8 +182,9 @@ export class DialerHandshake {
   }
 
   /**
-   * Whether the node was let in: null, or why not. Throws `peer_frame` for a verdict that is not the acceptor's own; only that of a
-   * failed proof cannot carry its signature.
+   * Parses the VERDICT message. Returns the reason for a rejection, or `null` if this node was accepted.
+   * Throws `peer_frame` if the MAC is invalid, except for `peer_unauthorized`, which cannot be authenticated
+   * because the secrets differ.
    */
   verdict(content: Buffer): { readonly code: RefusalCode; readonly text: string } | null {
     const [verdict, mac] = splitMac(content);
@@ -171,7 +201,10 @@ export class DialerHandshake {
   }
 }
 
-/** The accepting side: answer the hello with a `challenge`, then `judge` the proof. */
+/**
+ * The accepting side of the peer handshake. It responds to HELLO with a CHALLENGE, and then verifies the
+ * PROOF.
+ */
 export class AcceptorHandshake {
   readonly #self: HandshakeSelf;
   readonly #nonce: Uint8Array;
@@ -184,7 +217,9 @@ export class AcceptorHandshake {
     this.#nonce = nonce;
   }
 
-  /** The challenge to send. Throws `peer_frame` for a malformed hello. */
+  /**
+   * Parses the HELLO message, and returns the CHALLENGE to send. Throws `peer_frame` if HELLO is malformed.
+   */
   challenge(content: Buffer): Uint8Array {
     this.#dialer = readHello(content);
     this.#hello = content;
@@ -198,7 +233,10 @@ export class AcceptorHandshake {
     return Buffer.concat([this.#challenge, this.#mac("acceptor")]);
   }
 
-  /** The verdict to send and the decision behind it. After a wrong proof no other claim of the dialer is examined. */
+  /**
+   * Verifies the dialing node's proof and membership. Returns the decision and the VERDICT message to send.
+   * If the proof is wrong, none of the node's other claims are evaluated.
+   */
   judge(proof: Buffer, admit: Admit): { readonly verdict: Uint8Array; readonly decision: Decision } {
     const dialer = this.#dialer;
     if (dialer === null) throw malformedFrame("proof before hello");
@@ -248,7 +286,8 @@ function macOf({ secret, binding }: HandshakeSelf, role: string, hello: Buffer, 
   const lengths = Buffer.alloc(8);
   lengths.writeUInt32LE(hello.byteLength, 0);
   lengths.writeUInt32LE(challenge.byteLength, 4);
-  // The lengths keep two different pairs from being the same bytes; the role ends at the only line break.
+  // Keep the MAC input unambiguous: a line break ends the role, and the lengths fix the boundary between the
+  // two messages.
   const mac = createHmac("sha256", secret).update(`${MAGIC} ${role}\n`).update(lengths);
   return mac
     .update(hello)
@@ -279,7 +318,10 @@ function readHello(content: Buffer): Hello {
   return { ...readIdentity(facts), ...readVersions(facts), to, toTag, lane };
 }
 
-/** Only validates the versions: the acceptor decides whether they overlap. */
+/**
+ * Parses the CHALLENGE message. The protocol versions are only checked for form, because the accepting node
+ * decides whether they are compatible.
+ */
 function readChallenge(content: Buffer): { readonly peer: PeerIdentity; readonly hasTls: boolean } {
   const facts = parseFacts(content.toString("utf8"));
   readVersions(facts);
@@ -306,7 +348,10 @@ function isLane(value: unknown): value is Lane {
   return LANES.has(value);
 }
 
-/** Printable ASCII of a sane length: it ends up in logs and in the roster. */
+/**
+ * Returns whether `value` is a short string of printable ASCII. Handshake strings are restricted because they
+ * are logged and stored with the membership.
+ */
 function isText(value: unknown): value is string {
   return typeof value === "string" && value.length <= TEXT_LENGTH_MAX && /^[\x20-\x7e]*$/.test(value);
 }

@@ -1,8 +1,9 @@
 /**
- * Raft messages as bytes, versioned, for the links between peers. Little-endian; indexes and terms are 64-bit floats, which hold
- * every safe integer exactly. Pure.
+ * Encodes and decodes Raft messages for the peer protocol, without I/O. The format is versioned and
+ * little-endian. Indexes and terms are 64-bit floats, which represent every safe integer exactly.
  *
- *     version u8, kind u8, flags u8 (1 reject, 2 snapshot), then term, logTerm, index, commit, rejectHint (f64 each),
+ *     version u8, kind u8, flags u8 (1 reject, 2 snapshot),
+ *     term, logTerm, index, commit, rejectHint (f64 each),
  *     to, from, context (u16 length + UTF-8), [snapshot: u32 length + JSON], entry count u32,
  *     entries: term f64, index f64, kind u8, length u32, data
  */
@@ -18,7 +19,7 @@ import {
 import { isChangeData } from "../log/change-data.js";
 import { parseJson, parseMeta } from "../log/snapshot-meta.js";
 
-/** Version of the format; a newer one is refused. */
+/** The version of the Raft message format. Messages with any other version are rejected. */
 const MESSAGE_VERSION = 1;
 
 const FLAG_REJECT = 1;
@@ -26,17 +27,20 @@ const FLAG_SNAPSHOT = 2;
 const FIXED_BYTES = 3 + 5 * 8;
 const ENTRY_HEADER_BYTES = 8 + 8 + 1 + 4;
 
-/** Entry data at least this large are sent as they are; smaller ones are cheaper to copy. */
+/**
+ * The entry size from which data is sent without being copied. Smaller entries are cheaper to copy into one
+ * buffer.
+ */
 const BY_REFERENCE_BYTES = 8 * 1024;
 
-/** Encodes a message; entries' data are copied. */
+/** Encodes a Raft message into a single buffer, copying the entries' data. */
 export function encodeMessage(message: PeerMessage): Uint8Array {
   return encode(message, 0, Number.POSITIVE_INFINITY)[0] ?? new Uint8Array(0);
 }
 
 /**
- * Encodes a message as buffers to be sent one after the other. Large entries' data are among them by reference. The first buffer
- * begins with `reservedBytes` that are the caller's to write.
+ * Encodes a Raft message as a list of buffers to send in order. The data of large entries is referenced, not
+ * copied. The first `reservedBytes` of the first buffer are left for the caller to fill.
  */
 export function encodeMessageParts(message: PeerMessage, reservedBytes: number): [Buffer, ...Uint8Array[]] {
   return encode(message, reservedBytes, BY_REFERENCE_BYTES);
@@ -79,7 +83,10 @@ function writeHead(bytes: Buffer, offset: number, message: PeerMessage): number 
   return at;
 }
 
-/** Writes the entries into `bytes` from `offset` on, cut where data go by reference; gives all parts of the message. */
+/**
+ * Writes the entries to `bytes` at `offset`, and returns the whole message as a list of buffers. Data of at
+ * least `byReferenceBytes` is not copied: `bytes` is split there, and the data becomes a buffer of the list.
+ */
 function writeEntries(
   bytes: Buffer,
   offset: number,
@@ -108,7 +115,10 @@ function writeEntries(
   return [bytes.subarray(0, parts[0]?.byteLength ?? 0), ...rest];
 }
 
-/** Decodes a message; entries' data are views of `bytes`. Throws `peer_frame` for anything that `encodeMessage` cannot have made. */
+/**
+ * Decodes a Raft message. The entries' data are views of `bytes`. Throws `peer_frame` if the message is
+ * malformed.
+ */
 export function decodeMessage(bytes: Uint8Array): PeerMessage {
   const reader = new Reader(bytes);
   const version = reader.u8();
@@ -146,7 +156,7 @@ function decodeSnapshot(text: string): SnapshotMeta {
   return meta;
 }
 
-/** A cursor over bytes that checks every step. */
+/** Reads values sequentially from a buffer. Throws `peer_frame` if a value is invalid or out of bounds. */
 class Reader {
   readonly #bytes: Buffer;
   #at = 0;

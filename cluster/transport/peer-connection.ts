@@ -1,19 +1,19 @@
 /**
- * A socket that carries frames, for dialer and acceptor alike. Splits the input into frames, joins the output into one
- * write, and reports its end exactly once.
+ * Wraps an inbound or outbound peer socket. It splits the input into frames, combines output buffers into one
+ * write, and reports the close exactly once.
  */
 import { ClusterError } from "../base/errors.js";
 import { FrameDecoder, HANDSHAKE_BODY_BYTES_MAX, type WireFrame } from "./frame-codec.js";
 import type { PeerSocket } from "./peer-sockets.js";
 
 export interface ConnectionEvents {
-  /** Bytes arrived, possibly only part of a frame. */
+  /** Called whenever data arrives, even if it is only part of a frame. */
   onHeard(): void;
-  /** May throw `peer_frame`, which ends the connection. */
+  /** Called for each received frame. It may throw `peer_frame`, which closes the connection. */
   onFrame(frame: WireFrame): void;
-  /** The socket's write buffer is empty again. */
+  /** Called when the socket's write buffer is empty again. */
   onDrain(): void;
-  /** The connection closed; the last event. */
+  /** Called when the connection has closed. No other event follows. */
   onClose(reason: Error): void;
 }
 
@@ -36,22 +36,25 @@ export class PeerConnection {
     });
   }
 
-  /** The connection has failed or ended, and delivers no more frames. */
+  /** Whether the connection has failed or closed, and so delivers no more frames. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** The socket's write buffer is empty. */
+  /** Whether the socket's write buffer is empty. */
   get isIdle(): boolean {
     return this.#socket.writableLength === 0;
   }
 
-  /** Raises the limit on frames once the peer is authenticated. */
+  /** Sets the maximum size of incoming frames. Used to raise the limit once the peer is authenticated. */
   allow(bodyBytesMax: number): void {
     this.#decoder.allow(bodyBytesMax);
   }
 
-  /** Writes the buffers at one go; false when the next should wait for `onDrain`. */
+  /**
+   * Sends the buffers in a single write. Returns false if the caller should wait for `onDrain` before writing
+   * more.
+   */
   write(...buffers: readonly Uint8Array[]): boolean {
     if (buffers.length === 1 && buffers[0] !== undefined) return this.#socket.write(buffers[0]);
     let isFree = true;
@@ -67,7 +70,7 @@ export class PeerConnection {
     this.#socket.end(bytes);
   }
 
-  /** Closes at once; `onClose` follows. */
+  /** Destroys the connection immediately. `onClose` is called afterwards with the reason. */
   fail(reason: Error): void {
     this.#isOver = true;
     this.#reason ??= reason;
@@ -81,14 +84,17 @@ export class PeerConnection {
     while (!this.#isOver && this.#takeFrame());
   }
 
-  /** False when there is no whole frame any more. A frame that is malformed, to the decoder or to the receiver, ends the connection. */
+  /**
+   * Decodes and delivers the next frame. Returns false if no complete frame is left. Closes the connection if
+   * the decoder or the handler finds the frame malformed.
+   */
   #takeFrame(): boolean {
     try {
       const frame = this.#decoder.next();
       if (frame !== null) this.#events.onFrame(frame);
       return frame !== null;
     } catch (error) {
-      // Any other error is a fault of this node, and not to be taken for the peer's.
+      // Rethrow anything but a malformed-frame error, because it is a fault in this node and not in the peer.
       if (!isMalformedFrame(error)) throw error;
       this.fail(error);
       return false;

@@ -1,9 +1,10 @@
 /**
- * The dialing side of one lane to one peer: connects, proves itself, sends its queue, and begins anew whenever the connection is
- * lost or silent. Frames only go out here; only handshake steps and pongs come in.
+ * The outbound connection to one peer for one lane (traffic class). It connects, authenticates and sends its
+ * queued frames, and reconnects whenever the connection is lost or goes silent. It receives only handshake
+ * messages and pongs.
  *
- * A frame sent while there is no connection waits for the attempt under way (or the next) and is dropped when that fails: it would be
- * stale, and Raft and the callers of requests retry.
+ * A frame sent while disconnected waits for the current or next connection attempt. If that attempt fails,
+ * the frame is dropped: it would be stale, and both Raft and RPC callers retry.
  */
 
 import type { NodeId, Timers } from "../base/types.js";
@@ -29,31 +30,43 @@ import { SendQueue } from "./send-queue.js";
 import { LANE_BYTES_MAX, type TransportTimings } from "./timings.js";
 import type { Lane } from "./transport.js";
 
-/** Given to the socket at one go; the rest waits here, where it can still be dropped. */
+/**
+ * The maximum bytes passed to the socket in one write. The rest stays in the send queue, where it can still
+ * be dropped.
+ */
 const WRITE_BYTES = 1024 * 1024;
 
-/** Failed attempts before the one warning: some hundred milliseconds, more than a restarting peer needs to listen. */
+/**
+ * The number of failed connection attempts after which one warning is logged. They take several hundred
+ * milliseconds, longer than a restarting peer needs to start listening.
+ */
 const FAILURES_TOLD = 6;
 
-/** A lane without data is pinged after so many times `pingMs`. The control lane alone keeps the peer known as alive. */
+/**
+ * The ping interval of an idle "entries" or "bulk" connection, as a multiple of `pingMs`. Pings on the
+ * control connection are enough to track the peer's liveness.
+ */
 const IDLE_PINGS = 5;
 const PING = encodeLinkFrame(WireKind.Ping, new Uint8Array(0));
 
 export interface PeerLinkOptions {
   readonly peer: NodeId;
-  /** Each `host:port` where the peer may be now, the likeliest first. */
+  /** Returns the peer's possible addresses (`host:port`), the most likely first. */
   readonly addresses: () => readonly string[];
   readonly lane: Lane;
   readonly resolve: Resolve;
-  /** This node as it is now. */
+  /** Returns this node's current identity and secret for a handshake. */
   readonly self: () => HandshakeSelf;
   readonly admit: Admit;
   readonly ticker: Timers;
-  /** Monotonic, without the time that this node itself stood still. */
+  /** Returns the monotonic time, excluding periods in which this node's event loop was stalled. */
   readonly nowMs: () => number;
   readonly random: () => number;
   readonly timings: TransportTimings;
-  /** Frames to the peer may have been lost. */
+  /**
+   * Called when frames to the peer may have been lost. `hasHungUp` is true if the peer closed a working
+   * connection.
+   */
   readonly onUnreachable: (hasHungUp: boolean) => void;
   readonly onHeard: () => void;
   readonly onMet: (peer: PeerIdentity) => void;
@@ -64,16 +77,22 @@ export interface PeerLinkOptions {
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #queue: SendQueue;
-  /** The address dialled last, and whether the link came up there. */
+  /** The address that was dialed last. `#wasThere` is whether the handshake succeeded at that address. */
   #address = "";
   #wasThere = false;
   #connection: PeerConnection | null = null;
   #handshake: DialerHandshake | null = null;
-  /** The acceptor's proven identity, known before its verdict. */
+  /**
+   * The authenticated identity of the remote node. It is set during the handshake, before that node has
+   * accepted or rejected this one.
+   */
   #acceptor: PeerIdentity | null = null;
   #isConnected = false;
   #isTls = false;
-  /** The peer hung up on TLS, as a release without it does: one plain attempt follows at the same address. */
+  /**
+   * Whether to make one plaintext attempt at the same address. It is set when the peer closes the connection
+   * during the TLS handshake, as releases without TLS support do.
+   */
   #triesPlain = false;
   #isUp = false;
   #isRefused = false;
@@ -85,27 +104,33 @@ export class PeerLink {
   #upMs = 0;
   #heardMs = 0;
   #wroteMs = 0;
-  /** Not the control lane, and no data have left since the last pong. */
+  /**
+   * Whether no data has been sent since the last pong, so that pings can be less frequent. It is always false
+   * on the control connection.
+   */
   #isIdle = false;
   #cancelRetry: (() => void) | null = null;
   #onClosed: (() => void) | null = null;
   #isClosed = false;
 
-  /** Dials at once. */
+  /** Creates the link and starts connecting immediately. */
   constructor(options: PeerLinkOptions) {
     this.#options = options;
     this.#queue = new SendQueue(LANE_BYTES_MAX[options.lane]);
     this.#dial();
   }
 
-  /** Queues a frame; when the lane is full it is dropped, and not even encoded if that is clear before. */
+  /**
+   * Queues a frame, or drops it if it does not fit in the send queue. `encode` is not called if the queue is
+   * already full.
+   */
   send(encode: () => EncodedFrame): void {
     if (this.#isClosed) return;
     if (this.#queue.isFull || !this.#queue.push(encode())) this.#tellFull();
     else this.#flushSoon();
   }
 
-  /** Looks at deadlines; called every `tickMs`. */
+  /** Enforces the connection's timeouts, and sends a ping if one is due. Called every `tickMs`. */
   tick(): void {
     const connection = this.#connection;
     if (connection === null) return;
@@ -119,13 +144,14 @@ export class PeerLink {
     } else if (!this.#isUp && now - this.#attemptMs >= timings.connectMs + timings.handshakeMs) {
       connection.fail(new Error("the handshake did not end in time"));
     } else if (this.#isUp && now - this.#wroteMs >= timings.pingMs + idleMs && connection.isIdle) {
-      // Behind data a ping would only arrive late; data are answered by pongs too.
+      // Ping only when no data is being sent. A ping would be delayed behind the data, and the peer responds
+      // to data with pongs anyway.
       this.#wroteMs = now;
       connection.write(PING);
     }
   }
 
-  /** Drops the queue; resolves when the socket is gone. */
+  /** Closes the link and discards its queued frames. Resolves once the socket has closed. */
   close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelRetry?.();
@@ -170,7 +196,10 @@ export class PeerLink {
     });
   }
 
-  /** Keeps an address that worked, else tries each in turn; the handshake verifies the peer's identity. */
+  /**
+   * Returns the address to dial: the previous one if it worked, and otherwise the next in the list. A stale
+   * address is harmless, because the handshake verifies the peer's identity.
+   */
   #nextAddress(): string {
     const addresses = this.#options.addresses();
     const last = addresses.indexOf(this.#address);
@@ -188,7 +217,7 @@ export class PeerLink {
     if (this.#isUp) this.#options.onHeard();
   }
 
-  /** One step of the handshake, or a pong. Throws `peer_frame` for a frame out of turn. */
+  /** Handles an incoming handshake message or pong. Throws `peer_frame` for an unexpected frame. */
   #receive({ kind, content }: WireFrame): void {
     if (this.#isUp && kind === WireKind.Pong) return;
     const handshake = this.#handshake;
@@ -220,7 +249,10 @@ export class PeerLink {
     this.#options.onRefused(code, text);
   }
 
-  /** The acceptor admitted this node; now this node checks the acceptor's membership. */
+  /**
+   * Completes the handshake after the remote node has accepted this one. Verifies that the remote node is the
+   * expected member, and then starts sending.
+   */
   #welcomed(acceptor: PeerIdentity): void {
     const { peer, admit, lane, onWarning, onMet } = this.#options;
     const objection = acceptor.id === peer ? admit(acceptor) : "wrong_node_id";
@@ -246,7 +278,8 @@ export class PeerLink {
     const { peer, lane, onWarning, nowMs, timings } = this.#options;
     const wasUp = this.#isUp;
     if (wasUp && nowMs() - this.#upMs >= timings.silenceMs) this.#failures = 0;
-    // An error of the socket has a code; a deadline of this node has none.
+    // Fall back to plaintext only if the peer aborted the TLS handshake. Socket errors have a `code`, and
+    // this node's own timeouts do not.
     this.#triesPlain = this.#isTls && this.#isConnected && this.#handshake === null && "code" in reason;
     this.#connection = null;
     this.#handshake = null;
@@ -267,10 +300,11 @@ export class PeerLink {
     }
   }
 
-  /** The attempt failed or the connection is lost: drops the queue and tries again later. */
+  /** Handles a failed attempt or a lost connection: discards the queued frames and schedules a reconnect. */
   #lost(wasUp: boolean): void {
     const { onUnreachable, ticker, nowMs, timings } = this.#options;
-    // Otherwise this side gave the link up for its silence.
+    // If data arrived recently, the peer closed the connection. Otherwise this node closed it on the silence
+    // timeout.
     const hasHungUp = wasUp && nowMs() - this.#heardMs < timings.silenceMs;
     this.#wasThere = wasUp;
     this.#fullIsTold = false;
@@ -279,7 +313,10 @@ export class PeerLink {
     this.#failures += 1;
   }
 
-  /** Warns for one lane only, and not again until the link has held for a while. */
+  /**
+   * Warns that the peer is unreachable after repeated failures. Only the control connection warns, and not
+   * again until it has been up for a while.
+   */
   #tellFailure(reason: Error): void {
     const { peer, lane, onWarning } = this.#options;
     if (lane !== "control" || this.#isRefused || this.#failures !== FAILURES_TOLD) return;
@@ -289,7 +326,10 @@ export class PeerLink {
     );
   }
 
-  /** Counted from the beginning of the attempt that failed, so that a slow failure is not waited for twice. */
+  /**
+   * Returns the delay before reconnecting, using exponential backoff with jitter. The duration of the failed
+   * attempt counts towards the delay, so that a slow failure does not add to the wait.
+   */
   #retryDelayMs(): number {
     const { timings, random, nowMs } = this.#options;
     const { backoffMinMs, backoffMaxMs, refusedMinMs, refusedMaxMs } = timings;
@@ -299,11 +339,14 @@ export class PeerLink {
     return Math.max(backoffMinMs * chance, intervalMs - (nowMs() - this.#attemptMs));
   }
 
-  /** Frames sent in the same turn leave in one write. */
+  /**
+   * Schedules a flush of the send queue in a microtask, so that frames queued together are sent in one write.
+   */
   #flushSoon(): void {
     if (this.#flushIsDue || !this.#isUp || this.#awaitsDrain) return;
     this.#flushIsDue = true;
-    // Cheaper than `queueMicrotask`, which makes an AsyncResource for each call.
+    // Use a promise, which is cheaper than `queueMicrotask` because that creates an `AsyncResource` for each
+    // call.
     void Promise.resolve().then(() => {
       this.#flushIsDue = false;
       this.#flush();
@@ -313,7 +356,8 @@ export class PeerLink {
   #flush(): void {
     while (this.#isUp && !this.#awaitsDrain && !this.#queue.isEmpty) {
       this.#wroteMs = this.#options.nowMs();
-      // The silence of an idle lane counts from its first data.
+      // Restart the silence timeout when an idle connection sends data again, because its last pong may be
+      // old.
       if (this.#isIdle) this.#heardMs = this.#wroteMs;
       this.#isIdle = false;
       this.#awaitsDrain = this.#connection?.write(...this.#queue.take(WRITE_BYTES)) === false;
@@ -326,7 +370,7 @@ export class PeerLink {
     this.#flush();
   }
 
-  /** Reports once, until the lane has been empty again. */
+  /** Reports that the send queue is full. It is not reported again until the queue has been empty. */
   #tellFull(): void {
     if (this.#fullIsTold) return;
     this.#fullIsTold = true;

@@ -1,8 +1,10 @@
 /**
- * The accepting side: takes connections on the peer port, admits authenticated members, and hands on the frames of each. On these
- * connections this node only answers the handshake and pings; its own frames go by links that it dials.
+ * Listens on the peer port, authenticates incoming connections, and delivers the frames of accepted members.
+ * On these connections, this node sends only handshake messages and pongs. It sends its own frames over the
+ * connections that it dials.
  *
- * A dialer without the secret costs a few KiB for a few seconds, and learns nothing of the membership.
+ * A client without the cluster secret can hold a few KiB for a few seconds, and learns nothing about the
+ * membership.
  */
 
 import type { NodeId } from "../base/types.js";
@@ -33,13 +35,13 @@ export interface PeerListenerOptions {
   readonly id: NodeId;
   readonly host: string;
   readonly port: number;
-  /** This node as it is now. */
+  /** Returns this node's current identity and secret for a handshake. */
   readonly self: () => HandshakeSelf;
   readonly admit: Admit;
-  /** Monotonic, without the time that this node itself stood still. */
+  /** Returns the monotonic time, excluding periods in which this node's event loop was stalled. */
   readonly nowMs: () => number;
   readonly timings: TransportTimings;
-  /** `from` is the authenticated sender. */
+  /** Called for each received frame. `from` is the authenticated sender. */
   readonly onFrame: (from: NodeId, frame: PeerFrame) => void;
   readonly onAccepted: () => void;
   readonly onHeard: (from: NodeId) => void;
@@ -52,16 +54,22 @@ export class PeerListener {
   readonly #options: PeerListenerOptions;
   #server: PeerServer | null = null;
   #isClosed = false;
-  /** Oldest first. */
+  /** The connections that have not completed the handshake, oldest first. */
   readonly #unauthenticated = new Set<AcceptedConnection>();
-  /** By peer and lane: a peer that dials anew has lost the connection before. */
+  /**
+   * The authenticated connections, keyed by peer and lane (traffic class). A new connection replaces the old
+   * one, because a peer redials only after losing it.
+   */
   readonly #peers = new Map<string, AcceptedConnection>();
 
   constructor(options: PeerListenerOptions) {
     this.#options = options;
   }
 
-  /** Listens; returns the bound `host:port`. Rejects with `peer_port_taken` or `peer_listen_failed`. */
+  /**
+   * Starts listening, and returns the bound `host:port`. Rejects with `peer_port_taken` or
+   * `peer_listen_failed`.
+   */
   async start(): Promise<string> {
     const { host, port, onWarning } = this.#options;
     this.#server = await listenForPeers(
@@ -74,7 +82,7 @@ export class PeerListener {
     return this.#server.address;
   }
 
-  /** Closes every connection; resolves when all are gone. */
+  /** Stops listening and closes every connection. Resolves once all are closed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const accepted of [...this.#unauthenticated, ...this.#peers.values()])
@@ -82,7 +90,7 @@ export class PeerListener {
     await this.#server?.close();
   }
 
-  /** The peer is no member any more. */
+  /** Closes the inbound connections of a peer that is no longer a member. */
   closePeer(id: NodeId): void {
     for (const accepted of this.#peers.values()) {
       if (accepted.peer === id) accepted.close("the peer is no longer a member");
@@ -93,7 +101,10 @@ export class PeerListener {
     return this.#unauthenticated.size + this.#peers.size > 0;
   }
 
-  /** Looks at deadlines; called every `tickMs`. */
+  /**
+   * Enforces the timeouts of all inbound connections, and sends any pongs that are due. Called every
+   * `tickMs`.
+   */
   tick(): void {
     for (const accepted of [...this.#unauthenticated, ...this.#peers.values()]) accepted.tick();
   }
@@ -105,7 +116,8 @@ export class PeerListener {
     }
     const [oldest] = this.#unauthenticated;
     if (this.#unauthenticated.size >= HANDSHAKES_MAX) {
-      // A real peer authenticates in milliseconds, so the oldest connection is the least likely to be one.
+      // Evict the oldest unauthenticated connection. It is the least likely to be a real peer, which
+      // authenticates in milliseconds.
       oldest?.close("too many connections that prove nothing");
       if (oldest !== undefined) this.#unauthenticated.delete(oldest);
     }
@@ -138,15 +150,15 @@ class AcceptedConnection {
   readonly #options: PeerListenerOptions;
   readonly #events: AcceptedEvents;
   #socket: PeerSocket;
-  /** `null` until the first bytes have said whether it is TLS. */
+  /** The framed connection, or `null` until the first bytes show whether the peer uses TLS. */
   #connection: PeerConnection | null = null;
-  /** `null` until HELLO. */
+  /** The handshake state, or `null` until the peer's HELLO message arrives. */
   #handshake: AcceptorHandshake | null = null;
   readonly #remote: string;
   #peer: NodeId | null = null;
   #heardMs: number;
   readonly #acceptedMs: number;
-  /** Bytes arrived since the last pong. */
+  /** Whether data has arrived since the last pong, so that another pong is due. */
   #owesPong = false;
   #pongMs = 0;
 
@@ -172,7 +184,7 @@ class AcceptedConnection {
     });
   }
 
-  /** `null` until the peer is authenticated. */
+  /** The peer's node id, or `null` until the peer is authenticated. */
   get peer(): NodeId | null {
     return this.#peer;
   }
@@ -203,7 +215,10 @@ class AcceptedConnection {
     else this.#deliver(this.#peer, frame);
   }
 
-  /** Answers at once to a ping and, by `tick`, to data: a ping may be stuck behind a lot of them. */
+  /**
+   * Sends a pong. Pongs are sent immediately after a ping, and also periodically while data arrives, because
+   * a ping may be delayed behind a lot of data.
+   */
   #pong(): void {
     this.#pongMs = this.#options.nowMs();
     this.#owesPong = false;
@@ -225,7 +240,8 @@ class AcceptedConnection {
     if (refusal !== null) {
       const facts = { code: refusal, peer: peer.id, remote: this.#remote };
       this.#options.onWarning(facts, "a node was refused at the peer port");
-      // The connection keeps the handshake's deadline while the dialer reads the verdict.
+      // Close gracefully so that the peer can read the rejection. The handshake timeout still limits how long
+      // the connection stays open.
       this.#connection?.end(verdict);
       return;
     }

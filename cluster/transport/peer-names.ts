@@ -1,7 +1,7 @@
 /**
- * Resolves peers' host names. The system runs only a few lookups at a time, and an unanswered one blocks its slot for many
- * seconds. So each name has one lookup at a time, and the last answer serves meanwhile: dead names cannot cut this node off
- * from known peers.
+ * Resolves peers' host names. The system runs only a few DNS lookups at a time, and one that gets no response
+ * blocks its slot for many seconds. Each name therefore has at most one lookup in progress, and other callers
+ * get the previous result meanwhile. This way, unresolvable names cannot cut this node off from known peers.
  */
 import { systemCode } from "../../common/errors.js";
 import type { HostAddresses, Resolve } from "./peer-sockets.js";
@@ -15,7 +15,10 @@ export class PeerNames {
     this.#resolve = resolve;
   }
 
-  /** Rejects when there is no such name, or no answer and never was one. */
+  /**
+   * Resolves a host name, falling back to the previous result after a temporary DNS failure. Rejects if the
+   * name does not exist, or if there is no previous result to fall back to.
+   */
   readonly addressesOf: Resolve = async (name) => {
     const underWay = this.#underWay.get(name);
     if (underWay !== undefined) return this.#lastAnswers.get(name) ?? underWay;
@@ -41,7 +44,7 @@ export class PeerNames {
   }
 }
 
-/** A temporary failure of the resolver, as opposed to an unknown name. */
+/** Returns whether `error` is a temporary DNS failure, as opposed to an unknown name. */
 function isNoAnswer(error: unknown): boolean {
   return systemCode(error) === "EAI_AGAIN";
 }

@@ -1,4 +1,4 @@
-/** The real network under the peer transport, and the only file that opens sockets there. */
+/** The TCP and DNS calls of the peer transport. No other file of the transport opens sockets. */
 import type { LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
 import { connect, createServer, type Server, type Socket } from "node:net";
@@ -7,15 +7,15 @@ import { ClusterError } from "../base/errors.js";
 /** A connection between two nodes. */
 export type PeerSocket = Socket;
 
-/** The listening peer port. */
+/** A server that listens for connections from peers. */
 export interface PeerServer {
-  /** `host:port` that is listened on. */
+  /** The `host:port` that the server is bound to. */
   readonly address: string;
-  /** Takes no more connections; resolves when all that it took are gone. */
+  /** Stops accepting connections. Resolves once all existing connections have closed. */
   close(): Promise<void>;
 }
 
-/** `host:port` or `[v6]:port` taken apart; `null` when it is neither. */
+/** Parses `host:port` or `[IPv6]:port`. Returns `null` if the address is invalid. */
 export function parseAddress(address: string): { readonly host: string; readonly port: number } | null {
   const match = /^(?:\[([0-9A-Fa-f:.%\w]+)\]|([^\s:[\]]+)):([0-9]{1,5})$/.exec(address);
   const host = match?.[1] ?? match?.[2];
@@ -24,27 +24,33 @@ export function parseAddress(address: string): { readonly host: string; readonly
   return { host, port };
 }
 
-/** `host:port`, with brackets around a host of IPv6. */
+/** Formats an address as `host:port`, with brackets around an IPv6 host. */
 function formatAddress(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** IP addresses of a host, at least one. */
+/** The IP addresses of a host. The list is never empty. */
 export type HostAddresses = LookupAddress[];
 
-/** Looks up the name of a host. */
+/** Resolves a host name to its IP addresses. */
 export type Resolve = (name: string) => Promise<HostAddresses>;
 
-/** Asks the system. Rejects with `ENOTFOUND` where there is no such name, with `EAI_AGAIN` where no name server answered. */
+/**
+ * Resolves a host name with the system resolver. Rejects with `ENOTFOUND` if the name does not exist, and
+ * with `EAI_AGAIN` if no name server responded.
+ */
 export const resolveName: Resolve = (name) => lookup(name, { all: true });
 
-/** Begins to connect; the socket tells by events how it goes. A host that is an IP address is not looked up. */
+/**
+ * Starts a TCP connection and returns the socket, whose events report the outcome. `resolve` is not called if
+ * `host` is an IP address.
+ */
 export function connectToPeer(host: string, port: number, resolve: Resolve): PeerSocket {
   return connect({
     host,
     port,
     noDelay: true,
-    // Tries each address of the name in turn.
+    // Try each of the host's IP addresses in turn.
     autoSelectFamily: true,
     lookup: (name, _options, done) => {
       resolve(name).then(

@@ -1,23 +1,30 @@
 /**
- * TLS 1.3 between nodes that have a secret. No certificate is checked: the proof of the secret covers keying material of the very connection
- * (RFC 9266), so a machine in the middle that ends TLS has two different values and fails it.
+ * TLS 1.3 between nodes that share a cluster secret. Certificates are not verified. Instead, the handshake's
+ * proof of the secret covers the connection's TLS channel binding (RFC 9266). A man in the middle that
+ * terminates TLS has a different binding on each side, so the proof fails.
  */
 import { generateKeyPairSync, sign, X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import { connect, createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 
-/** The beginning of a ClientHello's record. As the length of a plain frame these bytes would be far above the handshake's ceiling. */
+/**
+ * The first bytes of a TLS ClientHello record. They cannot start a plaintext frame, because as a length they
+ * would far exceed the handshake's size limit.
+ */
 const TLS_START = Buffer.of(0x16, 0x03, 0x01);
 const BINDING_BYTES = 32;
 
 let context: SecureContext | null = null;
 
-/** Begins TLS on a socket that is connecting; the result emits `secureConnect`. */
+/** Starts client-side TLS on a connecting socket. The returned socket emits `secureConnect`. */
 export function dialTls(socket: Socket): TLSSocket {
   return connect({ socket, secureContext: secureContext(), rejectUnauthorized: false });
 }
 
-/** Looks at the first bytes, and gives the socket to go on with: inside TLS, or as it is for a release that has none. */
+/**
+ * Detects from the first bytes whether an inbound connection uses TLS. Calls `onChosen` with a TLS socket if
+ * it does, and otherwise with the plain socket, for releases without TLS support.
+ */
 export function acceptTls(socket: Socket, onChosen: (socket: Socket) => void): void {
   socket.on("readable", function choose(): void {
     const start: Buffer | null = socket.read(TLS_START.length);
@@ -31,7 +38,10 @@ export function acceptTls(socket: Socket, onChosen: (socket: Socket) => void): v
   });
 }
 
-/** The same at both ends of one TLS connection whose handshake is over; empty for a plain one. */
+/**
+ * Returns the TLS channel binding (RFC 9266), which is identical at both ends once the TLS handshake is
+ * complete. It is empty for a plaintext connection.
+ */
 export function bindingOf(socket: Socket): Uint8Array {
   const none = Buffer.alloc(0);
   return socket instanceof TLSSocket
@@ -43,13 +53,16 @@ export function isTlsFailure(error: NodeJS.ErrnoException): boolean {
   return error.code?.startsWith("ERR_SSL_") === true;
 }
 
-/** One for the process. Without `ca` Node would load every public authority. */
+/**
+ * Returns the TLS context shared by the whole process. `ca` is empty so that Node does not load all public
+ * certificate authorities.
+ */
 function secureContext(): SecureContext {
   context ??= createSecureContext({ ...throwawayCertificate(), ca: [], minVersion: "TLSv1.3" });
   return context;
 }
 
-/** Tags of DER (X.690). */
+/** The ASN.1 DER tags (X.690) needed to encode a certificate. */
 const INTEGER = 0x02;
 const BIT_STRING = 0x03;
 const OID = 0x06;
@@ -61,7 +74,10 @@ const SET = 0x31;
 const ED25519 = Buffer.of(0x2b, 0x65, 0x70);
 const COMMON_NAME = Buffer.of(0x55, 0x04, 0x03);
 
-/** The smallest self-signed certificate (RFC 5280, 4.1), without an expiry. Node cannot make one, and a library would stay in every node's memory. */
+/**
+ * Generates a minimal self-signed certificate that never expires (RFC 5280, 4.1). It is encoded by hand,
+ * because Node cannot create certificates and a library would use memory on every node.
+ */
 function throwawayCertificate(): { readonly cert: string; readonly key: string | Buffer } {
   const { publicKey, privateKey } = generateKeyPairSync("ed25519");
   const algorithm = der(SEQUENCE, der(OID, ED25519));
@@ -83,7 +99,7 @@ function throwawayCertificate(): { readonly cert: string; readonly key: string |
   };
 }
 
-/** A value of fewer than 256 bytes. */
+/** Encodes a DER value from its tag and content. The content must be shorter than 256 bytes. */
 function der(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts);
   const length = content.length < 0x80 ? [content.length] : [0x81, content.length];

@@ -1,18 +1,19 @@
 /**
- * The send queue of one lane, with a ceiling in bytes. Pure. Small parts leave joined into large buffers (a write costs
- * about as much as copying 64 KiB), large ones as they are.
+ * The size-limited send queue of one peer connection. It does no I/O. Small buffers are concatenated before
+ * they are sent, because a write costs about as much as copying 64 KiB. Large buffers are sent without
+ * copying.
  */
 import type { EncodedFrame } from "./frame-codec.js";
 
-/** Parts smaller than this are copied into a joined buffer. */
+/** Queued buffers smaller than this are concatenated with their neighbors before they are written. */
 const JOINED_PART_BYTES_MAX = 16 * 1024;
-/** A joined buffer is closed when it has so much. */
+/** The target size when small buffers are concatenated. Once it is reached, a new buffer is started. */
 const JOINED_BYTES = 64 * 1024;
 
 export class SendQueue {
   readonly #bytesMax: number;
   #parts: Uint8Array[] = [];
-  /** Index of the first part not yet taken. */
+  /** The index in `#parts` of the first buffer that is still queued. */
   #head = 0;
   #bytes = 0;
 
@@ -28,7 +29,7 @@ export class SendQueue {
     return this.#bytes >= this.#bytesMax;
   }
 
-  /** False, and nothing done, when the frame does not fit. */
+  /** Adds a frame to the queue. Returns false, and leaves the queue unchanged, if the frame does not fit. */
   push(frame: EncodedFrame): boolean {
     if (this.#bytes + frame.byteLength > this.#bytesMax) return false;
     for (const part of frame.parts) this.#parts.push(part);
@@ -36,7 +37,10 @@ export class SendQueue {
     return true;
   }
 
-  /** Takes buffers to be written one after the other: at least one part, then as many as stay within `bytesMax`. */
+  /**
+   * Dequeues up to `bytesMax` bytes, as buffers to write in order. The first queued buffer is always
+   * included, whatever its size.
+   */
   take(bytesMax: number): Uint8Array[] {
     const buffers: Uint8Array[] = [];
     let run: Uint8Array[] = [];
@@ -67,7 +71,7 @@ export class SendQueue {
     return buffers;
   }
 
-  /** Drops everything; tells whether there was anything. */
+  /** Empties the queue, and returns whether anything was discarded. */
   clear(): boolean {
     const had = !this.isEmpty;
     this.#parts = [];
@@ -76,7 +80,10 @@ export class SendQueue {
     return had;
   }
 
-  /** Drops the taken parts once they fill half of the array, so that a part is moved once at most on average. */
+  /**
+   * Removes the dequeued buffers from `#parts` once they make up half of the array, so that each element is
+   * moved at most once on average.
+   */
   #compact(): void {
     if (this.#head * 2 < this.#parts.length) return;
     this.#parts = this.#parts.slice(this.#head);

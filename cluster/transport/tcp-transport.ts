@@ -1,8 +1,11 @@
 /**
- * Transport over TCP. Each node dials each peer on three lanes, and sends on these; it only reads accepted connections. So there are
- * six connections between two nodes, each renewed by its dialer, and no rule is needed for simultaneous dials.
+ * The peer transport over TCP. Each node dials three connections to each peer, one per lane (traffic class).
+ * It sends frames only on those, and receives frames only on the connections that it accepts. Two nodes
+ * therefore have six connections, each re-established by the side that dialed it, and simultaneous dials need
+ * no tie-break.
  *
- * No promise is made beyond the port's: frames of a lane arrive in order or not at all, and only from the authenticated peer.
+ * The guarantees are those of `Transport`: the frames of a lane arrive in order or not at all, and only from
+ * the authenticated peer.
  */
 
 import { assertInvariant } from "../../common/errors.js";
@@ -20,50 +23,71 @@ import { DEFAULT_TIMINGS, type TransportTimings } from "./timings.js";
 import { type Lane, laneOf, type PeerFrame, type PeerView, type Transport } from "./transport.js";
 
 export interface TcpTransportOptions {
-  /** This node. */
+  /** The id of this node. */
   readonly id: NodeId;
   readonly host: string;
-  /** 0 picks a free one. */
+  /** The port to listen on for peers, or 0 to pick a free port. */
   readonly port: number;
-  /** `host:port` that others are told to dial; `null` for the one that is listened on. */
+  /** The `host:port` that other nodes should dial, or `null` to advertise the listening address. */
   readonly advertise: string | null;
-  /** Called for each handshake, because joining and founding change the cluster id. */
+  /**
+   * Returns this node's cluster id and data directory tag. Called for each handshake, because joining or
+   * bootstrapping a cluster changes the cluster id.
+   */
   readonly identity: () => { readonly clusterId: string; readonly tag: string };
-  /** Shared by all nodes of the cluster; empty for none. */
+  /** The secret with which the cluster's nodes authenticate each other. It is empty if none is configured. */
   readonly secret: Uint8Array;
-  /** Whether links are encrypted; by default when there is a secret. Tests play an older release with false. */
+  /**
+   * Whether to encrypt peer connections. Defaults to true if there is a secret. Tests set it to false to
+   * simulate an older release.
+   */
   readonly hasTls?: boolean;
-  /** Applied to every peer that has proved the secret, in both directions. */
+  /** Decides whether to accept an authenticated peer. Called for both inbound and outbound connections. */
   readonly admit: Admit;
-  /** The tag of a member's data directory, as the roster has it; "" if it is unknown. */
+  /** Returns the recorded tag that identifies a member's data directory, or "" if it is unknown. */
   readonly tagOf?: (member: NodeId) => string;
-  /** A peer that knows the secret has dialled this node's id, but expected another data directory here. */
+  /**
+   * Called when an authenticated peer dials this node's id, but expects the node to have a different data
+   * directory.
+   */
   readonly onOtherDirectoryExpected?: (peer: PeerIdentity) => void;
-  /** After each completed handshake in either direction: six per peer, and more after each reconnect. */
+  /**
+   * Called after each successful inbound or outbound handshake: six times per peer, and again after each
+   * reconnect.
+   */
   readonly onMet: (peer: PeerIdentity) => void;
-  /** A peer that has proved to know the secret refuses this node (or neither side could prove it: `peer_unauthorized`). Told again while it lasts. */
+  /**
+   * Called when an authenticated peer rejects this node, or with `peer_unauthorized` when authentication
+   * fails. It is called repeatedly while the rejection persists.
+   */
   readonly onRefused: (peer: NodeId, code: RefusalCode, text: string) => void;
   readonly ticker: Timers;
-  /** From 0 to below 1. */
+  /** Returns a random number in [0, 1), used for the jitter of reconnect delays. */
   readonly random: () => number;
-  /** Something that an operator should know, at a bounded rate. */
+  /** Logs a warning for the operator. The transport rate-limits these calls. */
   readonly onWarning: (facts: object, text: string) => void;
-  /** Another way to look up the names of hosts than the system's. */
+  /** A host name resolver to use instead of the system's. */
   readonly resolve?: Resolve;
-  /** Other times than `DEFAULT_TIMINGS`. */
+  /** Overrides for the timeouts and intervals in `DEFAULT_TIMINGS`. */
   readonly timings?: Partial<TransportTimings>;
 }
 
 const LANES: readonly Lane[] = ["control", "entries", "bulk"];
 
 interface Peer {
-  /** The links read this at every dial. */
+  /** The peer's possible addresses. They are read again at every connection attempt. */
   addresses: readonly string[];
-  /** Empty while the transport is not started. */
+  /**
+   * The outbound connections to the peer, by lane (traffic class). The map is empty until the transport
+   * starts.
+   */
   links: ReadonlyMap<Lane, PeerLink>;
 }
 
-/** Between two warnings of a kind. Any client of the peer port could otherwise fill the log. */
+/**
+ * The minimum interval between two warnings of the same kind. Without it, any client of the peer port could
+ * flood the log.
+ */
 const WARNING_PERIOD_MS = 5_000;
 
 export class TcpTransport implements Transport {
@@ -73,9 +97,11 @@ export class TcpTransport implements Transport {
   readonly #warnings: RateLimitedLog;
   readonly #names: PeerNames;
   readonly #peers = new Map<NodeId, Peer>();
-  /** When each peer was last heard of, members or not. */
+  /** The time at which data last arrived from each peer, including peers that are not members. */
   readonly #heardMs = new Map<NodeId, number>();
-  /** Each peer's latest refusal of this node, until the peer admits it. */
+  /**
+   * The code with which each peer last rejected this node. It is cleared when the peer accepts a connection.
+   */
   readonly #refusals = new Map<NodeId, RefusalCode>();
   readonly #closing = new Set<Promise<void>>();
   #receiver: (from: NodeId, frame: PeerFrame) => void = () => undefined;
@@ -112,7 +138,7 @@ export class TcpTransport implements Transport {
     });
   }
 
-  /** The `host:port` that is listened on; `null` before `start`. */
+  /** The `host:port` that the transport listens on, or `null` before `start`. */
   get address(): string | null {
     return this.#address;
   }
@@ -169,7 +195,7 @@ export class TcpTransport implements Transport {
     }));
   }
 
-  /** Listens and dials. Rejects with `peer_port_taken` or `peer_listen_failed`. */
+  /** Starts listening and connects to the peers. Rejects with `peer_port_taken` or `peer_listen_failed`. */
   async start(): Promise<void> {
     assertInvariant(this.#address === null, "a transport starts once");
     this.#address = await this.#listener.start();
@@ -226,7 +252,8 @@ export class TcpTransport implements Transport {
         this.#refusals.delete(id);
         onMet(met);
       },
-      // The kind names the peer, so that warnings about one peer do not suppress those about another.
+      // Include the peer's id in the rate limit key, so that warnings about one peer do not suppress those
+      // about another.
       onWarning: (facts: object, text: string) => this.#warnings.warn(`${id}: ${text}`, facts, text),
     };
     const linkOf = (lane: Lane): PeerLink => {
@@ -253,14 +280,20 @@ export class TcpTransport implements Transport {
     this.#listener.closePeer(id);
   }
 
-  /** All lanes get the same refusal: only the control lane reports it, unless the code is new. */
+  /**
+   * Reports that a peer rejected this node. All three connections get the same rejection, so a repeated code
+   * is reported only for the control connection.
+   */
   #refused(peer: NodeId, lane: Lane, code: RefusalCode, text: string): void {
     const isNews = this.#refusals.get(peer) !== code;
     this.#refusals.set(peer, code);
     if (isNews || lane === "control") this.#options.onRefused(peer, code, text);
   }
 
-  /** Deferred, so that the listener never runs inside `send`. */
+  /**
+   * Notifies the listener that a peer is unreachable. The call is deferred, so that the listener never runs
+   * inside `send`.
+   */
   #tellUnreachable(peer: NodeId, hasHungUp = false): void {
     queueMicrotask(() => {
       if (this.#isRunning) this.#unreachable(peer, hasHungUp);
@@ -272,7 +305,8 @@ export class TcpTransport implements Transport {
   }
 
   #wake(): void {
-    // A rest is not a stall.
+    // Reset the last tick time when the suspended timer resumes, so that the gap is not counted as an event
+    // loop stall.
     if (this.#timer?.wake()) this.#tickedMs = this.#options.ticker.monotonicMs();
   }
 
@@ -280,7 +314,8 @@ export class TcpTransport implements Transport {
     const now = this.#options.ticker.monotonicMs();
     const lateMs = now - this.#tickedMs - this.#timings.tickMs;
     this.#tickedMs = now;
-    // After a stall the peers' frames are still unread, so the deadlines move by its length.
+    // Extend all timeouts by the length of an event loop stall, because the frames that peers sent during it
+    // have not been read yet.
     if (lateMs > this.#timings.tickMs) this.#stalledMs += lateMs;
     this.#listener.tick();
     for (const { links } of this.#peers.values()) for (const link of links.values()) link.tick();

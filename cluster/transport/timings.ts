@@ -2,25 +2,35 @@
 import type { Lane } from "./transport.js";
 
 export interface TransportTimings {
-  /** How often deadlines are looked at. */
+  /** The interval at which connection timeouts are checked. */
   readonly tickMs: number;
-  /** Interval of pings on each link; five fit into `silenceMs`. */
+  /** The interval between pings on a connection. By default, it is a fifth of `silenceMs`. */
   readonly pingMs: number;
   /**
-   * A link on which nothing is heard for so long is dialled anew: after a partition TCP's own next attempt may be many seconds away. No
-   * shorter than the longest stall that a busy node may have.
+   * The time without incoming data after which an outbound connection is closed and redialed. After a
+   * partition, TCP's own retransmission may be many seconds away. The value must not be shorter than the
+   * longest stall of a busy node.
    */
   readonly silenceMs: number;
-  /** An accepted connection may be silent longer: it is the dialer's to renew. */
+  /**
+   * The time without incoming data after which an inbound connection is closed. It is longer than
+   * `silenceMs`, because the dialing side is responsible for reconnecting.
+   */
   readonly acceptedSilenceMs: number;
-  /** Deadline of the TCP connect. */
+  /** The timeout for establishing a TCP connection. */
   readonly connectMs: number;
-  /** From the connection to the end of the handshake, as the acceptor grants it. */
+  /** The time within which a new connection must complete the handshake. */
   readonly handshakeMs: number;
-  /** Interval between two attempts: doubles from the minimum to the maximum, less a random part of up to half. */
+  /**
+   * The initial interval between connection attempts. It doubles up to `backoffMaxMs`, and random jitter
+   * shortens it by up to half.
+   */
   readonly backoffMinMs: number;
   readonly backoffMaxMs: number;
-  /** The interval after a refusal, which a quick retry seldom changes. */
+  /**
+   * The minimum delay before redialing a peer that rejected this node. It exceeds the initial backoff,
+   * because a quick retry would rarely succeed.
+   */
   readonly refusedMinMs: number;
   readonly refusedMaxMs: number;
 }
@@ -38,7 +48,10 @@ export const DEFAULT_TIMINGS: TransportTimings = Object.freeze({
   refusedMaxMs: 2_000,
 });
 
-/** A pause that does not cost a leader its place must not cost a member its links, or its clients their sessions. */
+/**
+ * Returns transport timeouts scaled up to match the election timeout. A stall that is too short to trigger an
+ * election must not drop a member's connections, or its clients' sessions.
+ */
 export function timingsFor(electionTimeoutMs: number): Partial<TransportTimings> {
   const { silenceMs, acceptedSilenceMs, connectMs } = DEFAULT_TIMINGS;
   const factor = Math.max(1, electionTimeoutMs / silenceMs);
@@ -50,8 +63,11 @@ export function timingsFor(electionTimeoutMs: number): Partial<TransportTimings>
 }
 
 /**
- * Bytes that may wait in a lane. Control: thousands of heartbeats, none is worth more. Entries: several appends of the largest kind in
- * flight beside forwarded proposals. Bulk: a few chunks of a snapshot, which are asked for one by one.
+ * The size limit of the send queue for each lane (traffic class).
+ *
+ * - control: thousands of heartbeats; queuing more would be useless.
+ * - entries: several appends of the maximum size, plus forwarded proposals.
+ * - bulk: a few snapshot chunks, which the receiver requests individually.
  */
 export const LANE_BYTES_MAX: Readonly<Record<Lane, number>> = Object.freeze({
   control: 4 * 1024 * 1024,

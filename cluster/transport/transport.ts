@@ -1,7 +1,8 @@
 /**
- * Port: frames between peers. Delivery is best effort and in order per lane; Raft and the callers of calls cope with loss.
- * Frames are values: a transport within one process passes them on as they are, one over a network encodes them
- * (frame-codec.ts). Implementations: tcp-transport.ts, and a memory twin in test/support. One contract suite runs on both.
+ * The interface for sending frames between peers. Delivery is best effort, and ordered within each lane
+ * (traffic class); Raft and RPC callers tolerate loss. Frames are plain values, which an in-process transport
+ * passes on unchanged and a network transport encodes (frame-codec.ts). tcp-transport.ts implements the
+ * interface over TCP and test/support in memory, and the same contract tests run on both.
  */
 import type { GroupId, NodeId, PeerMessage } from "../base/types.js";
 
@@ -11,39 +12,39 @@ export interface RaftFrame {
   readonly message: PeerMessage;
 }
 
-/** A batch on its way from the node that made it to the one that leads. */
+/** A batch of commands that a follower forwards to the leader. */
 export interface ProposalFrame {
   readonly kind: "proposal";
   readonly group: GroupId;
   readonly payload: Uint8Array;
 }
 
-/** A request to a peer. A loss is not reported: the caller has a deadline (calls.ts). */
+/** An RPC request to a peer. The caller detects a lost request by its timeout (calls.ts). */
 export interface RequestFrame {
   readonly kind: "request";
   readonly group: GroupId;
-  /** Chosen by the caller, unique since its start. */
+  /** The id that matches a response to this request. It is unique within the calling process. */
   readonly call: number;
   readonly method: string;
-  /** Small values only, never payloads. */
+  /** The request's JSON parameters. They must be small, and never contain message payloads. */
   readonly params: CallParams;
-  /** Request and response use the bulk lane. */
+  /** Whether the request and its response use the separate connection for bulk transfers. */
   readonly isBulk: boolean;
 }
 
-/** The answer to a request. */
+/** A peer's response to an RPC request. */
 export interface ResponseFrame {
   readonly kind: "response";
   readonly group: GroupId;
   readonly call: number;
   readonly isBulk: boolean;
-  /** Null when it worked, else a code and a text for people. */
+  /** The error code and human-readable message if the call failed, or `null` if it succeeded. */
   readonly error: { readonly code: string; readonly text: string } | null;
   readonly params: CallParams;
   readonly bytes: Uint8Array;
 }
 
-/** JSON object of small facts. */
+/** The parameters or the result of an RPC, as a small JSON object. */
 export type CallParams = Readonly<Record<string, unknown>>;
 
 export type PeerFrame = RaftFrame | ProposalFrame | RequestFrame | ResponseFrame;
@@ -53,14 +54,17 @@ export interface PeerView {
   readonly id: NodeId;
   /** Each `host:port` at which the peer is dialled. */
   readonly addresses: readonly string[];
-  /** The peer was heard within the last election timeout, or the last second if that is longer. */
+  /**
+   * Whether data arrived from the peer within the last election timeout, or the last second if that is
+   * longer.
+   */
   readonly isAlive: boolean;
 }
 
 export interface Transport {
   /**
-   * Queues a frame for a peer; never blocks, never throws: a frame that cannot be sent (unknown peer, no link, a full lane)
-   * is dropped and `onUnreachable` told.
+   * Queues a frame for a peer. Never blocks or throws. If the peer is unknown, the connection is down or the
+   * queue is full, the frame is dropped and the `onUnreachable` listener is notified.
    */
   send(to: NodeId, frame: PeerFrame): void;
   /** Sets the one receiver of frames for this node; `from` is the authenticated sender. Called once, before `start`. */
@@ -71,24 +75,30 @@ export interface Transport {
    */
   onUnreachable(listener: (peer: NodeId, hasHungUp?: boolean) => void): void;
   /**
-   * Sets the peers, each with its possible `host:port`s, the likeliest first; this node's own id is ignored. Links to former
-   * peers are closed, the others kept.
+   * Sets the peers to connect to, each with its possible addresses (`host:port`), the most likely first. This
+   * node's own id is ignored. Connections to peers that are no longer listed are closed, and the others stay
+   * open.
    */
   setPeers(peers: ReadonlyMap<NodeId, readonly string[]>): void;
-  /** The peers of the last `setPeers`. */
+  /** Returns the addresses and liveness of the peers last passed to `setPeers`. */
   peers(): readonly PeerView[];
   start(): Promise<void>;
-  /** No frame is given to the receiver after. */
+  /** Stops the transport. No frames are delivered afterwards. */
   stop(): Promise<void>;
 }
 
-/** Each lane is a connection of its own, so that a large frame never delays a heartbeat. */
+/**
+ * A class of peer traffic. Each lane has its own connection, so that a large frame never delays a heartbeat.
+ */
 export type Lane = "control" | "entries" | "bulk";
 
-/** etcd's numbers of Raft messages that carry entries or answer them: MsgApp, MsgAppResp. */
+/** The Raft message types that carry or acknowledge entries, by etcd's numbers: MsgApp and MsgAppResp. */
 const ENTRY_MESSAGES: ReadonlySet<number> = new Set([3, 4]);
 
-/** Small requests avoid the lane of entries, whose backlog on a slow link may outlast their deadline. */
+/**
+ * Returns the lane (connection) on which to send a frame. Small requests use "control", because on a slow
+ * network the backlog on "entries" could exceed their timeout.
+ */
 export function laneOf(frame: PeerFrame): Lane {
   if (frame.kind === "raft") return ENTRY_MESSAGES.has(frame.message.kind) ? "entries" : "control";
   if (frame.kind === "proposal") return "entries";
