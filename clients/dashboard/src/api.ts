@@ -1,20 +1,23 @@
-/** The operator routes of the node that serves this page, which `@jangada/client` does not cover. */
+/** A client for the node's administrative routes that `@jangada/client` does not cover. */
 
 import { Jangada, JangadaError } from "@jangada/client";
 import type * as Api from "../../js/src/wire.js";
 import type { MqttPlace } from "./command-lines.js";
 
-/** The page lies at the node's root, or where a proxy has put that. */
+/** The node's base URL. It is derived from the page's URL, because a reverse proxy may add a path prefix. */
 export const HOME = new URL(".", document.baseURI);
 export const jangada = new Jangada(HOME);
 
-/** Per second. */
+/** A client's message and byte rates, per second. */
 export type Rates = Api.Client["rates"];
 export type Lagging = Pick<Api.Client, "lag" | "lagTrend"> & Partial<Pick<Api.Client, "lagExact">>;
 export type Client = Pick<Api.Client, "id" | "user" | "edge" | "address" | "rates"> & Lagging;
 export type RatedTopic = Later<Api.Topic, "retentionInForce">;
 
-/** A balancer may pick a node of an older release, which leaves these fields out. */
+/**
+ * Makes the given response fields optional. A load balancer may route a request to a node of an older
+ * release, which omits them.
+ */
 type Later<Answer, Field extends keyof Answer> = Omit<Answer, Field> & Partial<Pick<Answer, Field>>;
 
 export type Member = Later<Api.Member, "workers">;
@@ -22,15 +25,21 @@ export type Edge = Api.Edge;
 export type CatchUp = NonNullable<Api.Member["catchUp"]>;
 export type Cluster = Later<Omit<Api.Cluster, "members">, "edges"> & { readonly members: readonly Member[] };
 
-/** The group, and whether the members' progress is known; only a leader tracks it. */
+/**
+ * The cluster's status. `knowsAll` is whether it includes each member's replication progress, which only the
+ * leader tracks.
+ */
 export interface ClusterView extends Cluster {
   readonly knowsAll: boolean;
 }
 
-/** The command line lists more. */
+/** The maximum number of rows that the dashboard loads into a list. The CLI can list more. */
 export const ROWS_MAX = 1_000;
 
-/** Above a node's own deadlines: 10 s for a request, 14 s for a leadership transfer. */
+/**
+ * The default request timeout. It exceeds the node's own deadlines: 10 s for a request, and 14 s for a
+ * leadership transfer.
+ */
 const SILENCE_MS_MAX = 15_000;
 
 export async function ask(
@@ -59,7 +68,10 @@ export async function read<Answer>(path: string, signal?: AbortSignal): Promise<
   return (await ask("GET", path, undefined, signal)).json();
 }
 
-/** Gives `null` for what a node of an older release lacks, or a cluster that still has such a member. */
+/**
+ * A `catch` handler that returns `null` if a feature is unavailable because this node or another member runs
+ * an older release. Rethrows any other error.
+ */
 export function unlessOlder(error: unknown): null {
   if (error instanceof JangadaError && ["not_found", "upgrade_pending"].includes(error.code)) return null;
   throw error;
@@ -67,7 +79,10 @@ export function unlessOlder(error: unknown): null {
 
 export const node = {
   mqttPlace: (): Promise<MqttPlace> => read("node"),
-  /** As this node sees it when there is no leader. */
+  /**
+   * Fetches the cluster's status. Falls back to this node's local view if that fails, as it does without a
+   * leader.
+   */
   cluster: async (): Promise<ClusterView> => {
     try {
       return { ...(await read<Cluster>("cluster")), knowsAll: true };

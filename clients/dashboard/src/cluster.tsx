@@ -1,4 +1,7 @@
-/** The members with their roles, lag and figures, the transfer of leadership, and the edges. */
+/**
+ * The tables of cluster members and edges, with their roles, lag and statistics, and a button to transfer
+ * leadership.
+ */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { type CatchUp, type ClusterView, type Edge, type Member, node } from "./api.js";
@@ -9,7 +12,7 @@ import { useRunAction } from "./notice.js";
 import type { Point, Report } from "./overview/use-report.js";
 import { usePolled } from "./use-polled.js";
 
-/** The figures of members and edges; `now` is `null` for one that has not answered. */
+/** The statistics of each member and edge. `now` is `null` for a node that did not respond. */
 type Figures = readonly Pick<Report["nodes"][number], "id" | "now" | "build">[];
 
 interface MembersProps {
@@ -144,7 +147,8 @@ function columnsOf(
   nodes: Figures,
   lead: (id: string) => unknown,
 ): readonly Column<Member>[] {
-  // A new leader does not know the progress of a member that is down.
+  // Show a dash if a member's progress is unknown. A new leader does not know the progress of a member that
+  // is down.
   const known = ({ alive, matchIndex }: Member, entries: number): string =>
     knowsAll && (alive || matchIndex !== 0) ? formatNumber(entries) : "-";
   return [

@@ -1,4 +1,4 @@
-/** The columns that the overview shares with the full lists. */
+/** Table columns shared by the Cluster tab's rankings and the full client and topic lists. */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import type { Client, Lagging, Rates } from "./api.js";
@@ -6,7 +6,7 @@ import type { Column } from "./grid.js";
 import { Name } from "./name.js";
 import { hashOf } from "./route.js";
 
-/** A fraction matters only for a slow rate. */
+/** Formats a rate, with decimals only if it is below 10. */
 export const formatRate = (rate: number): string => formatNumber(rate < 10 ? rate : Math.round(rate));
 
 export function rateColumn<Rate extends keyof Rates>(
@@ -58,7 +58,10 @@ function Lag({ lag, lagExact = true, lagTrend }: Lagging): VNode {
   );
 }
 
-/** The browser's clock may be behind that of the node. */
+/**
+ * Formats the time elapsed since `atMs`. Clamps it at zero, because the browser's clock may be behind the
+ * node's.
+ */
 export function ageOf(atMs: number): string {
   const ms = Math.max(0, Date.now() - atMs);
   return ms < 60_000 ? `${Math.floor(ms / 1_000)} s` : formatSpan(ms);

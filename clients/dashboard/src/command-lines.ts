@@ -1,4 +1,7 @@
-/** Commands and snippets that reproduce the current view, for the user to copy. Pure. */
+/**
+ * Pure functions that build shell commands and code snippets equivalent to the current view, for the user to
+ * copy.
+ */
 
 import { quoted } from "../../../common/format.js";
 import type { Node } from "../../js/src/wire.js";
@@ -8,7 +11,10 @@ export interface CommandLine {
   readonly line: string;
 }
 
-/** Where the node takes MQTT clients, from GET /node. With `mqttsPort`, `mqttPort` is on loopback only, and `mqttAdvertise` has TLS. */
+/**
+ * The node's MQTT ports and advertised address, from `GET /node`. If `mqttsPort` is set, `mqttPort` listens
+ * only on loopback, and `mqttAdvertise` is a TLS address.
+ */
 export type MqttPlace = Pick<Node, "mqttPort" | "mqttsPort" | "mqttAdvertise">;
 
 function isOverTls({ protocol, hostname }: URL, { mqttsPort }: MqttPlace): boolean {
@@ -16,7 +22,10 @@ function isOverTls({ protocol, hostname }: URL, { mqttsPort }: MqttPlace): boole
   return mqttsPort !== undefined && (protocol === "https:" || !isLocal);
 }
 
-/** No line while the port is unknown: a guess could reach another broker. mosquitto's defaults are left out. */
+/**
+ * Builds a `mosquitto_pub` or `mosquitto_sub` command, omitting the default host and port. Returns no command
+ * while the node's MQTT port is unknown, because a guessed port could belong to another broker.
+ */
 function mosquitto(
   program: string,
   home: URL,
@@ -29,7 +38,8 @@ function mosquitto(
   const advertised = isTls || place.mqttsPort === undefined ? place.mqttAdvertise : null;
   const address = advertised ?? `${home.hostname}:${isTls ? place.mqttsPort : place.mqttPort}`;
   const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
-  // Over TLS the name is compared with the certificate.
+  // Omit `-h` for the default host, `localhost`. With TLS, keep 127.0.0.1, because the host is checked
+  // against the certificate.
   const hostFlag = (host === "127.0.0.1" && !isTls) || host === "localhost" ? "" : ` -h ${quoted(host)}`;
   const portFlag = port === "1883" ? "" : ` -p ${port}`;
   const login = user === null ? "" : ` -u ${quoted(user)} -P "$JANGADA_PASSWORD"`;
@@ -37,18 +47,24 @@ function mosquitto(
   return [{ what: "MQTT", line: `${program}${hostFlag}${portFlag}${login} ${flags}${trust}` }];
 }
 
-/** curl asks for the password. */
+/** Returns the start of a curl command for `user`. The password is omitted, so curl prompts for it. */
 function curl(user: string | null): string {
   return user === null ? "curl" : `curl -u ${quoted(user)}`;
 }
 
-/** The topic is in the query, which is readable and which proxies leave unchanged. `home` ends with a slash. */
+/**
+ * Returns the URL of a topic's messages or event stream. The topic goes in the query string, where it stays
+ * readable and proxies do not rewrite it. `home` must end with a slash.
+ */
 function topicUrl(home: URL, what: "messages" | "stream", topic: string, options: string): URL {
   const name = encodeURIComponent(topic).replaceAll("%2F", "/");
   return new URL(`topic/${what}?topic=${name}${options}`, home);
 }
 
-/** For following a topic or filter. `home` is where the node's root is: a proxy may have put it below a path. */
+/**
+ * Returns the commands that subscribe to a topic or filter. `home` is the node's base URL, including any path
+ * prefix of a reverse proxy.
+ */
 export function followLines(
   home: URL,
   topic: string,
@@ -57,7 +73,7 @@ export function followLines(
   user: string | null = null,
 ): readonly CommandLine[] {
   const mqtt = mosquitto("mosquitto_sub", home, place, user, `-t ${quoted(topic)} -v`);
-  // No event stream has these topics.
+  // `$SYS` topics are available only over MQTT, so omit the SSE commands.
   if (topic.startsWith("$SYS/")) return mqtt;
   const start = from === "retained" ? "&retained=true" : `&from=${encodeURIComponent(from)}`;
   const url = topicUrl(home, "stream", topic, from === "" ? "" : start);
@@ -79,7 +95,7 @@ export interface Draft {
   readonly qos: 0 | 1 | 2;
 }
 
-/** For publishing the form's content. */
+/** Returns the curl and `mosquitto_pub` commands that publish the message entered in the form. */
 export function publishLines(
   home: URL,
   { topic, payload, retain, qos }: Draft,
@@ -98,7 +114,7 @@ export function publishLines(
   ];
 }
 
-/** The command line asks this address unless it is given another. */
+/** Matches the CLI's default node URL, for which a command needs no `--url` flag. */
 const USUAL_HOME = /^http:\/\/(?:127\.0\.0\.1|localhost):8080\/$/;
 
 export function jangadaLine(home: URL, words: string, user: string | null): string {

@@ -4,7 +4,10 @@ import type { CommandLine } from "./command-lines.js";
 import { useRunAction } from "./notice.js";
 import { Prose } from "./prose.js";
 
-/** A line with a large payload is copied whole, but would hold up the page at each key that is typed. */
+/**
+ * The maximum number of characters displayed for a command. Rendering a large payload on every keystroke
+ * would slow the page down. The Copy button still copies the whole command.
+ */
 const SHOWN_CHARACTERS_MAX = 2_000;
 
 export function Commands({ lines }: { readonly lines: readonly CommandLine[] }): VNode {
@@ -38,11 +41,14 @@ export function Commands({ lines }: { readonly lines: readonly CommandLine[] }):
   );
 }
 
-/** Pages on plain HTTP have no Clipboard API, but may copy the selection. */
+/**
+ * Copies text to the clipboard. Pages served over plain HTTP have no Clipboard API, so the fallback copies
+ * the selection of a temporary text area.
+ */
 export async function copy(text: string): Promise<void> {
   if (navigator.clipboard !== undefined) return navigator.clipboard.writeText(text);
   const area = Object.assign(document.createElement("textarea"), { value: text });
-  // Nothing outside a modal dialog can be selected.
+  // Put the text area inside the open dialog, if any, because nothing outside a modal dialog can be selected.
   (document.querySelector("dialog[open]") ?? document.body).append(area);
   area.select();
   const isCopied = document.execCommand("copy");

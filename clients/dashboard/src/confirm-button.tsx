@@ -6,10 +6,13 @@ import { Prose } from "./prose.js";
 
 interface ConfirmButtonProps {
   readonly label: string;
-  /** On the confirming button and on the other one, for an action that is itself called "Cancel". */
+  /**
+   * The labels of the confirm button (`sure`) and the dismiss button (`keep`). Override them if the action
+   * itself is called "Cancel".
+   */
   readonly sure?: string;
   readonly keep?: string;
-  /** Names the data that will be lost. */
+  /** The confirmation prompt, which should say what data will be lost. */
   readonly question: string;
   readonly onSure: () => unknown;
 }

@@ -1,4 +1,4 @@
-/** Modal dialogs that exist only while they are open: a table has one for each row. */
+/** Modal dialogs. They are mounted only while open, because a table can have a dialog for every row. */
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { copy } from "./commands.js";
@@ -9,7 +9,7 @@ import { messageOf } from "./use-polled.js";
 interface DialogProps {
   readonly title: string;
   readonly onClose: () => void;
-  /** `close` gives the focus back to where it was. */
+  /** Renders the dialog's content. `close` closes the dialog and restores the previous focus. */
   readonly children: (close: () => void) => ComponentChildren;
 }
 
@@ -28,11 +28,11 @@ export function Dialog({ title, onClose, children }: DialogProps): VNode {
 
 interface FormButtonProps extends Pick<FormProps, "action" | "onSubmit" | "children"> {
   readonly label: string;
-  /** Of the dialog, and of the button for screen readers. */
+  /** The dialog's title, which is also the button's accessible name. Defaults to `label`. */
   readonly title?: string;
 }
 
-/** A button that opens a form, which closes when the node has accepted it. */
+/** A button that opens a form in a dialog. The dialog closes once the form is submitted successfully. */
 export function FormButton({ label, title = label, action, onSubmit, children }: FormButtonProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
   return (

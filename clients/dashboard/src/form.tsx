@@ -1,14 +1,17 @@
-/** A form that waits for the node's answer, shows a refusal beside its fields, and keeps the input. */
+/**
+ * A form that waits for the node's response. On failure, it shows the error next to the fields and preserves
+ * the input.
+ */
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { Prose } from "./prose.js";
 import { messageOf } from "./use-polled.js";
 
-/** Gives the text of a field by its name; "" for a box that is not checked. */
+/** Returns the value of the named form field, or "" for an unchecked checkbox. */
 export type Values = (name: string) => string;
 
 export interface FormProps {
-  /** On the button. */
+  /** The label of the submit button. */
   readonly action: string;
   readonly onSubmit: (value: Values) => Promise<unknown>;
   readonly onCancel?: (() => void) | undefined;
@@ -78,7 +81,10 @@ interface FieldProps {
   readonly autocomplete?: "username" | "current-password" | "new-password";
 }
 
-/** For names and filters, which a phone must not correct. */
+/**
+ * A labelled input for names and filters. Automatic capitalization and spell checking are off, so that phones
+ * do not alter the text.
+ */
 export function Field({ label, hint, type = "text", ...input }: FieldProps): VNode {
   const id = useId();
   return (
@@ -91,7 +97,7 @@ export function Field({ label, hint, type = "text", ...input }: FieldProps): VNo
           spellcheck={false}
           aria-describedby={hint === undefined ? undefined : id}
           {...input}
-          // Preact types each kind of input apart.
+          // The cast is needed because Preact declares separate prop types for each input type.
           type={type as "text"}
         />
       </label>

@@ -1,4 +1,7 @@
-/** A table with one line a row. Long names shrink first; if that is not enough, each row becomes a card. */
+/**
+ * A responsive table with one line per row. When space is short, long names are truncated first. If the table
+ * still does not fit, each row becomes a card.
+ */
 import type { ComponentChildren, RefObject, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { hashOf, type View } from "./route.js";
@@ -6,12 +9,18 @@ import { hashOf, type View } from "./route.js";
 export interface Column<Row> {
   readonly name: string;
   readonly isNumber?: boolean;
-  /** The order that the heading selects: numbers descend, names ascend. */
+  /**
+   * The sort key that clicking the column heading selects. Numbers sort in descending order, and names in
+   * ascending order.
+   */
   readonly sort?: string;
   readonly cell: (row: Row) => ComponentChildren;
 }
 
-/** The node sorts, since a page holds only the first rows. */
+/**
+ * A table's current sort key, and the view that its headings link to. The node does the sorting, because the
+ * browser has only the first rows.
+ */
 interface Sorting {
   readonly by: string;
   readonly view: View;
@@ -22,17 +31,21 @@ export interface GridProps<Row> {
   readonly columns: readonly Column<NoInfer<Row>>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
-  /** Instead of rows, when there are none. */
+  /** The text to show when there are no rows. */
   readonly empty: string;
   readonly sorting?: Sorting;
 }
 
-/** Leaves out the actions for a read-only user. */
+/** Returns the columns to display, omitting the Actions column for a read-only user. */
 export function columnsFor<Row>(mayAct: boolean, columns: readonly Column<Row>[]): readonly Column<Row>[] {
   return columns.filter(({ name }) => mayAct || name !== "Actions");
 }
 
-/** No media query can tell, because a table's width depends on its rows. The widest that it has been counts, so that it does not flip with each figure. */
+/**
+ * Returns whether `frame` is too narrow for its table. A media query cannot decide this, because the table's
+ * width depends on its content. Uses the largest width seen so far, so that the layout does not flip as
+ * values change.
+ */
 function useIsTooNarrow(frame: RefObject<HTMLElement | null>): boolean {
   const [isTooNarrow, setIsTooNarrow] = useState(false);
   const needed = useRef(0);
@@ -54,7 +67,8 @@ export function Grid<Row>({ caption, columns, rows, keyOf, empty, sorting }: Gri
   const frame = useRef<HTMLDivElement>(null);
   const isStacked = useIsTooNarrow(frame);
   const shown = useRef(rows);
-  // A row that moves in the document loses its focus and its open dialog.
+  // Freeze the rows while one has an open dialog, and keep their order while one has keyboard focus. Moving a
+  // row in the DOM would lose both.
   if (!body.current?.querySelector("dialog[open]")) {
     shown.current = body.current?.querySelector(":focus-visible")
       ? inOrderOf(shown.current, rows, keyOf)
@@ -98,7 +112,7 @@ export function Grid<Row>({ caption, columns, rows, keyOf, empty, sorting }: Gri
   );
 }
 
-/** New rows come last. */
+/** Sorts `rows` into the order that they had in `before`, with new rows at the end. */
 function inOrderOf<Row>(
   before: readonly Row[],
   rows: readonly Row[],

@@ -1,4 +1,4 @@
-/** The login form and the header's account corner, for the dashboard and the chat. */
+/** The login form and the header's account controls, shared by the dashboard and the chat. */
 import type { Identity } from "@jangada/client";
 import { Fragment, type VNode } from "preact";
 import { jangada } from "./api.js";
@@ -36,7 +36,10 @@ interface AdmittedProps {
   readonly children: (identity: Identity) => VNode;
 }
 
-/** The form, or the page's content. That is made anew for each user, so that nothing of the last one stays on screen. */
+/**
+ * Renders either the login form or the page's content. The content is remounted when the user changes, so
+ * that none of the previous user's data stays on screen.
+ */
 export function Admitted({ login, children }: AdmittedProps): VNode {
   const { identity, failure, showsForm, form, setForm } = login;
   if (identity === null) return <p class={failure === null ? undefined : "failure"}>{failure ?? "…"}</p>;

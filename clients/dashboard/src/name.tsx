@@ -1,20 +1,26 @@
-/** A name of any length on one line. */
+/** A component that fits a name of any length on one line. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { CopyDialog } from "./dialog.js";
 
-/** Characters. A name up to this length is never shortened; an IPv4 address with its port fits. */
+/** The length in characters up to which a name is never truncated. It fits an IPv4 address with its port. */
 const SHORT_MAX = 21;
-/** The start that always shows, with its combining marks. */
+/**
+ * Matches the part of a long name that is always visible: the first eight characters and any combining marks
+ * after them.
+ */
 const START = /^.{8}\p{M}*/su;
 
 interface NameProps {
   readonly text: string;
-  /** A view that shows the name in full. Without it, a long name opens a dialog. */
+  /** A link to a view that shows the full name. Without a link, clicking a long name shows it in a dialog. */
   readonly href?: string;
 }
 
-/** Where room is short the middle goes, since the names of a fleet differ at their ends. */
+/**
+ * Renders a name on one line. If it does not fit, the middle is truncated, because device names usually
+ * differ at the end.
+ */
 export function Name({ text, href }: NameProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
   if (text.length <= SHORT_MAX) return href === undefined ? <bdi>{text}</bdi> : <a href={href}>{text}</a>;

@@ -17,7 +17,7 @@ const RunActionContext = createContext<RunAction>(async () => false);
 export const useRunAction = (): RunAction => useContext(RunActionContext);
 
 interface NoticeProps {
-  /** The line is cleared when this user's login ends. */
+  /** The current user. The status line is cleared when this user is logged out. */
   readonly user: string | null | undefined;
   readonly children: ComponentChildren;
 }

@@ -1,10 +1,13 @@
-/** Payloads as people read them. Pure. */
+/** Pure functions that format payloads for display. */
 import { isJson, JSON_TOKEN } from "../../../common/fields.js";
 
 const DEPTH_MAX = 20;
 const HEX_ROW_BYTES = 8;
 
-/** The bytes as text; `null` unless they are UTF-8 without control characters other than white space. */
+/**
+ * Decodes the bytes as UTF-8. Returns `null` if they are invalid, or contain control characters other than
+ * white space.
+ */
 export function textOf(bytes: Uint8Array): string | null {
   try {
     const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
@@ -15,8 +18,8 @@ export function textOf(bytes: Uint8Array): string | null {
 }
 
 /**
- * Indents valid JSON, or its beginning. Only white space changes: parsing would round numbers above 2^53, reorder
- * keys and drop repeated ones.
+ * Indents valid JSON, which may be truncated. Changes only white space, because parsing would round numbers
+ * above 2^53, reorder keys and drop duplicate keys.
  */
 function indented(json: string): string {
   let depth = 0;
@@ -37,7 +40,7 @@ export function hexOf(bytes: Uint8Array): string {
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 }
 
-/** Offset, bytes and printable ASCII, in rows that fit a phone. */
+/** Returns a hex dump with offsets and printable ASCII, in rows narrow enough for a phone. */
 function hexDump(bytes: Uint8Array): string {
   const rows: string[] = [];
   for (let at = 0; at < bytes.length; at += HEX_ROW_BYTES) {
@@ -48,7 +51,10 @@ function hexDump(bytes: Uint8Array): string {
   return rows.join("\n");
 }
 
-/** `formatted` indents JSON, leaves other text alone and shows the rest as hex. */
+/**
+ * The display modes for a payload. `formatted` indents JSON, leaves other text unchanged, and shows binary
+ * data as hex.
+ */
 export const PAYLOAD_FORMS = ["formatted", "text", "hex"] as const;
 export type PayloadForm = (typeof PAYLOAD_FORMS)[number];
 
@@ -58,7 +64,10 @@ export interface ShownPayload {
   readonly isCut: boolean;
 }
 
-/** Shows `lengthMax` characters of the payload, or as many bytes as take about that room in hex. */
+/**
+ * Formats a payload for display. Text is truncated to `lengthMax` characters, and binary data to a hex dump
+ * of similar size.
+ */
 export function shownPayload(bytes: Uint8Array, form: PayloadForm, lengthMax: number): ShownPayload {
   const text = form === "hex" ? null : form === "text" ? new TextDecoder().decode(bytes) : textOf(bytes);
   if (text === null) {

@@ -1,26 +1,38 @@
-/** A pinned chart as text, for the address and for storage. Pure. */
+/**
+ * Pure functions that encode and decode pins. A pin is a string that describes a chart, in the URL and in
+ * storage.
+ */
 import { WHOLE } from "../../../common/fields.js";
 
-/** Each one polls, and an address can come from a stranger. */
+/**
+ * The maximum number of pinned charts. Each chart polls the node, and the list can come from an untrusted
+ * link.
+ */
 export const PINS_MAX = 24;
 
 export const KINDS = ["reading", "counter", "state"] as const;
 export type Kind = (typeof KINDS)[number];
 export const kindOf = (name: string | null): Kind => KINDS.find((kind) => kind === name) ?? "reading";
 
-/** What a chart shows. */
+/** The data that a chart plots: a topic, a payload field, the kind of value and its unit. */
 export interface Subject {
-  /** With `+`, there is a line for each topic that matches. */
+  /** A topic, or a filter with `+` wildcards. For a filter, the chart has one line per matching topic. */
   readonly topic: string;
   readonly field: string;
   readonly kind: Kind;
   readonly unit: string;
 }
 
-/** No field ends like this: a key with a `#` stands in brackets and quotes. */
+/**
+ * Matches the `#?kind=…&unit=…` suffix of an encoded chart. It cannot match the end of a field path, because
+ * a key that contains `#` is written in brackets and quotes.
+ */
 const OPTIONS = /#\?([\w%&=+.*-]*)$/;
 
-/** No topic has a `#`, so the first one ends the topic. */
+/**
+ * Encodes a chart as `topic#field#?options`, omitting the parts that have default values. A topic cannot
+ * contain `#`, so the first `#` ends it.
+ */
 export function pinOf(
   topic: string,
   field: string,
@@ -41,13 +53,16 @@ export function partsOf(pin: string): Subject {
   };
 }
 
-/** The given unit, or one that the field's name ends in. `temperature` alone could be in either scale. */
+/**
+ * Returns the chart's explicit unit, or infers one from the field name's suffix, such as `_kWh` or `_C`. A
+ * plain `temperature` gets no unit, because it could be Celsius or Fahrenheit.
+ */
 export function unitOf({ unit, field }: Subject): string {
   const named = /(?:^|[._])(k?Wh?|hPa|ppm|lux)$|_([CF])$/.exec(field);
   return unit || (named?.[2] === undefined ? (named?.[1] ?? "") : `°${named[2]}`);
 }
 
-/** Leaves out repeats, and what is no pin. */
+/** Returns up to `PINS_MAX` pinned charts from an untrusted list, dropping duplicates and invalid entries. */
 export function pinsIn(list: unknown): readonly string[] {
   if (!Array.isArray(list)) return [];
   return [...new Set(list)].filter((pin) => typeof pin === "string" && /^[^#]/.test(pin)).slice(0, PINS_MAX);

@@ -1,7 +1,13 @@
-/** Text with names in it. A browser takes `a/b_c.d` for one word, and would break it at any letter. */
+/**
+ * Renders text so that the names in it wrap at separators. A browser would otherwise treat `a/b_c.d` as one
+ * word, and break it at an arbitrary letter.
+ */
 import type { VNode } from "preact";
 
-/** After a separator, except within a number. */
+/**
+ * Matches the positions where a line may wrap: after a separator, except inside a number, and before an
+ * encoded slash.
+ */
 const BREAKS = /(?<=[/_&=?])|(?<=[.:])(?=\p{L})|(?=%2F)/u;
 
 export function Prose({ text }: { readonly text: string }): VNode {

@@ -1,11 +1,14 @@
-/** The spans of time that a chart offers, the step for a span, and the axis that charts share. Pure. */
+/**
+ * The selectable time ranges of charts, and pure functions that compute the aggregation step and the shared
+ * time axis.
+ */
 
 const SECOND = 1_000;
 const MINUTE = 60_000;
 const HOUR = 3_600_000;
 const DAY = 86_400_000;
 
-/** By their names in the address. */
+/** The time ranges that a chart can show, keyed by the value of the URL's `range` parameter. */
 export const RANGES = {
   "1h": { title: "1 hour", ms: HOUR },
   "24h": { title: "24 hours", ms: DAY },
@@ -16,16 +19,22 @@ export const RANGES = {
 export type Range = keyof typeof RANGES;
 export const isRange = (name: string): name is Range => Object.hasOwn(RANGES, name);
 
-/** The node reads every message of a range, so a long history waits until the user asks for it. */
+/**
+ * Returns the default time range for a topic with the given number of messages. Larger topics get a shorter
+ * range, because the node reads every message in it.
+ */
 export function openingRange(messages: number): Range {
   if (messages <= 100_000) return "all";
   return messages <= 3_000_000 ? "24h" : "1h";
 }
 
-/** Nothing tells how many messages the topics of a filter have. */
+/**
+ * The default time range for a chart of a topic filter. It is fixed, because the number of matching messages
+ * is unknown.
+ */
 export const LINES_OPENING: Range = "24h";
 
-/** About one for each pixel. */
+/** The maximum number of points per chart line, which is about one per pixel. */
 export const POINTS_MAX = 720;
 const STEPS = [
   ...[1, 10, 100],
@@ -50,7 +59,10 @@ const BAR_STEPS = {
   "7d": 7 * DAY,
 };
 
-/** The steps that people bill by. */
+/**
+ * Returns the duration of one bar in a counter chart that covers `spanMs`. The durations follow common
+ * billing periods, such as hours, days and months.
+ */
 export function barStepFor(spanMs: number): readonly [step: string, ms: number] {
   return Object.entries(BAR_STEPS).find(([, ms]) => spanMs / ms <= BARS_MAX) ?? ["1mo", 31 * DAY];
 }
@@ -60,12 +72,12 @@ export interface Span {
   readonly endMs: number;
 }
 
-/** What one chart knows. */
+/** The time information that each chart contributes to the shared time axis. */
 export interface Reach {
-  /** The longest range that it opens on by itself. */
+  /** The longest time range that the chart loads unless the user selects one. */
   readonly opening: Range;
   readonly nowMs: number;
-  /** Of its first point. */
+  /** The timestamp of the chart's first point, or `undefined` if it has no points. */
   readonly firstMs: number | undefined;
 }
 
@@ -73,10 +85,13 @@ const SPAN_MS_MIN = 10 * SECOND;
 
 export const shorter = (one: Range, other: Range): Range => (RANGES[other].ms < RANGES[one].ms ? other : one);
 
-/** The end moves by about a pixel at a time, because each move draws all charts again. */
+/**
+ * Computes the time axis shared by all charts. Its end advances in steps of about one pixel, because every
+ * change redraws all charts.
+ */
 export function axisOf(chosen: Range | undefined, all: readonly Reach[]): Span & { readonly range: Range } {
   const range = chosen ?? all.map(({ opening }) => opening).reduce(shorter, "all");
-  // The node tells its time to the second.
+  // Add a second, because the node reports its time in whole seconds.
   const nowMs = Math.max(0, ...all.map((reach) => reach.nowMs)) + SECOND;
   const firstMs = Math.min(nowMs - SPAN_MS_MIN, ...all.flatMap((reach) => reach.firstMs ?? []));
   const unitMs = Math.max(SECOND, stepFor(range === "all" ? nowMs - firstMs : RANGES[range].ms));

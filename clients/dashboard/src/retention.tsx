@@ -1,4 +1,4 @@
-/** A retention in words: its limits, and where they were set. */
+/** Describes a topic's retention in words: its limits, and where they were configured. */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import type { RetentionInForce } from "../../js/src/wire.js";
@@ -9,7 +9,7 @@ export function keptFor({ ageMs, last }: Pick<RetentionInForce, "ageMs" | "last"
   return limits.filter(Boolean).join(", ") || "forever";
 }
 
-/** With the topic's own limit of bytes. */
+/** Describes a topic's retention limits: age, message count, and the topic's own size limit if it has one. */
 export function limitsOf(retention: RetentionInForce): string {
   return keptFor(retention) + (retention.bytes === null ? "" : `, ${formatBytes(retention.bytes)}`);
 }

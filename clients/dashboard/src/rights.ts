@@ -1,17 +1,23 @@
-/** Which parts of a page are of use to a login. The node makes the decisions. Pure. */
+/**
+ * Pure functions that decide which views and controls to show, based on the user's permissions. The node
+ * enforces the permissions.
+ */
 import type { Identity } from "@jangada/client";
 import type { View } from "./route.js";
 
 export const mayManage = ({ open, admin }: Identity): boolean => open || admin;
 
-/** Connections, sessions, members and figures. */
+/** Returns whether the user may see monitoring data: connections, sessions, members and statistics. */
 export const mayMonitor = (identity: Identity): boolean =>
   mayManage(identity) || identity.read.includes("$SYS/#");
 
 export const mayView = (identity: Identity, view: View): boolean =>
   (view !== "clients" && view !== "cluster") || mayMonitor(identity);
 
-/** Whether some topic matches both. A wildcard at the start does not match a name with `$` (MQTT 5.0, 4.7.2). */
+/**
+ * Returns whether any topic matches both filters. A leading wildcard does not match a topic that starts with
+ * `$` (MQTT 5.0, 4.7.2).
+ */
 export function overlaps(one: string, other: string): boolean {
   if (one.startsWith("$") !== other.startsWith("$")) return false;
   const ours = one.split("/");
@@ -26,22 +32,28 @@ export function overlaps(one: string, other: string): boolean {
   return true;
 }
 
-/** For a filter: whether the login may read a part of it. */
+/**
+ * Returns whether the user may read `topic` or, if it is a filter, at least some of the topics that it
+ * matches.
+ */
 export const mayReadTopic = (identity: Identity, topic: string): boolean =>
   mayManage(identity) || identity.read.some((filter) => overlaps(filter, topic));
 
 export const mayWriteTopic = (identity: Identity, topic: string): boolean =>
   mayManage(identity) || identity.write.some((filter) => overlaps(filter, topic));
 
-/** A visitor without a public grant can only log in. */
+/** Returns whether the user is anonymous and has no permissions, and so must log in to do anything. */
 export const needsLogin = ({ open, user, read, write }: Identity): boolean =>
   !open && user === null && read.length + write.length === 0;
 
-/** Whether an event stream has anything for the login: `$SYS` is served over MQTT only. */
+/**
+ * Returns whether the user may read any topic over HTTP. `$SYS` topics do not count, because they are served
+ * only over MQTT.
+ */
 export const mayFollow = (identity: Identity): boolean =>
   mayManage(identity) || identity.read.some((filter) => !filter.startsWith("$SYS/"));
 
-/** A topic for the form that the login may write; `undefined` if there is none. */
+/** Returns an example topic that the user may publish to, or `undefined` if there is none. */
 export function topicToWrite(identity: Identity): string | undefined {
   if (mayManage(identity) || identity.write.includes("#")) return "room/1";
   return identity.write[0]?.replace(/[+#]/g, "1");

@@ -1,4 +1,7 @@
-/** What is open is kept in the URL's fragment, so that it survives a reload and can be shared. Pure. */
+/**
+ * Pure functions that read and write the navigation state. It is stored in the URL fragment, so that it
+ * survives a reload and can be shared.
+ */
 
 import { pinsIn } from "./pins.js";
 import { isRange, type Range } from "./ranges.js";
@@ -6,7 +9,7 @@ import { isRange, type Range } from "./ranges.js";
 export const VIEWS = ["topics", "clients", "work", "cluster", "access"] as const;
 export type View = (typeof VIEWS)[number];
 
-/** Bookmarks of earlier releases have these names. */
+/** Maps the view names of earlier releases to the current views, so that old bookmarks still work. */
 const FORMER_VIEWS = {
   messages: "topics",
   connections: "clients",
@@ -20,41 +23,50 @@ const isFormer = (name: string): name is FormerView => Object.hasOwn(FORMER_VIEW
 export const ACCESS_PARTS = ["users", "grants", "limits", "issuers", "why"] as const;
 export type AccessPart = (typeof ACCESS_PARTS)[number];
 
-/** A text that the address lacks is "". */
+/** The navigation state parsed from the URL fragment. A required string field is "" if the URL omits it. */
 export interface Route {
   readonly view: View;
-  /** The topic or filter that is open. */
+  /** The selected topic or filter. */
   readonly topic: string;
-  /** The start of the stream: "" for live, `retained` for live after the retained messages, `earliest`, or an event id. */
+  /**
+   * Where the message list starts: "" for recent messages, `now` for new messages only, `retained` for the
+   * retained messages, `earliest`, or an event id.
+   */
   readonly from: string;
-  /** The field that the topic's chart shows. */
+  /** The payload field that the topic's chart plots. */
   readonly field: string;
-  /** These three are its kind, its unit, and the filter that gives it a line for each topic. */
+  /**
+   * The chart's options: `kind` is the kind of value, `unit` is its unit, and `lines` is a filter that adds
+   * one line per matching topic.
+   */
   readonly kind: string;
   readonly unit: string;
   readonly lines: string;
   readonly range: Range | undefined;
-  /** The charts of the first screen. */
+  /** The pinned charts to show on the start page. */
   readonly pins: readonly string[];
-  /** The id of the client that is open. */
+  /** The id of the selected client. */
   readonly client: string;
-  /** The name of the consumer, webhook or bridge that is open. */
+  /** The name of the selected consumer, webhook or bridge. */
   readonly consumer: string;
   /** The text in the view's search box. */
   readonly search: string;
   readonly part: AccessPart | undefined;
-  /** The order of a list. */
+  /** The key by which the view's list is sorted. */
   readonly sort: string | undefined;
 }
 
-/** Reads `#/topics?topic=room%2F1&from=earliest`; an unknown view is the opening one. */
+/**
+ * Parses a URL fragment such as `#/topics?topic=room%2F1&from=earliest`. An unknown view falls back to the
+ * Topics tab.
+ */
 export function routeOf(hash: string): Route {
   const [, path = "", query = ""] = /^(?:#\/)?([^?]*)\??(.*)$/s.exec(hash) ?? [];
   const given = new URLSearchParams(query);
   const text = (name: string): string => given.get(name) ?? "";
   return {
     view: isFormer(path) ? FORMER_VIEWS[path] : (VIEWS.find((name) => name === path) ?? "topics"),
-    // The former view of messages followed all topics unless it was given one.
+    // Old `#/messages` links without a topic showed all topics, so default them to the filter `#`.
     topic: text("topic") || (path === "messages" ? "#" : ""),
     from: text("from"),
     field: text("field"),
@@ -86,7 +98,10 @@ const FIELDS = [
   "sort",
 ] as const;
 
-/** The address of a view, for links. `hashOf(route.view, { ...route, topic })` changes one field. */
+/**
+ * Returns the URL fragment that links to a view. To change one field of the current route, call
+ * `hashOf(route.view, { ...route, topic })`.
+ */
 export function hashOf(view: View | FormerView, open: Partial<Omit<Route, "view">> = {}): string {
   const query = new URLSearchParams();
   for (const field of FIELDS) {

@@ -1,11 +1,11 @@
-/** Times of day in the browser's time zone. */
+/** Formats times of day in the browser's time zone. */
 
-/** Hours, minutes and seconds of the day. */
+/** Formats the time of day as `HH:MM:SS`. */
 export function formatClock(date: Date): string {
   return date.toLocaleTimeString("en-GB");
 }
 
-/** The same with milliseconds: messages come close together. */
+/** Formats the time of day with milliseconds, to distinguish messages that arrive within the same second. */
 export function formatTime(date: Date): string {
   return `${formatClock(date)}.${String(date.getMilliseconds()).padStart(3, "0")}`;
 }

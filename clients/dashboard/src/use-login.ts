@@ -1,4 +1,7 @@
-/** A hook for the page's login, which may end at any time: by its age, a new password, a block, or in another tab. */
+/**
+ * A hook that tracks who is logged in. The user can be logged out at any time: by expiry, a password change,
+ * being blocked, or logging out in another tab.
+ */
 import { type Identity, onLoginChange } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
 import { jangada } from "./api.js";
@@ -6,10 +9,12 @@ import { needsLogin } from "./rights.js";
 import { messageOf, untilVisible } from "./use-polled.js";
 
 interface State {
-  /** `null` until the node has answered. */
+  /** The current user and their permissions, or `null` until the first response arrives. */
   readonly identity: Identity | null;
   readonly failure: string | null;
-  /** Why a visitor gets the form. */
+  /**
+   * The reason to show the login form: the user asked for it, or was logged out. `null` if neither applies.
+   */
   readonly form: "asked" | "ended" | null;
 }
 
@@ -20,7 +25,10 @@ export interface Login extends State {
 
 const LOOK = "jangada-look-at-login";
 
-/** For a part of the page that was refused: the login may have ended. */
+/**
+ * Reloads the current user's identity immediately. Call it when the user may have been logged out, such as
+ * after a 401 or 403 response.
+ */
 export function lookAtLogin(): void {
   dispatchEvent(new Event(LOOK));
 }
@@ -41,7 +49,8 @@ export function useLogin(everyMs: number): Login {
       clearTimeout(timer);
     };
     const look = async (): Promise<void> => {
-      // An answer to the earlier cookie must not come after this one.
+      // Abort the previous request, so that a late response for an old cookie cannot overwrite the new
+      // identity.
       stop();
       asking = new AbortController();
       const { signal } = asking;

@@ -1,20 +1,25 @@
-/** What the charts share: the life of a uPlot in an element, and its colours in both themes. */
+/**
+ * Code shared by all charts: the lifecycle of a uPlot instance, and its colours in the light and dark themes.
+ */
 import type { RefObject } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-// The page loads uPlot as a global from its minified script, a third of the module's size.
+// The page loads uPlot as a global from its minified script, which is a third of the size of its ES module.
 import type UPlot from "uplot";
 
-/** The width is the element's. */
+/**
+ * The uPlot options that a chart supplies. `usePlot` sets the rest, taking the width from the container
+ * element.
+ */
 export type PlotOptions = Omit<UPlot.Options, "width" | "legend" | "hooks">;
 
 interface Plotted {
-  /** For the element to draw in. */
+  /** The ref to attach to the element that will contain the plot. */
   readonly place: RefObject<HTMLDivElement | null>;
   /** The index of the point under the pointer, or -1. */
   readonly pointedAt: number;
 }
 
-/** Makes the plot anew when `kind` changes, and draws it anew when `data` does. */
+/** Manages a uPlot instance. Recreates it when `kind` changes, and redraws it when `data` changes. */
 export function usePlot<Kind>(
   kind: Kind,
   optionsOf: (element: HTMLElement, kind: Kind) => PlotOptions,
@@ -45,7 +50,10 @@ export function usePlot<Kind>(
   return { place, pointedAt };
 }
 
-/** A canvas cannot use CSS variables. Resolved at each drawing, since the theme may change. */
+/**
+ * Returns a function that resolves a CSS colour variable, which a canvas cannot use directly. uPlot calls it
+ * on every draw, so the colour follows theme changes.
+ */
 export function colour(element: HTMLElement, variable: string): () => string {
   return () => {
     element.style.color = `var(${variable})`;
@@ -53,13 +61,16 @@ export function colour(element: HTMLElement, variable: string): () => string {
   };
 }
 
-/** The look of every axis. */
+/** Returns the style shared by all chart axes. */
 export function axisOf(element: HTMLElement): UPlot.Axis {
   const grid = { stroke: colour(element, "--rule"), width: 1 };
   return { stroke: colour(element, "--muted"), grid, ticks: { show: false } };
 }
 
-/** At least `secondsMin` wide: uPlot's own range for a single sample spans years. */
+/**
+ * Returns a time scale that spans the data, and at least `secondsMin` seconds. uPlot's default range for a
+ * single sample spans years.
+ */
 export function timeScale(secondsMin: number): UPlot.Scale {
   return {
     range: ({ data: [moments] }) => {

@@ -1,15 +1,15 @@
-/** A hook that polls while the page is visible, and returns the last answer and the last failure. */
+/** A hook that polls while the page is visible, and returns the latest result and error. */
 import { JangadaError } from "@jangada/client";
 import { useCallback, useEffect, useState } from "preact/hooks";
 
 export interface Polled<Answer> {
   readonly answer: Answer | null;
   readonly failure: string | null;
-  /** Asks now. */
+  /** Polls again immediately. */
   readonly refresh: () => void;
 }
 
-/** Resolves when the tab is in sight, or when `signal` aborts. */
+/** Resolves when the browser tab is visible, or when `signal` aborts. */
 export async function untilVisible(signal: AbortSignal): Promise<void> {
   while (document.hidden && !signal.aborted) {
     await new Promise<void>((resolve) => {
@@ -25,8 +25,9 @@ export async function untilVisible(signal: AbortSignal): Promise<void> {
 }
 
 /**
- * Asks `everyMs` after the last answer, and at once when a hidden tab comes back into sight. `load` has to stay the
- * same from one rendering to the next. Its signal aborts once the answer is no longer wanted.
+ * Calls `load` repeatedly, waiting `everyMs` after each result. A poll that is due while the browser tab is
+ * hidden runs as soon as it is visible again. `load` must be stable across renders, and its signal aborts
+ * when the result is no longer needed.
  */
 export function usePolled<Answer>(
   load: (left: AbortSignal) => Promise<Answer>,
@@ -47,7 +48,8 @@ export function usePolled<Answer>(
         setAnswer(() => now);
         setFailure(null);
       } catch (error) {
-        // The login form follows, or the new cookie after a change of the own password.
+        // Do not show `login_required` as an error. Either the login form is about to appear, or the user has
+        // changed their own password and is about to get a new cookie.
         const isLoggedOut = error instanceof JangadaError && error.code === "login_required";
         if (!over.signal.aborted && !isLoggedOut) setFailure(messageOf(error));
       }

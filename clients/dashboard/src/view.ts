@@ -1,4 +1,4 @@
-/** What the frame gives each view, and how a view changes the address. */
+/** The props that every view receives, and a helper with which a view updates the URL. */
 import type { Identity } from "@jangada/client";
 import type { Route } from "./route.js";
 
@@ -7,7 +7,10 @@ export interface ViewProps {
   readonly identity: Identity;
 }
 
-/** Adds no step to the browser's history, so that Back does not undo a search letter by letter. */
+/**
+ * Replaces the URL fragment without adding a browser history entry, so that Back does not undo a search
+ * letter by letter.
+ */
 export function replaceHash(hash: string): void {
   history.replaceState(history.state, "", hash);
   dispatchEvent(new HashChangeEvent("hashchange"));

@@ -1,4 +1,7 @@
-/** The Access page: all rules for an administrator, the own rights for others, and the first user at an open node. */
+/**
+ * The Access tab. Administrators manage all access rules here, and other users see their own permissions. On
+ * a node without users, the tab offers to add the first one.
+ */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { jangada } from "../api.js";

@@ -1,14 +1,14 @@
-/** The node's routes below /access. */
+/** A typed client for the node's `/access` routes. */
 import type * as Api from "../../../js/src/wire.js";
 import { ask } from "../api.js";
 
 export type User = Api.User;
 
-/** Has the password if the node generated it. */
+/** The result of adding or changing a user. `password` is present only if the node generated it. */
 export type ChangedUser = Pick<Api.AddedUser, "name" | "password">;
 export type Grant = Api.Grant;
 export type LimitsTo = Api.DocumentLimits;
-/** 0 or missing where none is set. */
+/** The limits of a user or group. A limit that is not set is 0 or missing. */
 export type Limits = Api.LimitsChange;
 export type LimitName = keyof Limits;
 export type Usage = Api.Usage;
@@ -17,7 +17,7 @@ export type Decision = Api.GrantReason;
 
 export const PAGE_ROWS = 25;
 
-/** Empty values are left out. */
+/** The query parameters of a request. Parameters with an empty value are not sent. */
 type Query = Readonly<Record<string, string>>;
 
 async function call<Answer>(method: string, path: string, query: Query = {}, body?: object): Promise<Answer> {

@@ -1,4 +1,4 @@
-/** The grants: all of them, and those that hold for one user. */
+/** The table of all grants, and the dialog that lists the grants that apply to one user. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { ConfirmButton } from "../confirm-button.js";

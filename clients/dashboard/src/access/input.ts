@@ -1,17 +1,23 @@
-/** Reads the lists and keys that an administrator types. Pure. */
+/** Pure functions that parse the lists and keys that an administrator types into a form. */
 
-/** Separated by commas or spaces. */
+/** Splits `text` at commas and white space, and returns the distinct words. */
 export function wordsIn(text: string): readonly string[] {
   return [...new Set(text.split(/[\s,]+/))].filter((word) => word !== "");
 }
 
-/** Separated by commas; the `@` may be left out. A space separates only before an `@`, since a name may have one. */
+/**
+ * Parses a comma-separated list of group names, adding the leading `@` where it is missing. A space counts as
+ * a separator only before an `@`, because a group name may contain spaces.
+ */
 export function groupsIn(text: string): readonly string[] {
   const names = text.split(/,|\s(?=@)/).map((name) => name.trim().replace(/^@/, ""));
   return [...new Set(names)].filter((name) => name !== "").map((name) => `@${name}`);
 }
 
-/** The keys of a JWK or a JWKS (RFC 7517). Throws for other text, and for a private key, which must not leave the browser. */
+/**
+ * Parses a JWK or JWKS (RFC 7517), and returns its keys. Throws if the text is not JSON, or if it contains a
+ * private key, which must not leave the browser.
+ */
 export function keysIn(text: string): readonly object[] {
   let keys: readonly object[];
   try {

@@ -1,4 +1,4 @@
-/** The issuers whose tokens the nodes accept. */
+/** The table and form for managing the JWT issuers whose tokens the cluster accepts. */
 import type { VNode } from "preact";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";

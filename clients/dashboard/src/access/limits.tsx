@@ -1,4 +1,4 @@
-/** The limits of users and groups, and each user's usage of this node. */
+/** The tables of user and group limits, and of each user's resource usage on this node. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
@@ -20,7 +20,7 @@ const LIMITS: readonly (readonly [name: LimitName, label: string, show: (value: 
 
 const NONE: Limits = Object.fromEntries(LIMITS.map(([name]) => [name, 0]));
 
-/** Of the fields that are filled in. */
+/** Returns the limits entered in the form, skipping empty fields. */
 function limitsIn(value: Values): Limits {
   return Object.fromEntries(
     LIMITS.filter(([name]) => value(name) !== "").map(([name]) => [name, Number(value(name))]),

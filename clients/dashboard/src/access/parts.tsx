@@ -8,13 +8,16 @@ import { Prose } from "../prose.js";
 import { lookAtLogin } from "../use-login.js";
 import { PAGE_ROWS } from "./api.js";
 
-/** For lists that come whole: they may have a row for each of 10,000 devices. */
+/**
+ * The polling interval for lists that the node does not paginate. The interval is long because a list may
+ * have a row for each of 10,000 devices.
+ */
 export const WHOLE_LIST_MS = 30_000;
 
 export interface Changes {
-  /** For a button: a failure appears at the foot of the page. */
+  /** Runs a button's task, shows `done` or the error in the status line, and reloads the data. */
   readonly act: (task: () => Promise<unknown>, done: string) => Promise<void>;
-  /** For a form, which shows its own failures. */
+  /** Shows `done` in the status line and reloads the data. Used by forms, which display their own errors. */
   readonly tell: (done: string) => Promise<void>;
 }
 
@@ -23,7 +26,7 @@ export function useChanges(refresh: () => void): Changes {
   const act: Changes["act"] = async (task, done) => {
     await runAction(task, done);
     refresh();
-    // The change may concern the administrator's own user.
+    // Reload the current identity too, because the administrator may have changed their own user.
     lookAtLogin();
   };
   return { act, tell: (done) => act(async () => undefined, done) };
@@ -48,7 +51,7 @@ export function Search({
   );
 }
 
-/** Whether one of the texts contains the searched one, in any letter case. */
+/** Returns whether any of `texts` contains `search`, ignoring case. */
 export function isFound(search: string, ...texts: readonly string[]): boolean {
   return texts.some((text) => text.toLowerCase().includes(search.toLowerCase()));
 }
@@ -67,7 +70,7 @@ export function Tags({ names, none }: { readonly names: readonly string[]; reado
 }
 
 interface PagerProps {
-  /** From 0. */
+  /** The zero-based index of the current page. */
   readonly page: number;
   readonly hasNext: boolean;
   readonly onTurn: (page: number) => void;

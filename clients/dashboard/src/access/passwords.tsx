@@ -1,9 +1,12 @@
-/** Choosing a password. */
+/** Form fields for setting the administrator's own password or another user's. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { Field, type Values } from "../form.js";
 
-/** Typed twice and never generated: a slip would lock the administrator out. */
+/**
+ * The form fields for the administrator's own password. The password is never generated, and must be typed
+ * twice, because a mistake would lock the administrator out.
+ */
 export function OwnPassword(): VNode {
   return (
     <>
@@ -37,7 +40,10 @@ export function OtherPassword(): VNode {
   );
 }
 
-/** `undefined` where the node generates it. */
+/**
+ * Reads the password chosen for another user from the form. `password` is `null` for a user who authenticates
+ * only with tokens. Returns `undefined` if the node should generate the password.
+ */
 export function otherPassword(value: Values): { readonly password: string | null } | undefined {
   if (value("kind") === "generated") return undefined;
   return { password: value("kind") === "none" ? null : value("password") };

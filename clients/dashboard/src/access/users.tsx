@@ -1,4 +1,4 @@
-/** The users, a page at a time from the node. */
+/** The table of users, which is loaded from the node one page at a time. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { jangada } from "../api.js";
@@ -21,7 +21,7 @@ interface UserChanges extends Changes {
 }
 
 export function Users({ me }: { readonly me: string | null }): VNode {
-  // `afters` has the last name of each earlier page.
+  // `afters` is the stack of pagination cursors: the last user name on each previous page.
   const [{ prefix, afters }, setPlace] = useState({ prefix: "", afters: [] as readonly string[] });
   const [changed, onPassword] = useState<ChangedUser | null>(null);
   const after = afters.at(-1) ?? "";

@@ -1,4 +1,4 @@
-/** Asks the node why a user may, or may not, read or write a topic. */
+/** A form that asks the node to explain why a user is or is not allowed to read or write a topic. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { Field, Form, type Values } from "../form.js";

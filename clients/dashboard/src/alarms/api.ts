@@ -1,14 +1,20 @@
-/** The routes of alarm rules, which are for administrators. */
+/** A client for the alarm rule routes, which only administrators may use. */
 import type * as Api from "../../../js/src/wire.js";
 import { ask, read, unlessOlder } from "../api.js";
 
-/** The node reads the last message of every topic that matches. */
+/**
+ * The timeout for saving an alarm rule. It is long because the node reads the last message of every matching
+ * topic.
+ */
 const SET_MS_MAX = 300_000;
 
 const pathOf = (name: string): string => `alarms/${encodeURIComponent(name)}`;
 
 export const alarms = {
-  /** Each with up to `limit` topics; `null` from a node of a release without alarms. */
+  /**
+   * Lists the alarm rules, each with up to `limit` of its topics. Resolves with `null` if the node's release
+   * does not support alarms.
+   */
   list: async (limit: number): Promise<readonly Api.Alarm[] | null> =>
     (await read<Api.Alarms>(`alarms?limit=${limit}&consistency=local`).catch(unlessOlder))?.alarms ?? null,
   set: async (name: string, settings: Api.AlarmSettings, dryRun: boolean): Promise<Api.AlarmChange> =>

@@ -1,4 +1,7 @@
-/** The alarm rules for the charts of a screen, and the line below a chart that names its thresholds and offers a new rule. */
+/**
+ * Loads the alarm rules for all charts on the screen, and renders the chart footer, which lists the chart's
+ * thresholds and has a button to add a rule.
+ */
 import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useMemo } from "preact/hooks";
@@ -13,7 +16,10 @@ import { type Threshold, thresholdsOf } from "./rules.js";
 import { TellMeWhen } from "./tell-me-when.js";
 
 const LOOK_EVERY_MS = 5_000;
-/** A chart of a filter may meet a rule for each of its topics. */
+/**
+ * The maximum number of alarm thresholds drawn on a chart. A chart of a topic filter could otherwise have one
+ * for every matching topic.
+ */
 const DRAWN_MAX = 4;
 
 interface Known {
@@ -22,7 +28,9 @@ interface Known {
   readonly refresh: () => void;
 }
 
-/** `null` unless the user may see rules, and the node has told them. */
+/**
+ * Provides the alarm rules to charts. The value is `null` while they load, or if the user may not see them.
+ */
 const RulesContext = createContext<Known | null>(null);
 
 interface ChartRulesProps {
@@ -49,7 +57,7 @@ export function useThresholds(subject: Subject): { readonly drawn: Threshold[]; 
 export function ChartFoot({ subject }: { readonly subject: Subject }): VNode | null {
   const known = useContext(RulesContext);
   const { drawn, more } = useThresholds(subject);
-  // No rule can watch these.
+  // Show no footer if the rules are unavailable, or for system topics that alarm rules cannot watch.
   if (known === null || /^\$(?:alarms|dead|pins)\//.test(subject.topic)) return null;
   return (
     <div class="chart-foot">

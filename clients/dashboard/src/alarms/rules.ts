@@ -1,4 +1,7 @@
-/** Alarm rules as a form writes them, as a sentence tells them, and as a chart draws them. Pure. */
+/**
+ * Pure functions that build an alarm rule from form input, describe it in words, and derive chart thresholds
+ * from it.
+ */
 import { numberOf, WHOLE } from "../../../../common/fields.js";
 import type { AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
 import type { Subject } from "../pins.js";
@@ -6,7 +9,7 @@ import { overlaps } from "../rights.js";
 
 export const ALARMS_PREFIX = "$alarms/";
 
-/** The operators of the condition that raises an alarm, and of the one that clears it. */
+/** For each trigger, the comparison operator that raises the alarm and the operator that clears it. */
 export const TRIGGERS = {
   above: [">", "<"],
   below: ["<", ">"],
@@ -32,7 +35,10 @@ export function settingsOf(trigger: Trigger, value: (field: string) => string): 
 
 const NAME_PART_CHARACTERS_MAX = 30;
 
-/** The name begins each alarm's sentence, and may have only ASCII letters, digits and a few signs. */
+/**
+ * Suggests a name for a new alarm rule, such as `fridge-temperature-high`. The name appears at the start of
+ * each alarm's text, and may contain only ASCII letters, digits and a few punctuation marks.
+ */
 export function nameOf({ topic, field }: Pick<Subject, "topic" | "field">, trigger: Trigger): string {
   const level = topic.split("/").findLast((one) => one !== "+") ?? "";
   const key = trigger === "silent" || field === WHOLE ? "" : (keysOf(field).at(-1) ?? "");
@@ -43,7 +49,7 @@ export function nameOf({ topic, field }: Pick<Subject, "topic" | "field">, trigg
     .join("-");
 }
 
-/** Such as "t > 8 for 10m, until t < 6". */
+/** Describes the conditions of an alarm rule, for example "t > 8 for 10m, until t < 6". */
 export function sentenceOf(rule: AlarmRule): string {
   const { silent, when, for: lasting, until, where } = rule;
   const ofValue = (condition: string): string => condition.replace(/^(?=[=!<>])/, "value ");
@@ -57,7 +63,10 @@ export function sentenceOf(rule: AlarmRule): string {
     .join("");
 }
 
-/** `a.b[0]` and `a["b"].0` are the same field. */
+/**
+ * Splits a JSON field path into its keys, so that equivalent paths such as `a.b[0]` and `a["b"].0` compare
+ * equal.
+ */
 function keysOf(field: string): string[] {
   const keys = field.match(/"(?:[^"\\]|\\.)*"|[^.[\]"]+/g) ?? [];
   return keys.map((key) => key.replace(/^"|"$/g, ""));
@@ -84,13 +93,18 @@ function limitOf(condition: string | null, field: string): number | null {
 }
 
 export interface Threshold {
-  /** The rule's name and sentence, without the field that the chart names anyway. */
+  /**
+   * The legend text: the rule's name and conditions. It omits the field name, which the chart already shows.
+   */
   readonly label: string;
   readonly raisesAt: number;
   readonly clearsAt: number | null;
 }
 
-/** A meter has none: its bars are increases, while a rule compares what the meter shows. */
+/**
+ * Returns the alarm thresholds to draw on a chart. A counter chart has none, because its bars show increases
+ * while rules compare the counter's absolute value.
+ */
 export function thresholdsOf(rules: readonly AlarmRule[], { topic, field, kind }: Subject): Threshold[] {
   if (kind === "counter") return [];
   return rules.flatMap((rule) => {

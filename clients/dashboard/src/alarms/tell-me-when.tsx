@@ -1,4 +1,7 @@
-/** Makes an alarm rule from a chart. The first press tells what the rule would find, and the second saves it. */
+/**
+ * The "Tell me when" dialog, which creates an alarm rule from a chart. Submitting it once previews the alarms
+ * that the rule would raise, and submitting it again saves the rule.
+ */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { WHOLE } from "../../../../common/fields.js";
@@ -73,7 +76,9 @@ interface RuleFormProps {
   readonly onSaved: (name: string) => void;
 }
 
-/** What the user agrees to by saving. */
+/**
+ * Serializes the new rule and the rule it would replace, to detect whether either changed after the preview.
+ */
 const termsOf = ({ rule, previous }: AlarmChange): string => JSON.stringify([rule, previous]);
 
 function RuleForm({ subject, onCancel, onSaved }: RuleFormProps): VNode {
@@ -82,7 +87,8 @@ function RuleForm({ subject, onCancel, onSaved }: RuleFormProps): VNode {
   const submit = async (value: Values): Promise<void> => {
     const name = value("name").trim();
     const settings = settingsOf(trigger, value);
-    // Also before saving, because somebody may have taken the name meanwhile.
+    // Repeat the dry run before saving, because someone may have created a rule with this name since the
+    // preview.
     const trial = await alarms.set(name, settings, true);
     if (shown === null || termsOf(shown) !== termsOf(trial)) return setShown(trial);
     await alarms.set(name, settings, false);

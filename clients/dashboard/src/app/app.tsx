@@ -1,4 +1,4 @@
-/** The page's frame: the header, and the view that the URL selects. */
+/** The dashboard's root component, which renders the header and the view that the URL selects. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Access } from "../access/access.js";
@@ -59,13 +59,13 @@ function viewOf({ route, identity }: ViewProps, report: Polled<Report | null>): 
     );
   }
   switch (view) {
-    // The tree of topics, and the page of the one that is open.
+    // The Topics tab shows the topic tree and the selected topic's page.
     case "topics":
       return <TopicsView route={route} identity={identity} />;
-    // Connections, sessions and refused clients.
+    // The Clients tab shows connections, sessions and refused clients.
     case "clients":
       return <ClientsView route={route} identity={identity} />;
-    // Consumers, bridges and delayed messages.
+    // The Work tab shows consumers, bridges, alarm rules and delayed messages.
     case "work":
       return <WorkView route={route} identity={identity} />;
     case "cluster":

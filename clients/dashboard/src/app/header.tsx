@@ -1,4 +1,7 @@
-/** The bar at the top: the tabs, the state of the cluster, and the login. On a phone all but the tabs is in a menu. */
+/**
+ * The page header, with the tabs, the cluster's status and the current user. On a phone, everything except
+ * the tabs collapses into a menu.
+ */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
@@ -20,7 +23,7 @@ export const TITLES: Readonly<Record<View, string>> = {
 interface HeaderProps {
   readonly login: Login;
   readonly view: View;
-  /** `null` for a login that may not see it. */
+  /** The cluster overview, or `null` if it has not loaded or the user may not see it. */
   readonly report: Report | null;
 }
 
@@ -109,7 +112,7 @@ function Menu({ login, view, report }: HeaderProps): VNode {
   );
 }
 
-/** Which node this is, and whether it leads. */
+/** Describes this node and its Raft role, for example "node 2 of 3, follows node 1". */
 function placeOf({ nodeId, nodes }: Report): string {
   if (nodes.length === 1) return `node ${nodeId}, alone`;
   const leader = nodes.find(({ role }) => role === "leader")?.id;
@@ -123,7 +126,10 @@ interface AlarmProps {
   readonly worst: Problem | undefined;
 }
 
-/** A warning is only counted on the Cluster tab, since it may last for days. */
+/**
+ * The header banner for a failed request or a critical cluster problem. Warnings can last for days, so they
+ * only add to the count on the Cluster tab.
+ */
 function Alarm({ failure, worst }: AlarmProps): VNode {
   return (
     <p class="alarm" aria-live="polite">

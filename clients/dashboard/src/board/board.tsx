@@ -1,4 +1,7 @@
-/** The charts beside the tree while no topic is open: those of a shared address, or the user's own and some suggestions. */
+/**
+ * The board of charts shown next to the topic tree while no topic is selected. It shows either the charts
+ * from a shared link, or the user's pinned charts and some suggestions.
+ */
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef } from "preact/hooks";
 import type { TreeRow } from "../../../js/src/wire.js";
@@ -14,15 +17,21 @@ import { replaceHash, type ViewProps } from "../view.js";
 import { SUGGESTIONS_MAX, suggestionsOf } from "./suggestions.js";
 import { Tile } from "./tile.js";
 
-/** Marks a step of the browser's history whose pins the page wrote itself. After Back they may be out of date, but are not shared ones. */
+/**
+ * The `history.state` of browser history entries whose URL lists the user's own pinned charts. After the user
+ * presses Back, that list may be outdated, and this marker keeps it from being mistaken for a shared link.
+ */
 const OWN = "own pins";
 
-/** Keeps the user's pins in the address, unless that came with others. Returns whether it did. */
+/**
+ * Returns whether the URL is a shared link that lists different pinned charts from the user's own. If it is
+ * not, keeps the URL in sync with the user's pinned charts.
+ */
 function useIsShared(route: Route, own: readonly string[]): boolean {
   const isSame = JSON.stringify(route.pins) === JSON.stringify(own);
   const isShared = route.pins.length > 0 && !isSame && history.state !== OWN;
   useLayoutEffect(() => {
-    // The address changes a moment before the route does.
+    // Read the URL directly to detect a navigation in progress: it changes just before `route` does.
     const now = routeOf(location.hash);
     if (isShared || hashOf(now.view, now) !== hashOf(route.view, route)) return;
     if (history.state !== OWN) history.replaceState(OWN, "");
@@ -32,9 +41,9 @@ function useIsShared(route: Route, own: readonly string[]): boolean {
 }
 
 interface BoardProps extends ViewProps {
-  /** The rows to suggest charts from. */
+  /** The loaded rows of the topic tree, from which charts are suggested. */
   readonly rows: readonly TreeRow[];
-  /** Shown while there is no chart. */
+  /** The content to show when there are no charts. */
   readonly children: VNode | null;
 }
 

@@ -1,4 +1,7 @@
-/** The raised alarms on the first screen. They come from the retained messages, so each user sees those that the grants allow. */
+/**
+ * The list of raised alarms on the start page. It is read from retained messages, so users see only the
+ * alarms that they have permission to read.
+ */
 import type { AlarmMessage, Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { ALARMS_PREFIX } from "../alarms/rules.js";
@@ -10,13 +13,19 @@ import { usePolled } from "../use-polled.js";
 import { spanOf } from "../work/parts.js";
 
 const ALL = `${ALARMS_PREFIX}#`;
-/** A whole fleet can fall silent at once. */
+/**
+ * The maximum number of raised alarms to load. A whole fleet of devices can go silent and raise alarms at
+ * once.
+ */
 const READ_MAX = 100;
-/** Further ones are folded, so that the charts stay near. */
+/**
+ * The number of alarms that are always visible. The rest are collapsed, so that they do not push the charts
+ * down.
+ */
 const OPEN_MAX = 3;
 
 interface Raised {
-  /** Newest first. `key` is the alarm's own topic. */
+  /** The raised alarms, newest first. `key` is the `$alarms/` topic on which the alarm was published. */
   readonly alarms: readonly (AlarmMessage & { readonly key: string })[];
   readonly hasMore: boolean;
   readonly nowMs: number;
@@ -36,7 +45,7 @@ const look = (): Promise<Raised> =>
 
 export function RaisedAlarms({ identity }: { readonly identity: Identity }): VNode | null {
   const isAdmin = mayManage(identity);
-  // What was read under other rights must not stay on the page.
+  // Remount the list when permissions change, to discard alarms that the user may no longer read.
   const key = JSON.stringify([isAdmin, identity.read]);
   return mayReadTopic(identity, ALL) ? <List key={key} isAdmin={isAdmin} /> : null;
 }

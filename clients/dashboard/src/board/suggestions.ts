@@ -1,10 +1,13 @@
-/** Charts for a first screen that has few pins, from the rows that the tree has loaded anyway. Pure. */
+/**
+ * Pure functions that suggest charts for the start page when few are pinned. They use only the rows that the
+ * topic tree has already loaded.
+ */
 import { numberOf, WHOLE } from "../../../../common/fields.js";
 import type { TreeRow } from "../../../js/src/wire.js";
 import { ALARMS_PREFIX } from "../alarms/rules.js";
 import { partsOf, pinOf } from "../pins.js";
 
-/** They fill the screen of a desk. */
+/** The maximum number of suggested charts, which is enough to fill a desktop screen. */
 export const SUGGESTIONS_MAX = 4;
 
 function readingOf({ name, value, published }: TreeRow): string | undefined {
@@ -15,7 +18,10 @@ function readingOf({ name, value, published }: TreeRow): string | undefined {
   return first.changes && isReading(first.value) ? first.path : undefined;
 }
 
-/** Those from `before` stay, so that no chart is replaced while the tree is scrolled. */
+/**
+ * Returns the charts to suggest for the given tree rows. Keeps the previous suggestions (`before`), so that
+ * scrolling the tree does not replace a chart.
+ */
 export function suggestionsOf(rows: readonly TreeRow[], before: readonly string[]): readonly string[] {
   const known = before.map((pin) => partsOf(pin).topic);
   const found = rows.flatMap((row) => {

@@ -1,4 +1,4 @@
-/** One chart of the first screen. */
+/** A tile that shows one pinned or suggested chart on the start page. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
@@ -22,7 +22,7 @@ const NAME_CHARACTERS_MAX = 200;
 
 interface TileProps {
   readonly pin: string;
-  /** The range that the user has chosen. */
+  /** The time range that the user selected, or `undefined` to use the default. */
   readonly chosen: Range | undefined;
   readonly axis: TimeAxis;
   readonly identity: Identity;
@@ -42,7 +42,7 @@ export function Tile(props: TileProps): VNode {
         </h3>
         <PinButton pin={pin} />
       </div>
-      {/* The node narrows a filter to the topics that the user may read. */}
+      {/* Partial permission is enough: the node returns only the topics that the user may read. */}
       {mayReadTopic(identity, topic) ? (
         <Watched {...props} />
       ) : (
@@ -53,7 +53,10 @@ export function Tile(props: TileProps): VNode {
   );
 }
 
-/** What a chart needs to know of its topic. `key` changes when it has to begin again. */
+/**
+ * The topic state that a tile polls for its chart. `key` changes when the topic is deleted, which resets the
+ * chart.
+ */
 interface Glance {
   readonly newest: Stored | undefined;
   readonly nowMs: number;

@@ -1,4 +1,4 @@
-/** The routes behind the view of clients, and how its address names a client and a search. */
+/** The API calls of the Clients tab, and the encoding of the selected client and the search in the URL. */
 import type * as Api from "../../../js/src/wire.js";
 import { ask, type Client, read } from "../api.js";
 
@@ -23,7 +23,7 @@ export interface Search {
   readonly state: State | undefined;
 }
 
-/** Reads the `search` of the address, in which `is:refused lamp` selects a state. */
+/** Parses the URL's `search` parameter. An `is:` prefix filters by client state, as in `is:refused lamp`. */
 export function searchOf(written: string): Search {
   const state = STATES.find((name) => `${written} `.startsWith(`is:${name} `));
   return { state, text: state === undefined ? written : written.slice(`is:${state} `.length) };
@@ -34,7 +34,11 @@ export function writeSearch({ text, state }: Search): string {
   return text === "" ? `is:${state}` : `is:${state} ${text}`;
 }
 
-/** The `client` of the address. An MQTT id stands alone; the others mean something only on their node. No id has a line end. */
+/**
+ * Encodes a client as the URL's `client` parameter. An MQTT client id is unique in the cluster. SSE and HTTP
+ * ids are local to a node, so the protocol and node are appended, separated by newlines, which no id
+ * contains.
+ */
 export function writeName({ id, edge, node }: ClientName): string {
   return edge === "mqtt" ? id : [id, edge, node].join("\n");
 }

@@ -1,4 +1,6 @@
-/** The clients of the whole cluster in one list: connected, refused, away and gone. */
+/**
+ * A single list of the whole cluster's clients: connected, refused, offline with a session, and disconnected.
+ */
 import type { VNode } from "preact";
 import { useCallback, useEffect, useState } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.js";
@@ -12,7 +14,7 @@ import { FIGURE_COLUMNS, keyOf, leadingColumns, PLACE_COLUMNS } from "./columns.
 import { Disconnect, Forget, mayDisconnect, Unanswered } from "./parts.js";
 
 const ROWS_FIRST = 100;
-/** Every node looks through all its clients for a search, so it waits for a pause in the typing. */
+/** The debounce delay of the search box. Each search makes every node scan all of its clients. */
 const TYPING_PAUSE_MS = 200;
 const ORDERS: ReadonlySet<string | undefined> = new Set([
   "id",
@@ -53,7 +55,8 @@ export function ClientList({ route, mayAct }: { readonly route: Route; readonly 
         ? mayDisconnect(client) && <Disconnect client={client} onDone={refresh} />
         : client.hasSession && <Forget client={client} onDone={refresh} />,
   };
-  // The link of a heading holds the order alone, and would drop the search.
+  // Add the current search to a column heading's link when it is clicked. The link contains only the sort
+  // order, so following it would otherwise clear the search.
   const keepSearch = ({ target }: Event): void => {
     const link = (target as Element).closest<HTMLAnchorElement>("th a");
     if (link !== null) link.hash = hashOf("clients", { ...route, sort: routeOf(link.hash).sort });

@@ -1,4 +1,7 @@
-/** One client: first why it is or is not connected, then its connection, its subscriptions and its last events. */
+/**
+ * The detail page of a client: why it is or is not connected, its connection, its subscriptions and its
+ * recent events.
+ */
 import type { ComponentChildren, VNode } from "preact";
 import { useCallback } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
@@ -32,7 +35,10 @@ import {
 
 const REFUSED_ROWS = 10;
 
-/** A device that was never seen under its id may be among the refused clients, by its address or with a misspelt id. */
+/**
+ * Loads the report on a client. If the id is unknown, also loads some refused clients, because the device may
+ * be listed there under its IP address or a misspelt id.
+ */
 async function load(written: string): Promise<{ report: ClientReport; refused: readonly FoundClient[] }> {
   const report = await reportOn(nameOf(written));
   if (report.state !== "unknown") return { report, refused: [] };

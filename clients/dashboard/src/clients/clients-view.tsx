@@ -1,4 +1,4 @@
-/** The tab Clients: the list, or the page of the client that the address names. */
+/** The Clients tab, which shows the client list, or the detail page of the client selected in the URL. */
 import type { VNode } from "preact";
 import { mayManage } from "../rights.js";
 import type { ViewProps } from "../view.js";

@@ -1,4 +1,4 @@
-/** The columns of a list of found clients. */
+/** The column definitions of the client list. */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
 import { ageOf, LAG, rateColumn, USER } from "../columns.js";
@@ -9,10 +9,12 @@ import { cut } from "../topic/message.js";
 import { type ClientEvent, type FoundClient, writeName } from "./api.js";
 import { EDGES, isRefusal, StateMark } from "./parts.js";
 
-/** The client's page has them all. */
+/**
+ * The maximum length of the subscription filters shown in a row. The client's detail page shows them in full.
+ */
 const FILTERS_CHARACTERS_MAX = 80;
 
-/** Where the cause, read as words, would not be plain. */
+/** Display text for the client event causes whose code would be unclear on its own. */
 const CAUSES: Readonly<Record<string, string>> = {
   disconnected: "clean disconnect",
   ended: "complete",
@@ -55,7 +57,10 @@ function Details({ event, subscriptions }: FoundClient): VNode | null {
   );
 }
 
-/** The link keeps the search, so that the way back leads to the same list. */
+/**
+ * Returns the first columns of the client list. The link to each client preserves the current search, so that
+ * the user can return to the same list.
+ */
 export function leadingColumns(route: Route): readonly Column<FoundClient>[] {
   return [
     {
@@ -78,7 +83,10 @@ export const PLACE_COLUMNS: readonly Column<FoundClient>[] = [
   { name: "Node", cell: ({ node }) => <Name text={node ?? "-"} /> },
 ];
 
-/** A client that is not connected has no rates, and zeros would only hide those that have. */
+/**
+ * Wraps a rate column so that it is blank for clients that are not connected. Rows of zeros would make the
+ * active clients harder to spot.
+ */
 function whileConnected(column: Column<FoundClient>): Column<FoundClient> {
   return { ...column, cell: (client) => (client.state === "connected" ? column.cell(client) : "") };
 }

@@ -1,4 +1,4 @@
-/** What the list of clients and the page of one have in common. */
+/** Components and helpers shared by the client list and the client detail page. */
 import type { VNode } from "preact";
 import { ConfirmButton } from "../confirm-button.js";
 import { useRunAction } from "../notice.js";
@@ -13,7 +13,7 @@ export function StateMark({ state }: { readonly state: State | "unknown" }): VNo
   return <span class={`client-state ${state}`}>{state === "unknown" ? "never seen" : state}</span>;
 }
 
-/** The node puts commands and flags between backticks. */
+/** Renders text from the node, formatting the commands and flags between backticks as code. */
 export function Sentences({ text }: { readonly text: string }): VNode {
   const parts = text
     .split("`")
@@ -36,7 +36,10 @@ interface ActionProps {
   readonly onDone: () => void;
 }
 
-/** An HTTP publisher has no connection of its own. */
+/**
+ * Returns whether a client can be disconnected. An HTTP publisher cannot, because it has no dedicated
+ * connection.
+ */
 export const mayDisconnect = ({ edge }: ClientName): boolean => edge !== "http";
 
 export function Disconnect({ client, onDone }: ActionProps): VNode {

@@ -1,4 +1,7 @@
-/** A time series chart, drawn by uPlot. The legend has the values under the pointer, or else the newest. */
+/**
+ * A time series chart, drawn by uPlot. The legend shows the values under the pointer, or the latest values
+ * otherwise.
+ */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
@@ -8,10 +11,10 @@ import type { Point } from "./use-report.js";
 
 export interface ChartKind {
   readonly title: string;
-  /** The figures by their names in the legend. */
+  /** Maps each line's legend label to the statistic that it plots. */
   readonly lines: Readonly<Record<string, keyof Point>>;
   readonly show: (value: number) => string;
-  /** Allowed distances between ticks of the value axis; round decimal ones by default. */
+  /** The allowed intervals between ticks on the value axis. Defaults to round decimal numbers. */
   readonly steps?: readonly number[] | undefined;
 }
 
@@ -22,9 +25,12 @@ interface ChartProps {
 }
 
 const HEIGHT = 140;
-/** The least width of the time axis. */
+/** The minimum span of the time axis, in seconds. */
 const SECONDS_MIN = 60;
-/** Pixels: the height of one line of text, and the least distance between labels. */
+/**
+ * The time axis layout in pixels: `size` is its height (one line of text), and `space` is the minimum
+ * distance between labels.
+ */
 const TIME_AXIS = { size: 30, space: 65 } as const;
 const COLOURS = ["--line-1", "--line-2", "--line-3"] as const;
 
@@ -90,7 +96,10 @@ function optionsOf(element: HTMLElement, { lines, show, steps }: ChartKind): Plo
   };
 }
 
-/** A value between two gaps has no line, as the latency of a rare publish. */
+/**
+ * Returns the indexes of values with a gap on both sides, such as the latency of an occasional publish. No
+ * line reaches these values, so they are drawn as dots.
+ */
 function lonePoints({ data }: UPlot, series: number): number[] {
   const has = (at: number): boolean => typeof data[series]?.[at] === "number";
   return [...data[0].keys()].filter((at) => has(at) && !has(at - 1) && !has(at + 1));

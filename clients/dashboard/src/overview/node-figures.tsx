@@ -1,4 +1,4 @@
-/** The charts of this node's last hour. */
+/** Charts of this node's statistics over the last hour. */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
 import { formatRate } from "../columns.js";

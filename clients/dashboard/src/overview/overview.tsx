@@ -1,4 +1,7 @@
-/** The Cluster tab: problems first, then figures, members and retention rules, this node's charts, and the busiest clients and topics. */
+/**
+ * The Cluster tab. It shows problems, traffic statistics, members, retention rules, this node's charts, and
+ * the busiest clients and topics.
+ */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
 import { Fact, Members } from "../cluster.js";
@@ -12,7 +15,7 @@ import { Problems } from "./problems.js";
 import { RetentionRules } from "./retention-rules.js";
 import type { ClientOfNode, Report } from "./use-report.js";
 
-/** The full lists are one link away. */
+/** The number of rows in each ranking of clients or topics. Each ranking links to the full list. */
 const RANKS = 5;
 
 interface ClusterViewProps {

@@ -5,12 +5,15 @@ import { Prose } from "../prose.js";
 import { hashOf } from "../route.js";
 import type { Problem } from "./use-report.js";
 
-/** Further ones are folded, so that the charts stay near. */
+/**
+ * The number of problems that are always visible. The rest are collapsed, so that they do not push the charts
+ * down.
+ */
 const OPEN_MAX = 5;
 
 export const countOfProblems = (count: number): string => (count === 1 ? "1 problem" : `${count} problems`);
 
-/** Of the problems whose subject has a page. */
+/** Patterns for the problem kinds that concern a consumer or a client, and so can link to its detail page. */
 const OF_CONSUMER = /^(?:bridge_down|endpoint_down|dead_letters|slow_consumer|consumer_.*)$/;
 const OF_CLIENT = /^(?:flooding|slow)_client$/;
 
@@ -40,7 +43,10 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
   );
 }
 
-/** Text in backticks is a command or a flag. A final full stop after one is left out, as it could get a line of its own. */
+/**
+ * Renders a problem's text, formatting the commands and flags between backticks as code. Drops a final full
+ * stop after code, because it could wrap onto a line of its own.
+ */
 export function Sentence({ text }: { readonly text: string }): VNode {
   const parts = text
     .replace(/`\.$/, "`")
@@ -49,10 +55,15 @@ export function Sentence({ text }: { readonly text: string }): VNode {
   return <>{parts.map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</>;
 }
 
-/** A flag, or a name that has no separator within a phone's line. */
+/**
+ * Matches text that must not wrap: a CLI flag, or a name with a run of letters and digits too long for one
+ * line on a phone.
+ */
 const UNBROKEN = /(?<!\S)(--[a-z-]+|(?=\S*[\p{L}\p{N}]{28})\S+)/u;
 
-/** Keeps a flag on one line, and shortens a name that would break inside a word. */
+/**
+ * Renders text, keeping each CLI flag on one line and truncating names that would otherwise wrap in mid-word.
+ */
 function Words({ text }: { readonly text: string }): VNode {
   const parts = text.split(UNBROKEN).map((part, at) => {
     if (at % 2 === 0) return <Prose key={at} text={part} />;

@@ -1,4 +1,7 @@
-/** The retention rules, each with what it uses of its budget and how far back it reaches. */
+/**
+ * The table of retention rules, showing how much of its disk budget each rule uses and how far back its
+ * history goes.
+ */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
 import { type Column, columnsFor, Grid } from "../grid.js";

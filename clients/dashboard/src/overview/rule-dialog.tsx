@@ -1,4 +1,7 @@
-/** Adds, changes and removes a retention rule. The node first says what a change would remove, and that needs a second press. */
+/**
+ * The dialog that adds, edits or removes a retention rule. It makes a dry run first, and asks for
+ * confirmation if the change would remove messages.
+ */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.js";
@@ -17,7 +20,10 @@ const SIZES = [
   ["B", 1],
 ] as const;
 
-/** Exact, so that saving another limit does not change this one. */
+/**
+ * Formats a size in the largest unit that divides it exactly. Rounding would change the size when the user
+ * edits another field and saves the form.
+ */
 function sizeText(bytes: number | null): string {
   const [unit, size] = SIZES.find(([, one]) => (bytes ?? 0) % one === 0) ?? ["B", 1];
   return bytes === null ? "" : `${bytes / size}${unit}`;
@@ -39,7 +45,7 @@ function limitsOf(value: Values): object {
 
 interface RuleButtonProps {
   readonly label: "Add a rule" | "Edit" | "Remove";
-  /** Of the rule, unless it is a new one. */
+  /** The topic filter of the rule to edit or remove. Omitted when adding a rule. */
   readonly filter?: string;
 }
 
@@ -74,7 +80,8 @@ interface RuleFormProps {
 
 function RuleForm({ rule, removes, close }: RuleFormProps): VNode {
   const runAction = useRunAction();
-  // The box confirms only the change that was asked about.
+  // Remember which change the user was warned about, so that the confirmation checkbox applies only to that
+  // change.
   const [doubted, setDoubted] = useState<string | null>(null);
   const save = async (value: Values): Promise<void> => {
     const filter = rule?.filter ?? value("filter").trim();

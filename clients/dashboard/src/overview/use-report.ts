@@ -1,4 +1,7 @@
-/** A hook that polls GET /overview. The node keeps the history; after the first answer only its new points travel. */
+/**
+ * A hook that polls `GET /overview`. The node stores the history of its statistics, so each request after the
+ * first fetches only the new points.
+ */
 
 import type { Identity } from "@jangada/client";
 import { useMemo } from "preact/hooks";
@@ -9,7 +12,10 @@ import { type Polled, usePolled } from "../use-polled.js";
 
 export type Problem = Report["problems"][number];
 
-/** One node's figures over a few seconds. Rates are per second; latencies are `null` without traffic. */
+/**
+ * One node's statistics over a few seconds. Rates are per second, and latencies are `null` if there was no
+ * traffic.
+ */
 export type Point = Report["now"];
 export type ClientOfNode = Report["publishers"][number];
 export type Report = Overview;
@@ -20,12 +26,13 @@ function reportLoader(): () => Promise<Report> {
   let last: Report | null = null;
   return async () => {
     const before = last;
-    // After a failure the node may have started anew.
+    // Discard the cached history unless this request succeeds, because a failure may mean that the node
+    // restarted.
     last = null;
     const known = before?.history.points ?? [];
     const report = await read<Report>(`overview?since=${known.at(-1)?.at ?? 0}`);
     const points = [...known.filter(({ at }) => at > report.at - HISTORY_MS), ...report.history.points];
-    // A balancer may pick another node.
+    // Reload the whole history if a load balancer routed this request to a different node.
     const isSameNode = before === null || before.nodeId === report.nodeId;
     last = isSameNode
       ? { ...report, history: { ...report.history, points } }
@@ -34,15 +41,18 @@ function reportLoader(): () => Promise<Report> {
   };
 }
 
-/** For the header, which needs the problems and no history. */
+/** Fetches the cluster overview without history. The page header needs only the current state. */
 const readPresent = (): Promise<Report> => read(`overview?since=${Date.UTC(9_999)}`);
 
-/** The answer is `null` for a login that may not see it. One poll serves the header and the Cluster tab. */
+/**
+ * Polls the cluster overview for both the header and the Cluster tab. The result is `null` if the user lacks
+ * permission to see it.
+ */
 export function useReport(identity: Identity | null, hasHistory: boolean): Polled<Report | null> {
   const mayAsk = identity !== null && mayMonitor(identity);
   const load = useMemo(
     () => (!mayAsk ? async () => null : hasHistory ? reportLoader() : () => readPresent()),
-    // Another user may see other names.
+    // Reload when the user changes, because the names in the report depend on the user's permissions.
     [mayAsk, hasHistory, identity?.user],
   );
   const polled = usePolled<Report | null>(load, hasHistory ? 2_000 : 5_000);

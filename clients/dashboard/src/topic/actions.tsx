@@ -1,4 +1,4 @@
-/** What can be done to a topic: clear its retained message, set its retention, delete it. */
+/** The action buttons of a topic: clear its retained message, set its retention, and delete it. */
 import { JangadaError } from "@jangada/client";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
@@ -25,7 +25,8 @@ interface ActionsProps {
 export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VNode {
   const runAction = useRunAction();
   const { name, messages, retention } = info;
-  // The box confirms only the limits that were asked about.
+  // Remember which limits the user was warned about, so that the confirmation checkbox applies only to those
+  // limits.
   const [doubted, setDoubted] = useState<string | null>(null);
   const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
     if (await runAction(task, done)) onDone();
@@ -36,7 +37,8 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
     const own = { ageMs: amount("hours", HOUR_MS), bytes: amount("mib", MIB) };
     const lost =
       value("sure") === JSON.stringify(own) ? 0 : await removedBy(name, own).catch(orAll(messages));
-    // A refusal stays in the dialog, beside the fields.
+    // Ask for confirmation before removing more than half of the messages. The dialog shows the thrown error
+    // next to its fields.
     if (2 * lost > messages) {
       setDoubted(JSON.stringify(own));
       throw new Error(
@@ -93,7 +95,10 @@ async function removedBy(topic: string, own: Readonly<Record<string, number | nu
   return (await read<RetentionPreview>(`retention/preview?${query}`)).removes.messages;
 }
 
-/** A node of an older release cannot count them. */
+/**
+ * Returns a `catch` handler for the retention preview. A node of an older release has no preview route, so
+ * the handler assumes that all `messages` would be removed.
+ */
 const orAll =
   (messages: number) =>
   (error: unknown): number => {
@@ -105,7 +110,7 @@ interface AmountProps {
   readonly label: string;
   readonly name: string;
   readonly value: number | undefined;
-  /** The field's unit, in units of `value`. */
+  /** The factor by which `value` is divided for display, such as the milliseconds in an hour. */
   readonly unit: number;
 }
 

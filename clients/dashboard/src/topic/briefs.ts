@@ -1,4 +1,7 @@
-/** The line of a JSON object in a list of messages: its fields, with those that change first. Pure. */
+/**
+ * Builds one-line summaries of JSON payloads for the message list. Fields whose values change between
+ * messages come first.
+ */
 import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
 import { fieldsOf } from "../../../../common/fields.js";
 import type { Stored } from "./pages.js";
@@ -6,7 +9,9 @@ import type { Stored } from "./pages.js";
 const PAYLOAD_CHARACTERS_MAX = 2_048;
 const LINE_CHARACTERS = 240;
 
-/** The list is renewed each second, with mostly the same messages. */
+/**
+ * A cache of each message's parsed fields. The list is refreshed every second, mostly with the same messages.
+ */
 const parsed = new WeakMap<Stored, Fields>();
 
 function fieldsIn(message: Stored): Fields {
@@ -17,7 +22,10 @@ function fieldsIn(message: Stored): Fields {
   return fields;
 }
 
-/** For the messages that have several fields. Those of one topic have them in the same order. */
+/**
+ * Returns a one-line summary for each message whose JSON payload has several fields. All summaries for a
+ * topic list the fields in the same order.
+ */
 export function briefsOf(messages: readonly Stored[]): ReadonlyMap<Stored, string> {
   const byTopic = new Map<string, Stored[]>(messages.map(({ topic }) => [topic, []]));
   for (const message of messages) if (fieldsIn(message).size > 1) byTopic.get(message.topic)?.push(message);

@@ -9,7 +9,7 @@ import { bytesOf } from "./stored.js";
 
 const CHANGES_MAX = 100;
 const VALUE_CHARACTERS_MAX = 160;
-/** Of a long value, so much is shown before the first character that differs. */
+/** The number of context characters shown before the first difference in a long value. */
 const LEAD_CHARACTERS = 20;
 
 const SENTENCES = {

@@ -1,4 +1,4 @@
-/** The live chart of one field, of a topic or of all that match a filter. */
+/** A live chart of one payload field, for a single topic or for all topics that match a filter. */
 import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { numericFieldsOf } from "../../../../common/fields.js";
@@ -12,29 +12,39 @@ import { LOOK_EVERY_MS, queryOf, turns } from "./requests.js";
 import { type Charted, chartedOf, firstMsOf, hasLines, type ReadSeries } from "./series.js";
 import type { TimeAxis } from "./time-axis.js";
 
-/** A long series must not hold up the values and the history. */
+/**
+ * A separate queue for chart requests, so that a slow time series query does not delay the current value or
+ * the message history.
+ */
 const inTurn = turns();
-/** The node may have to read millions of messages. */
+/** The timeout for a time series query, for which the node may have to read millions of messages. */
 const PATIENCE_MS = 120_000;
-/** A chart rests so many times as long as its last update took, so that a busy topic costs the node little. */
+/**
+ * The pause after a chart update: the update's duration multiplied by `times`, up to `msMax`. It limits the
+ * load that charting a busy topic puts on the node.
+ */
 const REST = { times: 10, msMax: 10_000 } as const;
-/** The chart of a quiet topic is read again after this time, since a state goes on, and retention removes messages. */
+/**
+ * The interval at which a chart reloads even without new messages, because a state's line extends over time
+ * and retention removes old messages.
+ */
 const RENEW_MS = 60_000;
 
 interface ChartProps {
   readonly subject: Subject;
   readonly axis: TimeAxis;
-  /** The range that it opens on by itself. `undefined` if the user has chosen one. */
+  /** The chart's default time range, or `undefined` if the user has selected a range. */
   readonly opening: Range | undefined;
   readonly newest: Stored;
-  /** The node's time. */
+  /** The current time on the node's clock, in milliseconds since the Unix epoch. */
   readonly nowMs: number;
   readonly showsWarnings?: boolean;
 }
 
 export function Chart(props: ChartProps): VNode {
   const { subject, axis, opening } = props;
-  // The axis learns of this chart only after its first rendering.
+  // Limit the range to this chart's default here too, because the chart registers with the shared axis only
+  // after its first render.
   const range = shorter(axis.range, opening ?? "all");
   return (
     <Charting

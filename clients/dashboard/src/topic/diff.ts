@@ -1,15 +1,21 @@
-/** What changed from one payload to the next: by field for JSON, else by line. Pure. */
+/** Pure functions that compare two payloads: field by field for JSON, and line by line otherwise. */
 import { ANALYSED_CHARACTERS_MAX, fieldsOf } from "../../../../common/fields.js";
 
-/** The comparison of lines fills a table. Beyond this size, the whole part that differs counts as replaced. */
+/**
+ * The maximum size of the line diff's table (old lines times new lines). Above it, the whole differing region
+ * is reported as replaced.
+ */
 const CELLS_MAX = 250_000;
 const PLAIN_DECIMAL = /^-?\d+(?:\.(\d+))?$/;
-/** Up to this length, a decimal number is exact enough as a double to be subtracted. */
+/**
+ * The maximum number of digits for which a double represents a decimal number precisely enough to subtract
+ * it.
+ */
 const DIGITS_MAX = 15;
 
-/** `before` is missing for what was added, and `after` for what was removed. */
+/** One changed field or line. `before` is `undefined` for an addition, and `after` for a removal. */
 export interface Change {
-  /** The path of a field, the number of a line, or "" for a payload of one line. */
+  /** The location of the change: a field path, a line number, or "" for a single-line payload. */
   readonly place: string;
   readonly before: string | undefined;
   readonly after: string | undefined;
@@ -31,7 +37,10 @@ export function differenceOf(before: string, after: string): Difference {
   return changes.length === 0 ? { kind: "same fields" } : { kind: "fields", changes };
 }
 
-/** How many items two sequences share at their start, and how many of the rest at their end. */
+/**
+ * Returns the lengths of the common prefix and the common suffix of two sequences. The suffix never overlaps
+ * the prefix.
+ */
 export function sharedEnds<Item>(one: ArrayLike<Item>, other: ArrayLike<Item>): [start: number, end: number] {
   const most = Math.min(one.length, other.length);
   let start = 0;
@@ -41,7 +50,7 @@ export function sharedEnds<Item>(one: ArrayLike<Item>, other: ArrayLike<Item>): 
   return [start, end];
 }
 
-/** The places of the lines that stay: a longest common subsequence. */
+/** Returns the old and new index of each unchanged line, by finding a longest common subsequence. */
 function keptLines(old: readonly string[], now: readonly string[]): [inOld: number, inNow: number][] {
   if (old.length * now.length > CELLS_MAX) return [];
   const width = now.length + 1;
@@ -75,7 +84,7 @@ function changedLines(before: string, after: string): Change[] {
   for (const [oldEnd, nowEnd] of [...keptLines(old, now), [old.length, now.length] as const]) {
     while (x < oldEnd || y < nowEnd) {
       changes.push({
-        // A removed line has its former number.
+        // Use the new line number, or the old one if the line was removed.
         place: `line ${start + 1 + (y < nowEnd ? y : x)}`,
         before: x < oldEnd ? old[x++] : undefined,
         after: y < nowEnd ? now[y++] : undefined,
@@ -87,7 +96,10 @@ function changedLines(before: string, after: string): Change[] {
   return changes;
 }
 
-/** "+0.3" from 21.4 to 21.7; `null` unless both are numbers whose difference can be told exactly. */
+/**
+ * Formats a numeric change, such as "+0.3" for 21.4 to 21.7. Returns `null` unless both values are numbers
+ * with an exact, non-zero difference.
+ */
 export function stepOf({ before = "", after = "" }: Change): string | null {
   const old = PLAIN_DECIMAL.exec(before);
   const now = PLAIN_DECIMAL.exec(after);

@@ -1,4 +1,7 @@
-/** The list of messages of a topic or filter, kept up to date by short requests. It has no I/O of its own. */
+/**
+ * The message list of a topic or filter, kept up to date by polling. The caller supplies the function that
+ * makes the requests.
+ */
 import {
   countWithin,
   meanWeightOf,
@@ -11,35 +14,47 @@ import {
 } from "./pages.js";
 
 const PAGE_MESSAGES = 50;
-/** What one look reads at most, so that a flood costs no more than a busy topic. */
+/** The maximum number of messages that a polling request reads, which bounds its cost at any publish rate. */
 const LOOK_MESSAGES = 100;
 const PAGE_BYTES = 512 * 1024;
-/** A list that only follows has the fewer lines; paging lets it grow. */
+/**
+ * The maximum length of the message list: `following` while it only shows new messages, and `paging` once the
+ * user has loaded more pages.
+ */
 const LINES = { following: 200, paging: 1_000 } as const;
 const HELD_BYTES_MAX = 32 * 1024 * 1024;
 
 export interface Line {
   readonly message: Stored;
-  /** It was read as its topic's retained message. */
+  /** Whether the message was loaded as its topic's retained message. */
   readonly isRetained?: boolean;
-  /** Why messages are missing just before this one. */
+  /**
+   * The reason for a gap just before this message: the list skipped messages to keep up, or retention removed
+   * them.
+   */
   readonly missing?: "passed over" | "trimmed";
 }
 
 export interface FeedState {
-  /** Newest first. */
+  /** The entries of the message list, newest first. */
   readonly lines: readonly Line[];
-  /** The new messages that were read while following. */
+  /** The number of new messages received through live updates. */
   readonly received: number;
   readonly hasOlder: boolean;
-  /** The list stands in the past, and follows again when "Newer" has reached the present. */
+  /**
+   * Whether there are newer messages than the list shows. Live updates stop until the user has paged forward
+   * to the newest message.
+   */
   readonly hasNewer: boolean;
   readonly isFlooded: boolean;
-  /** More topics have a retained message than the list shows. */
+  /** Whether there are more retained messages to load. */
   readonly hasMoreRetained: boolean;
 }
 
-/** The first lines that fit. Two always do, so that the newest message can be compared. */
+/**
+ * Returns the leading lines that fit within `most` lines and the memory limit. Always keeps two, so that the
+ * newest message can be compared with the previous one.
+ */
 function fitting(lines: readonly Line[], most: number): readonly Line[] {
   let bytes = 0;
   return lines.filter(({ message }, at) => {
@@ -52,15 +67,15 @@ function linesOf({ messages }: Pick<Page, "messages">, missing?: Line["missing"]
   return messages.map((message, at) => (at === 0 && missing ? { message, missing } : { message })).reverse();
 }
 
-/** Its methods must not run at the same time. */
+/** A paginated, live-updating list of messages. Its methods must not be called concurrently. */
 export class Feed {
   readonly #read: ReadPage;
   readonly #from: string;
   #messageBytes: number;
   #linesMax: number = LINES.following;
-  /** The event id up to which was read; `null` before the first look. */
+  /** The event id up to which messages have been read, or `null` before the first poll. */
   #cursor: string | null = null;
-  /** Older messages are those before this event id. */
+  /** The event id before which the next older page is read, or `null` if there are no older messages. */
   #before: string | null = null;
   #nextRetained: string | null = null;
   #state: FeedState = {
@@ -72,14 +87,20 @@ export class Feed {
     hasMoreRetained: false,
   };
 
-  /** `from` is "" for the recent messages, `now`, `retained`, `earliest` or an event id. */
+  /**
+   * `from` sets where the list starts: "" for the recent messages, `now`, `retained`, `earliest` or an event
+   * id.
+   */
   constructor(read: ReadPage, from: string, messageBytes = 0) {
     this.#read = read;
     this.#from = from;
     this.#messageBytes = messageBytes;
   }
 
-  /** Reads what is new. `newestId` saves the request where the topic's newest message is known. */
+  /**
+   * Polls for new messages, and returns the updated state. If the caller passes the id of the topic's newest
+   * message and it has already been read, no request is made.
+   */
   async look(newestId?: string | null): Promise<FeedState> {
     const cursor = this.#cursor;
     if (cursor === null) await this.#begin();
@@ -138,7 +159,8 @@ export class Feed {
 
   async #follow(cursor: string): Promise<void> {
     const limit = this.#count(LOOK_MESSAGES);
-    // During a flood, the page after the cursor would be read only to be thrown away.
+    // Skip the page after the cursor while messages arrive faster than they can be read, because it would be
+    // discarded.
     const next = this.#state.isFlooded ? null : await this.#read("messages", { after: cursor, limit });
     if (next?.next === null) {
       this.#prepend(next, next.gap && "trimmed");
@@ -149,7 +171,8 @@ export class Feed {
     const newest = await newestPage(this.#read, this.#count(LOOK_MESSAGES));
     const isNew = ({ id }: Stored): boolean => positionOf(id) > positionOf(cursor);
     const fresh = newest.messages.filter(isNew);
-    // One message that the list has already proves that none is missing. Without it, only the node can tell.
+    // Find the first message after the cursor, to detect skipped messages. If the newest page reaches back to
+    // the cursor, it contains that message. Otherwise, ask the node.
     const first =
       fresh.length < newest.asked
         ? fresh
@@ -169,7 +192,8 @@ export class Feed {
 
   #prepend(page: Page, missing?: Line["missing"]): void {
     const end = page.next ?? page.position;
-    // Behind a load balancer, the node that answers may be behind the one before.
+    // Move the cursor only forward, unless the page reports a gap. A load balancer may have picked a node
+    // that lags behind the previous one.
     if (this.#cursor === null || positionOf(end) > positionOf(this.#cursor) || page.gap) this.#cursor = end;
     if (page.messages.length === 0) return;
     this.#measure(page.messages);
@@ -183,10 +207,13 @@ export class Feed {
     this.#change({ lines });
   }
 
-  /** Where the list has no room left, its newest lines give way, and it no longer follows. */
+  /**
+   * Appends older messages to the list. If the list overflows, drops its newest messages and stops live
+   * updates.
+   */
   #append(older: readonly Line[]): void {
     this.#linesMax = LINES.paging;
-    // The older page fills the gap before the last line.
+    // Remove the gap marker from the oldest line, because the older page fills that gap.
     const held = this.#state.lines.map((line, at, { length }) =>
       at === length - 1 && older.length > 0 ? { message: line.message } : line,
     );
@@ -194,7 +221,8 @@ export class Feed {
     const lines = fitting(all.toReversed(), LINES.paging).toReversed();
     const isCut = lines.length < all.length;
     if (isCut) this.#cursor = lines[0]?.message.id ?? this.#cursor;
-    // A flood would wash the page out of the list before it is read.
+    // Also stop live updates during a flood of messages, which would push the older page out of the list
+    // before the user could read it.
     const hasNewer = this.#state.hasNewer || isCut || this.#state.isFlooded;
     this.#change({ lines, hasNewer, isFlooded: false });
   }

@@ -1,4 +1,7 @@
-/** A chart with its caption: the newest value or the step under the pointer, and for several lines their names. */
+/**
+ * Renders a chart and its caption. The caption shows the latest value or the value under the pointer, and a
+ * legend if there are several lines.
+ */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { numberOf } from "../../../../common/fields.js";
@@ -24,9 +27,9 @@ interface FigureProps {
   readonly charted: Charted | null;
   readonly span: Span;
   readonly nowMs: number;
-  /** The value in the newest message, as it was written. */
+  /** The field's value in the newest message, as written in the payload. */
   readonly current: Reading | undefined;
-  /** Shown while there is no point. */
+  /** The placeholder text to show while the chart has no points. */
   readonly instead: string;
 }
 
@@ -36,7 +39,7 @@ interface DrawnLine extends Line {
   readonly overdueAtMs: number;
 }
 
-/** A mean needs one decimal more than its readings. */
+/** Formats a point's mean with one more decimal place than its minimum and maximum have. */
 function formatMean({ mean, min, max }: Point): string {
   const texts = [min, max].map(formatValue);
   if (texts.join().includes("e")) return formatValue(mean);
@@ -45,7 +48,7 @@ function formatMean({ mean, min, max }: Point): string {
   );
 }
 
-/** A payload may bring its own unit, and a word needs none. */
+/** Appends `unit` to a value that ends in a digit. Any other value is a word or already includes a unit. */
 function withUnit(text: string, unit: string): string {
   return cut(unit === "" || !/\d$/.test(text) ? text : `${text} ${unit}`, VALUE_CHARACTERS_MAX);
 }
@@ -82,7 +85,8 @@ function drawnLines(
   return lines.map((line, nth) => {
     const { points } = line;
     const { time = 0, last = 0 } = points.findLast(({ count }) => count > 0) ?? points[0] ?? {};
-    // A reading with a time of its own may have been stored much later.
+    // Use the newest message's timestamp only if it is not after the chart's last interval. A reading that
+    // carries its own timestamp may have been stored much later.
     const isOfLastStep = current !== undefined && current.atMs < time + stepMs;
     const newest = isOfLastStep ? current : { text: current?.text ?? formatValue(last), atMs: time };
     const dueMs = overdueAtMs(points, isOfLastStep ? current.atMs : time + stepMs, isState);
@@ -104,7 +108,8 @@ function Drawn({
   current,
 }: FigureProps & { readonly charted: Charted }): VNode {
   const shape = useMemo(() => lookOf(subject, charted), [charted]);
-  // Not with each message: the newest one may not be among the points yet.
+  // `current` is deliberately not a dependency, because the loaded points may not include the newest message
+  // yet.
   const lines = useMemo(() => drawnLines(charted, shape, span, current), [charted, span]);
   const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn);
   const unit = unitOf(subject);
@@ -154,7 +159,7 @@ function Drawn({
 interface ValueProps {
   readonly reading: Reading;
   readonly unit: string;
-  /** 0 unless the value is overdue. */
+  /** The time since the last value if the next one is overdue, and 0 otherwise. */
   readonly silentMs: number;
   readonly isBrief?: boolean;
 }

@@ -1,9 +1,15 @@
-/** What a login may do with a topic or filter, so that the page offers nothing that the node would refuse. Pure. */
+/**
+ * Pure helpers that match topic filters against the user's grants, so that the page offers only actions that
+ * the node would allow.
+ */
 import { overlaps } from "../rights.js";
 
 export const isFilter = (name: string): boolean => /[+#]/.test(name);
 
-/** A topic that matches both the filter and a grant, for the form; `undefined` if there is none. */
+/**
+ * Returns an example topic for the publish form that matches both `filter` and one of `grants`, or
+ * `undefined` if there is none.
+ */
 export function topicWithin(filter: string, grants: readonly string[]): string | undefined {
   const grant = grants.find((one) => overlaps(one, filter));
   if (grant === undefined) return undefined;

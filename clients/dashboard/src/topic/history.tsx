@@ -1,4 +1,4 @@
-/** The messages of a topic or filter, newest first, with the ways to older and newer ones. */
+/** The message list of a topic or filter, newest first, with buttons that load older and newer messages. */
 import type { VNode } from "preact";
 import { useCallback, useEffect, useMemo, useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
@@ -17,7 +17,7 @@ import { bytesOf, clearsRetained, lineOf } from "./stored.js";
 type Turning = "older" | "newer" | "moreRetained";
 
 export interface Followed {
-  /** `null` until the node has answered. */
+  /** The state of the message list, or `null` until the first response arrives. */
   readonly state: FeedState | null;
   readonly failure: string | null;
   readonly turnPage: (way: Turning) => Promise<void>;
@@ -27,12 +27,14 @@ interface Following {
   readonly topic: string;
   readonly from: string;
   readonly isPaused: boolean;
-  /** Known for a single topic. */
+  /** The event id of the topic's newest message, or `null` if it has none. Omitted for a filter. */
   readonly newestId?: string | null;
   readonly messageBytes?: number;
 }
 
-/** Follows the topic and start of its first rendering. */
+/**
+ * Polls the messages of a topic or filter. Changes to `topic` and `from` after the first render are ignored.
+ */
 export function useFeed({ topic, from, isPaused, newestId, messageBytes }: Following): Followed {
   const [feed] = useState(() => new Feed(pagesOf(topic), from, messageBytes));
   const [state, setState] = useState<FeedState | null>(null);
@@ -50,7 +52,7 @@ export function useFeed({ topic, from, isPaused, newestId, messageBytes }: Follo
 interface HistoryProps {
   readonly followed: Followed;
   readonly form: PayloadForm;
-  /** With it, each line names its topic and leads there. */
+  /** The current route. If it is given, each row shows its message's topic as a link. */
   readonly route?: Route;
 }
 
@@ -58,7 +60,8 @@ export function History({ followed: { state, turnPage }, form, route }: HistoryP
   const briefs = useMemo(() => briefsOf(state?.lines.map(({ message }) => message) ?? []), [state?.lines]);
   if (state === null) return <p class="hint">…</p>;
   const { lines, hasNewer, hasOlder, hasMoreRetained, isFlooded } = state;
-  // A message is compared with the one before it of the same topic, if the list has that.
+  // Index the messages by offset and topic, so that each row can be compared with the previous message of its
+  // topic.
   const byPlace = new Map(lines.map(({ message }) => [`${message.offset} ${message.topic}`, message]));
   const search = route?.search;
   return (
@@ -117,7 +120,7 @@ function PageButton({
 
 interface RowProps {
   readonly line: Line;
-  /** In place of the payload's beginning. */
+  /** A summary of the payload's fields. If present, the row shows it instead of the start of the payload. */
   readonly brief: string | undefined;
   readonly before: Stored | undefined;
   readonly form: PayloadForm;
@@ -131,7 +134,7 @@ const MISSING = {
 
 function Row({ line, brief, before, form, href }: RowProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
-  // The list renders each second, and may have a thousand rows.
+  // Memoize the row, because the list renders every second and may have a thousand rows.
   return useMemo(() => {
     const { message, missing, isRetained = false } = line;
     const bytes = bytesOf(message);
@@ -165,11 +168,14 @@ function Row({ line, brief, before, form, href }: RowProps): VNode {
 interface StartProps {
   readonly route: Route;
   readonly topic: string;
-  /** The address stays the same when the same is asked again. */
+  /**
+   * Called when the form is submitted unchanged. The URL stays the same in that case, so no navigation
+   * restarts the list.
+   */
   readonly onAgain: () => void;
 }
 
-/** The form that chooses what is followed, and from where. */
+/** The form that selects the topic or filter to follow, and where its message list starts. */
 export function Start({ route, topic, onAgain }: StartProps): VNode {
   const [asked, setAsked] = useState({ topic, from: route.from });
   useEffect(() => setAsked({ topic, from: route.from }), [topic, route.from]);

@@ -1,19 +1,25 @@
-/** Turns the points of a series into what is drawn. Pure. */
+/** Pure functions that convert time series points into the vertices of a chart's lines and bars. */
 
 import type { Span } from "../ranges.js";
 import type { Point } from "./series.js";
 
-/** A pause breaks the line if it is so many times the usual one, and takes this share of the chart. */
+/**
+ * The thresholds for breaking a chart line. A gap between points must exceed both the usual interval
+ * multiplied by `times`, and the fraction `share` of the time axis.
+ */
 const SILENCE = { times: 8, share: 0.02 } as const;
-/** A value is overdue after so many of its usual pauses. It takes so many pauses to know them. */
+/**
+ * The thresholds for marking a value as overdue: the usual interval between messages multiplied by `times`,
+ * and at least `msMin`. Estimating that interval requires `pausesMin` samples.
+ */
 const OVERDUE = { times: 5, msMin: 60_000, pausesMin: 4 } as const;
-/** The share of its step that a bar takes, or all lines' bars together. */
+/** The fraction of its time interval that a bar covers. With several series, their bars divide this width. */
 const BAR_SHARE = 0.85;
 
-/** A place on the line. */
+/** A vertex of a chart line. */
 export interface Vertex {
   readonly time: number;
-  /** `null` breaks the line. */
+  /** The data point at this vertex, or `null` for a break in the line. */
   readonly point: Point | null;
 }
 
@@ -28,8 +34,8 @@ const usualOf = (pauses: readonly number[]): number =>
   pauses.toSorted((one, other) => one - other)[Math.floor(0.9 * pauses.length)] ?? 0;
 
 /**
- * The time from which the value of `lastMs` is overdue. A state is reported when it changes, so it may rest for twice its longest pause
- * too.
+ * Returns the time after which a topic that last reported at `lastMs` counts as overdue. A state is published
+ * only when it changes, so it is also allowed twice its longest interval so far.
  */
 export function overdueAtMs(points: readonly Point[], lastMs: number, isState: boolean): number {
   const own = points.filter(({ count }) => count > 0);
@@ -39,7 +45,10 @@ export function overdueAtMs(points: readonly Point[], lastMs: number, isState: b
   return lastMs + Math.max(OVERDUE.msMin, OVERDUE.times * usualMs, isState ? 2 * Math.max(...pauses) : 0);
 }
 
-/** A line across a silence would show readings that were never made. */
+/**
+ * Returns the vertices of a line of readings. Breaks the line at long gaps, where it would suggest readings
+ * that were never taken.
+ */
 export function readingLine(points: readonly Point[], { sinceMs, endMs }: Span): Vertex[] {
   const pauses = points.map(({ time }, at) => time - (points[at - 1]?.time ?? time));
   const silenceMs = Math.max(SILENCE.times * usualOf(pauses), SILENCE.share * (endMs - sinceMs));
@@ -49,7 +58,10 @@ export function readingLine(points: readonly Point[], { sinceMs, endMs }: Span):
   });
 }
 
-/** A state holds until the next message, and the last one until `endMs`. A switch's pulse within one step is drawn as half a step. */
+/**
+ * Returns the vertices of a step line, in which each value lasts until the next and the last until `endMs`.
+ * If an on/off value changes within one interval, each state is drawn for half of the interval.
+ */
 export function stateLine(points: readonly Point[], { stepMs, endMs }: Stretch): Vertex[] {
   const hasPulses = isSwitch(points);
   const line = points.flatMap((point): Vertex[] => {
@@ -65,7 +77,10 @@ export function stateLine(points: readonly Point[], { stepMs, endMs }: Stretch):
   return end !== undefined && end.time < endMs ? [...line, { ...end, time: endMs }] : line;
 }
 
-/** The beginnings and ends of a counter's bars, which stand beside those of the other lines. */
+/**
+ * Returns the start and end vertices of a counter's bars. The bars are offset by the series index `nth`, so
+ * that the bars of all series stand side by side.
+ */
 export function barLine(points: readonly Point[], { stepMs }: Stretch, nth: number, lines: number): Vertex[] {
   const widthMs = (BAR_SHARE * stepMs) / lines;
   return points.flatMap((given) => {

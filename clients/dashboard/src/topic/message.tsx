@@ -1,4 +1,4 @@
-/** The parts of a message: its time, its properties and its payload. */
+/** Components that show a message's time, properties and payload. */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
@@ -11,7 +11,10 @@ import type { Stored } from "./pages.js";
 import { Picture } from "./picture.js";
 import { bytesOf, propertiesOf } from "./stored.js";
 
-/** Characters, at first and on request. Laying out a whole megabyte would freeze the page; it can be saved instead. */
+/**
+ * The number of payload characters shown initially (`first`) and after "Show more" (`most`). Laying out a
+ * whole megabyte would freeze the page, so a larger payload can be downloaded instead.
+ */
 const SHOWN = { first: 4_096, most: 128 * 1024 } as const;
 const PROPERTIES_MAX = 100;
 const PROPERTY_CHARACTERS_MAX = 1_000;
@@ -22,7 +25,7 @@ export const cut = (text: string, most: number): string =>
 export const formatDay = (date: Date): string =>
   date.toLocaleDateString("en-GB", { day: "numeric", month: "short" });
 
-/** The time of day, with the day unless that is today. */
+/** Formats a timestamp as a time of day, preceded by the date unless it is today. */
 export function formatMoment(at: number): string {
   const date = new Date(at);
   const isToday = date.toDateString() === new Date().toDateString();
@@ -56,7 +59,8 @@ export function FormChoice({ form, onChoose }: FormChoiceProps): VNode {
 }
 
 function save({ offset }: Stored, bytes: Uint8Array<ArrayBuffer>): void {
-  // With its own media type, a payload of HTML could be opened as a page of this origin.
+  // Use a generic media type. With its real type, an HTML payload could be opened as a page on the
+  // dashboard's origin.
   const href = URL.createObjectURL(new Blob([bytes], { type: "application/octet-stream" }));
   const raster = rasterOf(bytes);
   const download = `message-${offset}${raster?.base64At === null ? `.${raster.format}` : ""}`;
@@ -64,7 +68,9 @@ function save({ offset }: Stored, bytes: Uint8Array<ArrayBuffer>): void {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-/** The payload with its properties, its place, and the buttons that take it out of the page. */
+/**
+ * Shows a message's payload, properties, offset and event id, with buttons to copy or download the payload.
+ */
 export function Payload({ message, form }: { readonly message: Stored; readonly form: PayloadForm }): VNode {
   const runAction = useRunAction();
   const [lengthMax, setLengthMax] = useState<number>(SHOWN.first);

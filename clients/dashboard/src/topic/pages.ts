@@ -1,23 +1,29 @@
-/** Pages of stored messages, their sizes, and the newest one. It has no I/O of its own. */
+/**
+ * Helpers for reading stored messages in pages of bounded size. The caller supplies the function that makes
+ * the requests.
+ */
 import type { Envelope, HistoryPage } from "../../../js/src/wire.js";
 
 export type Stored = Envelope;
 
 export interface Page extends HistoryPage {
-  /** The event id up to which the node has looked. */
+  /** The event id up to which the node searched for messages. */
   readonly position: string;
 }
 
-/** Asks a route for the topic or filter of the page. */
+/** Fetches one page of the stored or retained messages of the selected topic or filter. */
 export type ReadPage = (
   route: "messages" | "retained",
   query: Readonly<Record<string, string | number>>,
 ) => Promise<Page>;
 
-/** An event id begins with its position. Other clients must not rely on that, but the node serves this one itself. */
+/**
+ * Returns the position (the global sequence number) with which an event id starts. Other clients must treat
+ * ids as opaque, but the dashboard ships with the node.
+ */
 export const positionOf = (id: string): number => Number.parseInt(id, 10);
 
-/** About the bytes that a message takes in an answer. */
+/** Returns the approximate size of a message in a response, in bytes. */
 export const weightOf = ({ payload, payloadBase64 }: Stored): number =>
   (payload ?? payloadBase64 ?? "").length;
 
@@ -25,12 +31,15 @@ export function meanWeightOf(messages: readonly Stored[]): number {
   return messages.reduce((sum, message) => sum + weightOf(message), 0) / Math.max(1, messages.length);
 }
 
-/** How many messages of this size fit into `bytes`: one at least, `most` at most. */
+/** Returns how many messages of size `messageBytes` fit into `bytes`, clamped between 1 and `most`. */
 export function countWithin(bytes: number, messageBytes: number, most: number): number {
   return Math.max(1, Math.min(most, Math.floor(bytes / Math.max(1, messageBytes))));
 }
 
-/** The newest messages: `count`, or fewer if so many do not fit into a page, which would then lack the very newest. */
+/**
+ * Fetches the newest `count` messages. If they do not fit in one response, retries with fewer, because a
+ * truncated response lacks the very newest.
+ */
 export async function newestPage(read: ReadPage, count: number): Promise<Page & { readonly asked: number }> {
   for (let asked = count; ; ) {
     const page = await read("messages", { last: asked });

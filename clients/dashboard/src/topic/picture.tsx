@@ -7,7 +7,8 @@ import { bytesOf } from "./stored.js";
 
 function base64Of(message: Stored, { base64At }: Raster): string {
   if (base64At !== null) return message.payload?.slice(base64At) ?? "";
-  // The node sends an image as text if its bytes happen to be UTF-8.
+  // Encode the bytes here if the node sent the image as text, which it does when they happen to be valid
+  // UTF-8.
   return (
     message.payloadBase64 ?? btoa(Array.from(bytesOf(message), (byte) => String.fromCharCode(byte)).join(""))
   );
@@ -16,7 +17,7 @@ function base64Of(message: Stored, { base64At }: Raster): string {
 interface PictureProps {
   readonly message: Stored;
   readonly raster: Raster;
-  /** Shown instead if the browser cannot decode the image. */
+  /** The fallback content to show if the browser cannot decode the image. */
   readonly children: VNode;
 }
 

@@ -1,4 +1,7 @@
-/** The charts that a user has pinned, and the button that pins one. The node keeps them; only a visitor's stay in the browser. */
+/**
+ * Loads and stores the user's pinned charts, and provides the Pin button. Pins are stored on the node, except
+ * for an anonymous visitor's, which stay in the browser.
+ */
 import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useState } from "preact/hooks";
@@ -10,19 +13,24 @@ import { usePolled } from "../use-polled.js";
 import { turns } from "./requests.js";
 
 export interface OwnPins {
-  /** `null` until they are known. */
+  /** The user's pinned charts, or `null` until they have loaded. */
   readonly pins: readonly string[] | null;
-  /** Resolves with whether they were stored. */
+  /** Pins the given charts, and resolves with whether the change was saved. */
   readonly add: (...pins: readonly string[]) => Promise<boolean>;
   readonly remove: (pin: string) => Promise<boolean>;
 }
 
 const LOOK_EVERY_MS = 5_000;
-/** So that no look overtakes a change. */
+/**
+ * Serializes reads and writes of the pinned charts, so that a stale poll result cannot overwrite a change.
+ */
 const inTurn = turns();
 const PinsContext = createContext<OwnPins | null>(null);
 
-/** A proxy may serve several clusters under one origin. */
+/**
+ * Returns the `localStorage` key of a user's pinned charts. It includes the base path, because a proxy may
+ * serve several clusters on one origin.
+ */
 const keyOf = ({ user }: Identity): string => `jangada-pins ${HOME.pathname} ${user ?? ""}`;
 const isVisitor = ({ open, user }: Identity): boolean => !open && user === null;
 
@@ -38,7 +46,10 @@ async function storeOnNode(identity: Identity, pins: readonly string[]): Promise
   return !isVisitor(identity) && (await ask("PUT", "pins", { pins }).catch(unlessOlder)) !== null;
 }
 
-/** Those that an older release kept in this browser go to the node, unless that has some. */
+/**
+ * Loads the user's pinned charts. If the node has none, falls back to `localStorage`, where older releases
+ * stored them, and migrates them to the node.
+ */
 async function load(identity: Identity): Promise<readonly string[]> {
   const kept = isVisitor(identity) ? null : (await read<Api.Pins>("pins").catch(unlessOlder))?.pins;
   if (kept) return pinsIn(kept);
@@ -73,7 +84,7 @@ export function Pins({
     [identity.user, identity.open],
   );
   const { failure } = usePolled(look, LOOK_EVERY_MS);
-  // From the newest list, because another browser may have changed it.
+  // Reload the pinned charts before each edit, because another browser may have changed them.
   const change = (edit: (before: readonly string[]) => readonly string[]) => (): Promise<void> =>
     inTurn(async () => {
       const after = edit(await load(identity));

@@ -1,4 +1,7 @@
-/** Draws lines with uPlot. A single line of readings has its means, in a band from the lowest to the highest value. */
+/**
+ * Draws chart lines with uPlot. A single line of readings shows the mean of each interval, inside a band from
+ * the minimum to the maximum.
+ */
 import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
 import type { Threshold } from "../alarms/rules.js";
@@ -9,33 +12,42 @@ import type { Vertex } from "./lines.js";
 import { formatDay } from "./message.js";
 import type { Point } from "./series.js";
 
-/** As in dashboard.css. Further lines have the same colours, with dashes. */
+/**
+ * The number of line colours that dashboard.css defines. Additional lines reuse the colours with dash
+ * patterns.
+ */
 export const COLOURS = 8;
 const DASHES = [[], [8, 5], [2, 4]];
 export const LINES_MAX = COLOURS * DASHES.length;
 
 const DAY_SECONDS = 86_400;
-/** Pixels of the value axis: for each character of its longest label, and beside them. Most charts have the least, so that their times line up. */
+/**
+ * The sizing of the value axis: pixels per character of its longest label, plus a margin. Most labels fit in
+ * `charactersMin`, so the time axes of most charts line up.
+ */
 const LABEL = { character: 7, margin: 16, charactersMin: 4 } as const;
 
 export interface Look {
   readonly shape: "line" | "switch" | "steps" | "bars";
   readonly lines: number;
-  /** Level lines, which follow the others. */
+  /** The horizontal lines for alarm thresholds. They come after the data lines in uPlot's list of series. */
   readonly levels: readonly { readonly value: number; readonly raises: boolean }[];
 }
 
-/** Twelve digits hide the noise of a double's last ones. */
+/** Formats a number with up to 12 significant digits, which hides floating-point rounding errors. */
 export const formatValue = (value: number): string => String(Number(value.toPrecision(12)));
 
-/** The two ends make the axis span the whole range, so that a silence at either end shows. */
+/**
+ * Converts a line's vertices to uPlot's column format. Adds an empty point at each end, so that the axis
+ * spans the whole time range and missing data at either end is visible.
+ */
 function tableOf(
   given: readonly Vertex[],
   { sinceMs, endMs }: Span,
   figures: readonly (keyof Point)[],
   between: 0 | null,
 ): UPlot.AlignedData {
-  // What began before the axis, or lasts beyond it, is cut off there.
+  // Clip the line to the time axis, keeping the nearest vertex beyond each end.
   const first = Math.max(
     0,
     given.findLastIndex(({ time }) => time <= sinceMs),
@@ -74,11 +86,14 @@ export function usePlotOf(
   }, [lines, look]);
   const { place, pointedAt } = usePlot(look, optionsOf, data);
   const seconds = data[0][pointedAt];
-  // Half a millisecond makes up for the rounding of seconds.
+  // Add half a millisecond to compensate for rounding errors in the conversion to and from seconds.
   return { place, pointedMs: seconds === undefined ? null : 1_000 * seconds + 0.5 };
 }
 
-/** A value between two breaks has no line, so it gets a dot also where the others are too dense for one. */
+/**
+ * Returns the indexes of the points that get a dot, or `null` for all if there is space. A value between two
+ * gaps always gets a dot, because no line reaches it.
+ */
 function lonePoints({ data }: UPlot, series: number, hasRoomForAll: boolean): number[] | null {
   const values = Array.from(data[series] ?? []);
   const isLone = (at: number): boolean => values[at - 1] === null && values[at + 1] === null;
@@ -116,7 +131,8 @@ const VALUE_SCALES: Partial<Record<Look["shape"], UPlot.Scale>> = {
 function optionsOf(element: HTMLElement, { shape, lines, levels }: Look): PlotOptions {
   const axis = axisOf(element);
   const hasBand = shape === "line" && lines === 1;
-  // Without a stroke, a spike of one step would be too thin to see.
+  // Outline the minimum-to-maximum band. Without a stroke, a spike in a single interval would be too thin to
+  // see.
   const bound: UPlot.Series = {
     show: hasBand,
     stroke: colour(element, "--band"),
@@ -133,13 +149,13 @@ function optionsOf(element: HTMLElement, { shape, lines, levels }: Look): PlotOp
     LABEL.character * Math.max(LABEL.charactersMin, ...(labels ?? []).map(({ length }) => length));
   return {
     height: element.clientHeight,
-    // The pointer puts no dot on a level line.
+    // Show the hover marker only on data lines, not on alarm threshold lines.
     cursor: { y: false, drag: { x: false }, dataIdx: (_, nth, at) => (nth < series.length ? at : null) },
     axes: [
       {
         ...axis,
         size: 30,
-        // A second has one label, however wide it is.
+        // Space the labels at least one second apart, so that a short time range does not repeat a label.
         space: (_, __, first, last, width) =>
           Math.max(last - first < 600 ? 75 : 55, (0.99 * width) / (last - first)),
         values: (_, moments, __, ___, step) => timeLabels(moments, step),

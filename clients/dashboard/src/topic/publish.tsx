@@ -1,4 +1,4 @@
-/** The form that publishes a message, with the same as a command. */
+/** The form that publishes a message, and shows the equivalent shell commands. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { HOME, jangada } from "../api.js";
@@ -6,13 +6,16 @@ import { type Draft, type MqttPlace, publishLines } from "../command-lines.js";
 import { Commands } from "../commands.js";
 import { useRunAction } from "../notice.js";
 
-/** A text area becomes slow with more. */
+/**
+ * The maximum length of a payload that can be loaded into the form. A text area becomes slow with longer
+ * text.
+ */
 const EDITED_CHARACTERS_MAX = 64 * 1024;
 
 interface PublishProps {
-  /** `undefined` if the login may write nothing here. */
+  /** The form's initial topic, or `undefined` if the user may not publish to any topic on this page. */
   readonly topic: string | undefined;
-  /** The payload that the topic has now, to start from. */
+  /** The topic's current payload, which the user can load into the form to edit. */
   readonly current?: string | undefined;
   readonly place: MqttPlace | null;
   readonly user: string | null;

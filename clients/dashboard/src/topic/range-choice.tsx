@@ -1,4 +1,4 @@
-/** The buttons that choose a chart's span of time. */
+/** The buttons that select a chart's time range. */
 import type { VNode } from "preact";
 import { isRange, RANGES, type Range } from "../ranges.js";
 

@@ -1,4 +1,7 @@
-/** The requests of the topic's page. They take turns, so that a tab needs one connection, and only for a moment. */
+/**
+ * The HTTP requests of the topic page. They run one at a time, so that a browser tab uses only one
+ * connection, and only briefly.
+ */
 import { JangadaError } from "@jangada/client";
 import { ask, type RatedTopic } from "../api.js";
 import { lookAtLogin } from "../use-login.js";
@@ -26,10 +29,15 @@ export function queryOf(values: Readonly<Record<string, string | number>>): stri
     .join("&");
 }
 
-/** The node's time, to the second. */
+/**
+ * Returns the node's current time from the response's `Date` header, which has a resolution of one second.
+ */
 const nowMsOf = ({ headers }: Response): number => Date.parse(headers.get("date") ?? "") || Date.now();
 
-/** The routes of filters serve a single topic too, and give an empty page where it does not exist. */
+/**
+ * Returns a function that fetches pages of messages for a topic or filter. It uses the filter routes for a
+ * single topic too, since they return an empty page if the topic does not exist.
+ */
 export function pagesOf(
   topic: string,
 ): (...asked: Parameters<ReadPage>) => Promise<Page & { readonly nowMs: number }> {
@@ -44,22 +52,28 @@ export function pagesOf(
 }
 
 export interface Sight {
-  /** `undefined` while the topic does not exist. */
+  /** The topic's metadata and statistics, or `undefined` if the topic does not exist. */
   readonly info: RatedTopic | undefined;
-  /** The newest message, or the retained one if no other is left. */
+  /** The topic's newest message, or its retained message if no other is stored. */
   readonly current: Stored | undefined;
   readonly previous: Stored | undefined;
   readonly retained: Stored | undefined;
-  /** How often the topic was deleted while the page was open. */
+  /** The number of times that the topic was deleted while the page was open. */
   readonly deletions: number;
-  /** The node's time, to the second. */
+  /** The current time on the node's clock, with a resolution of one second. */
   readonly nowMs: number;
 }
 
-/** A message can expire while the topic's figures stay the same. */
+/**
+ * The number of polls after which the newest messages are reloaded even if the topic appears unchanged. A
+ * message can expire without changing the topic's statistics.
+ */
 const LOOKS_BETWEEN_READS = 10;
 
-/** Returns a function that looks at a topic. For a quiet one, that is one small request. */
+/**
+ * Returns a function that polls a topic's statistics and latest messages. For an unchanged topic, a poll is
+ * usually one small request.
+ */
 export function watcherOf(name: string): () => Promise<Sight> {
   const pages = pagesOf(name);
   const stampOf = (info?: RatedTopic): string => `${info?.createdAt} ${info?.newestId} ${info?.messages}`;
@@ -72,11 +86,13 @@ export function watcherOf(name: string): () => Promise<Sight> {
     nowMs: 0,
   };
   let looks = 0;
-  // The same object for the same message saves formatting and comparing it again.
+  // Reuse the existing object for a message that is already loaded, so that it is not formatted and compared
+  // again.
   const known = (message?: Stored): Stored | undefined =>
     [sight.current, sight.previous, sight.retained].find((old) => old?.id === message?.id) ?? message;
   return async () => {
-    // The topic's own route would put a 404 into the console each second while the topic does not exist.
+    // Look the topic up by prefix. The single-topic route would log a 404 to the browser console every second
+    // while the topic does not exist.
     const query = queryOf({ prefix: name, limit: 1, consistency: "local" });
     const answer = await ask("GET", `topics?${query}`);
     const nowMs = nowMsOf(answer);

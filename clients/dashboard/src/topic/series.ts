@@ -1,4 +1,7 @@
-/** Asks for the lines of a chart. The node keeps the sums of the past, so each look may ask for the whole range. It has no I/O of its own. */
+/**
+ * Loads the time series of a chart, using a request function that the caller supplies. The node caches the
+ * aggregates of older messages, so each poll can request the whole time range.
+ */
 
 import { WHOLE } from "../../../../common/fields.js";
 import type * as Api from "../../../js/src/wire.js";
@@ -9,15 +12,15 @@ import { isSwitch } from "./lines.js";
 export type Point = Api.Series["points"][number];
 
 export interface Line {
-  /** The levels of its topic that a `+` stands for. */
+  /** The line's legend label: the topic levels that match the filter's `+` wildcards. */
   readonly name: string;
-  /** Oldest first. */
+  /** The line's data points, oldest first. */
   readonly points: readonly Point[];
 }
 
 export interface Charted {
   readonly stepMs: number;
-  /** Those with a point. */
+  /** The chart's lines, excluding any without data points. */
   readonly lines: readonly Line[];
   readonly warnings: readonly string[];
 }
@@ -54,13 +57,14 @@ export async function chartedOf(
     const within = { since: new Date(startMs - (startMs % stepMs)).toISOString(), step: `${stepMs}ms` };
     const charted = await ask(within);
     if (kind === "state" || !hasOnlySwitches(charted)) return charted;
-    // Only the series of a state has the value from before the range. Without it, a door's line would begin at its first change.
+    // Query on/off values again as a state series, the only kind that includes the value from before the time
+    // range. Otherwise, a door sensor's line would start only at its first change.
     const held = await ask({ ...within, kind: "state" });
     return hasOnlySwitches(held) ? held : charted;
   }
   const startMs = range === "all" ? (firstMsOf(await ask({})) ?? nowMs) : nowMs - RANGES[range].ms;
   const [step, stepMs] = barStepFor(nowMs - startMs);
-  // The bar in which the range begins is to be whole, so the request begins within the one before.
+  // Start the query one bar early, so that the first bar in the time range is complete.
   const sinceMs = Math.max(0, startMs - stepMs);
   const zone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   const bars = await ask({ since: new Date(sinceMs).toISOString(), step, zone });

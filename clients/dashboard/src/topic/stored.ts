@@ -1,4 +1,4 @@
-/** A stored message as people read it. Pure. */
+/** Pure functions that decode a stored message and format it for display. */
 import { nameOfRaster, rasterOf } from "../../../../common/raster.js";
 import { hexOf, type PayloadForm, textOf } from "../payload.js";
 import type { Stored } from "./pages.js";
@@ -8,7 +8,7 @@ const LINE_BYTES = 48;
 
 function fromBase64(base64: string): Uint8Array<ArrayBuffer> {
   const letters = atob(base64);
-  // `Uint8Array.from` takes a second for the largest payload.
+  // Copy in a loop, because `Uint8Array.from` takes a second for the largest payload.
   const bytes = new Uint8Array(letters.length);
   for (let at = 0; at < letters.length; at += 1) bytes[at] = letters.charCodeAt(at);
   return bytes;
@@ -20,11 +20,11 @@ export function bytesOf({ payload, payloadBase64 = "" }: Stored): Uint8Array<Arr
 
 export const clearsRetained = ({ retain, payload }: Stored): boolean => retain === true && payload === "";
 
-/** The payload's beginning on one line. */
+/** Returns a one-line preview of the start of a payload. */
 export function lineOf(bytes: Uint8Array, form: PayloadForm): string {
   const raster = form === "formatted" ? rasterOf(bytes) : null;
   if (raster !== null) return nameOfRaster(raster.format);
-  // As a stream, the decoder leaves out a character that was cut in half.
+  // Decode a truncated payload in streaming mode, which omits an incomplete character at the end.
   const start = new TextDecoder().decode(bytes.subarray(0, LINE_CHARACTERS), {
     stream: bytes.length > LINE_CHARACTERS,
   });
@@ -33,7 +33,7 @@ export function lineOf(bytes: Uint8Array, form: PayloadForm): string {
   return `${text.replace(/\s*[\n\r]\s*/g, " ")}${bytes.length > shown ? "…" : ""}`;
 }
 
-/** The properties that the publisher gave, by name. */
+/** Returns the properties that the publisher set on a message, as name-value pairs for display. */
 export function propertiesOf(message: Stored): readonly (readonly [name: string, value: string])[] {
   const { contentType, responseTopic, correlationData, userProperties = [] } = message;
   const data = correlationData === undefined ? undefined : fromBase64(correlationData);

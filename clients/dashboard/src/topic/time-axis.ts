@@ -1,10 +1,15 @@
-/** The time axis of the charts on one screen. It ends now, by the node's clock, since a browser's may be wrong. */
+/**
+ * The time axis shared by all charts on the screen. It ends at the node's current time, because the browser's
+ * clock may be wrong.
+ */
 import { useMemo, useRef, useState } from "preact/hooks";
 import { axisOf, type Range, type Reach, type Span } from "../ranges.js";
 
 export interface TimeAxis extends Span {
   readonly range: Range;
-  /** A chart says what it knows, and `null` when it goes. */
+  /**
+   * Registers or updates a chart's time information with the axis. A chart passes `null` when it unmounts.
+   */
   readonly note: (chart: object, reach: Reach | null) => void;
 }
 

@@ -1,4 +1,7 @@
-/** The chart on a topic's page, with the choice of its field and time, which the address holds. */
+/**
+ * The chart on a topic's page, with controls for its field and time range. The selection is stored in the
+ * URL.
+ */
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
@@ -20,26 +23,30 @@ import { useTimeAxis } from "./time-axis.js";
 
 const FIELDS_MAX = 1_000;
 const NAME_CHARACTERS_MAX = 80;
-/** What is read to learn which fields change. */
+/** The size limits of the sample of recent messages that is read to find out which fields change. */
 const SAMPLE = { bytes: 128 * 1024, messages: 100 } as const;
 
 const numbersOf = (message?: Stored): Fields => numericFieldsOf(message?.payload ?? "");
 
-/** The numbers of the topic's recent messages, newest first; `null` until the node has answered. */
+/** Returns the numeric fields of the topic's recent messages, newest first, or `null` while they load. */
 function useSample({ name, bytes, messages }: RatedTopic): readonly Fields[] | null {
   const [sample, setSample] = useState<readonly Fields[] | null>(null);
   useEffect(() => {
     const count = countWithin(SAMPLE.bytes, bytes / Math.max(1, messages), SAMPLE.messages);
     inTurn(() => newestPage(pagesOf(name), count)).then(
       (page) => setSample(page.messages.map(numbersOf).reverse()),
-      // The two newest messages, which the page has, are enough for a chart.
+      // Ignore a failure: the page already has the two newest messages, which are enough to choose a field to
+      // chart.
       () => setSample([]),
     );
   }, [name]);
   return sample;
 }
 
-/** A device may send different fields in different messages, so the list has all that were seen. It keeps its order once a field has changed. */
+/**
+ * Returns the paths of all numeric fields seen so far, because a device may send different fields in
+ * different messages. The order is frozen once a field with a changing value ranks first.
+ */
 function usePaths(sample: readonly Fields[] | null, { current, previous }: Sight): readonly string[] {
   const known = useRef({ paths: [] as readonly string[], isSettled: false });
   return useMemo(() => {
@@ -65,7 +72,7 @@ const KIND_TITLES: Readonly<Record<Kind, string>> = {
 };
 const UNIT_CHARACTERS_MAX = 12;
 
-/** The filters that differ from a topic in one level. */
+/** Returns every filter that results from replacing one level of `topic` with `+`. */
 function filtersAround(topic: string): string[] {
   const levels = topic.split("/");
   return levels.map((_, at) => levels.with(at, "+").join("/")).reverse();
@@ -90,7 +97,7 @@ function Choice({ label, value, options, onChoose }: ChoiceProps): VNode {
   );
 }
 
-/** Shows nothing for a topic without numbers. */
+/** Renders a topic's chart and its controls, or nothing if the topic has no numeric values. */
 export function TopicChart({ route, info, sight }: TopicChartProps): VNode | null {
   const sample = useSample(info);
   const known = usePaths(sample, sight);

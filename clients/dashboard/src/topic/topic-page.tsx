@@ -1,4 +1,7 @@
-/** The page of a topic: its value, what changed, a chart and its history. For a filter: the messages that match. */
+/**
+ * The page of a topic, with its current value, latest changes, chart and history. For a filter, the page
+ * lists the matching messages.
+ */
 import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { useCallback, useRef, useState } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
@@ -23,19 +26,22 @@ import { clearsRetained } from "./stored.js";
 import { TopicChart } from "./topic-chart.js";
 
 export interface TopicPageProps extends ViewProps {
-  /** A topic or filter; that of the route unless it is given. */
+  /** The topic or filter to show. Defaults to the one in the route. */
   readonly topic?: string;
 }
 
-/** What the parts of the page share. */
+/** The props shared by the sections of the topic page. */
 interface Shown extends Required<TopicPageProps> {
   readonly place: MqttPlace | null;
   readonly form: PayloadForm;
   readonly setForm: (form: PayloadForm) => void;
-  /** Changes when the list has to start again. */
+  /** A component key that changes whenever the message list must restart. */
   readonly start: string;
   readonly startAgain: () => void;
-  /** The topic for the form; `undefined` if the login may write none here. */
+  /**
+   * The initial topic of the publish form, or `undefined` if the user may not publish to any topic on this
+   * page.
+   */
   readonly writable: string | undefined;
 }
 
@@ -61,7 +67,8 @@ export function TopicPage({ route, identity, topic = route.topic }: TopicPagePro
   };
   const mayRead = mayReadTopic(identity, topic);
   const Page = !mayRead || topic.startsWith("$SYS/") ? UnreadPage : isFilter(topic) ? FilterPage : SinglePage;
-  // What was read under other rights must not stay on the page.
+  // Remount the page when the topic, user or permissions change, to discard data that the user may no longer
+  // read.
   const key = JSON.stringify([topic, identity.user, isAdmin, identity.read]);
   return (
     <div class="topic-page">
@@ -70,7 +77,9 @@ export function TopicPage({ route, identity, topic = route.topic }: TopicPagePro
   );
 }
 
-/** Each level above the last leads to the messages of its branch. */
+/**
+ * Renders the topic name as a breadcrumb heading, in which each parent level links to all messages below it.
+ */
 function Title({ topic, route: { search } }: Shown): VNode {
   const levels = topic.split("/");
   const branchAt = (at: number): string => `${levels.slice(0, at + 1).join("/")}/#`;
@@ -97,7 +106,7 @@ function Title({ topic, route: { search } }: Shown): VNode {
 interface StateProps {
   readonly hasAnswer: boolean;
   readonly failure: string | null;
-  /** The word for a page that does not follow. */
+  /** The status text to show while live updates are stopped, such as "paused", or `null` while they run. */
   readonly halt: string | null;
   readonly children?: ComponentChildren;
 }
@@ -246,7 +255,10 @@ function SinglePage(shown: Shown): VNode {
   );
 }
 
-/** It reads only when the topic's newest message changes, so it stands still while the page is paused. */
+/**
+ * The message history of a single topic. It loads messages only when `info.newestId` changes, so pausing the
+ * page also pauses the history.
+ */
 function OwnHistory({
   shown,
   info,

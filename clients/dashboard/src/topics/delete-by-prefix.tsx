@@ -1,4 +1,4 @@
-/** Deletes all topics with a prefix, after a preview of the loss. */
+/** A dialog that deletes all topics with a given prefix, after previewing what will be deleted. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";

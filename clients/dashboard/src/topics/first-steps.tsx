@@ -1,4 +1,7 @@
-/** What stands beside the tree while no topic is open and there is no chart, and in its place on a node without topics. */
+/**
+ * The getting-started panel. It appears next to the topic tree when there is no selected topic and no chart,
+ * and replaces the tree on a node without topics.
+ */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { HOME, node } from "../api.js";

@@ -1,6 +1,9 @@
-/** Which branches the reader has unfolded or folded. The node applies this to the tree. Pure. */
+/**
+ * Pure functions that track which branches of the topic tree the user has expanded or collapsed. The node
+ * uses this state to select the rows.
+ */
 
-/** Each list has the latest name last. */
+/** The names of the expanded (`open`) and collapsed (`closed`) branches, each with the most recent last. */
 export interface Folding {
   readonly open: readonly string[];
   readonly closed: readonly string[];
@@ -8,11 +11,17 @@ export interface Folding {
 
 export const UNTOUCHED: Folding = { open: [], closed: [] };
 
-/** The lists travel in the query, and proxies refuse a request line above 8 KB. */
+/**
+ * The maximum encoded length of each list of branch names. The lists are sent in the query string, and
+ * proxies reject request lines over 8 KB.
+ */
 const QUERY_LENGTH_MAX = 2_000;
 const PARAMETER_LENGTH = "&closed=".length;
 
-/** The oldest names are dropped when the list is too long. */
+/**
+ * Returns `names` with `latest` at the end, dropping the oldest names if the list would exceed
+ * `QUERY_LENGTH_MAX`.
+ */
 function withLatest(names: readonly string[], latest: string): readonly string[] {
   const lengthOf = (name: string): number =>
     PARAMETER_LENGTH + new URLSearchParams([["", name]]).toString().length;
@@ -27,23 +36,29 @@ function withLatest(names: readonly string[], latest: string): readonly string[]
 
 const isWithin = (name: string, branch: string): boolean => `${name}/`.startsWith(`${branch}/`);
 
-/** Unfolds a branch, and those above it. */
+/** Returns the tree state with `branch` and its ancestors expanded. */
 export function unfolded({ open, closed }: Folding, branch: string): Folding {
   return { open: withLatest(open, branch), closed: closed.filter((name) => !isWithin(branch, name)) };
 }
 
-/** The branch stays in `open`, which keeps the branches above it unfolded. */
+/**
+ * Returns the tree state with `branch` collapsed. The branch also stays in `open`, which keeps its ancestors
+ * expanded.
+ */
 export function folded({ open, closed }: Folding, branch: string): Folding {
   return { open, closed: withLatest(closed, branch) };
 }
 
-/** Unfolds the branches above a name. */
+/** Returns the tree state with all ancestors of `name` expanded. */
 export function revealing(folding: Folding, name: string): Folding {
   const slash = name.lastIndexOf("/");
   return slash === -1 ? folding : unfolded(folding, name.slice(0, slash));
 }
 
-/** The row that stands for an open topic, or for the filter of a whole branch; `null` for any other filter. */
+/**
+ * Returns the name of the tree row for a topic, or for a whole-branch filter such as `a/b/#`. Returns `null`
+ * for any other filter.
+ */
 export function rowNameOf(topic: string): string | null {
   const name = topic.replace(/\/#$/, "");
   return topic === "" || /[+#]/.test(name) ? null : name;

@@ -1,4 +1,7 @@
-/** The line above the tree and the list: their search box, the choice between the two, and a new topic. */
+/**
+ * The toolbar of the Topics tab: the search box, the switch between tree and list, and the button that
+ * creates a topic.
+ */
 import type { ComponentChildren, VNode } from "preact";
 import { jangada } from "../api.js";
 import { FormButton } from "../dialog.js";

@@ -1,4 +1,7 @@
-/** The Topics tab: the live tree beside the pinned charts or the page of the open topic, or a list that sorts by rate and size. */
+/**
+ * The Topics tab. It shows the live topic tree next to the pinned charts or the selected topic's page, or a
+ * topic list that can be sorted by rate and size.
+ */
 import type { VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { ChartRules } from "../alarms/chart-rules.js";
@@ -37,7 +40,8 @@ function Explorer({ route, identity }: ViewProps): VNode {
   const addressOf = (name: string): string => hashOf("topics", { topic: name, search: route.search });
   const back = useRef<HTMLAnchorElement>(null);
   const hadTopic = useRef(topic !== "");
-  // On a phone the tree and the page take each other's place, and the focus must not stay on the hidden one.
+  // Move the focus when a topic is opened or closed. A phone shows either the tree or the topic page, and the
+  // focus must not stay on the hidden one.
   useEffect(() => {
     if (hadTopic.current !== (topic !== "")) (topic === "" ? viewport.ref : back).current?.focus();
     hadTopic.current = topic !== "";

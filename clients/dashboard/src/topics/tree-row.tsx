@@ -1,4 +1,6 @@
-/** One row of the tree: a level's name, its last value and age, and what is beneath it. */
+/**
+ * One row of the topic tree: the level's name, its latest value and age, and the number of topics below it.
+ */
 import type { ComponentChildren, VNode } from "preact";
 import { useRef } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../../common/format.js";
@@ -12,7 +14,7 @@ const AGES = [
   ["min", 60_000],
   ["s", 1_000],
 ] as const;
-/** Deeper rows are not indented further, so that their names stay in sight. */
+/** The maximum indentation depth. Deeper rows are not indented further, so that their names stay visible. */
 const INDENTS_MAX = 10;
 const EMPTY_LEVEL = "(empty)";
 
@@ -31,7 +33,7 @@ function textOf({ text, hex = "", bytes, truncated, image }: Preview): string {
   return text === undefined ? `${formatBytes(bytes)}: ${hex.replace(/..(?!$)/g, "$& ")}${more}` : text + more;
 }
 
-/** The last key of a path is enough, unless another field has it too. */
+/** Shortens a field path to its last key, unless another path in `all` ends with the same key. */
 function shortPath(path: string, all: readonly string[]): string {
   const endOf = (whole: string): string => /\.([^."]+)$/.exec(whole)?.[1] ?? whole;
   return all.some((other) => other !== path && endOf(other) === endOf(path)) ? path : endOf(path);
@@ -62,7 +64,7 @@ function Value(preview: Preview): VNode {
   );
 }
 
-/** Marks the words of the search in a name. */
+/** Highlights each word of `search` in `label`. */
 function marked(label: string, search: string): ComponentChildren {
   const words = search.split(" ").filter((word) => word !== "");
   if (words.length === 0) return label;
@@ -97,7 +99,8 @@ export function Row({
 }: RowProps): VNode {
   const { name, label, depth, topics, open, value } = row;
   const flashedAt = useRef(0);
-  // In an unfolded branch the child lights up.
+  // Flash the row on a new message. An expanded branch flashes only for its own messages, because its
+  // children flash for theirs.
   if (hasChanged && (!open || row.isTopic))
     flashedAt.current = open ? (value?.timestamp ?? 0) : row.published;
   return (
@@ -129,7 +132,7 @@ export function Row({
         </span>
       )}
       {value !== null && (
-        // A screen reader would repeat the row each second for its age.
+        // Hide the age from screen readers, which would otherwise announce the row again every second.
         <span class="tree-age" aria-hidden="true" title={new Date(value.timestamp).toLocaleString()}>
           {ageOf(nowMs - value.timestamp)}
         </span>

@@ -1,11 +1,11 @@
-/** The topics as a tree that works by mouse and by keyboard, after the tree view pattern of WAI-ARIA. */
+/** The topic tree, with mouse and keyboard navigation that follows the WAI-ARIA tree view pattern. */
 import type { VNode } from "preact";
 import { rowNameOf } from "./folding.js";
 import { Row } from "./tree-row.js";
 import type { Outline } from "./use-outline.js";
 import type { TreeRow } from "./use-tree.js";
 
-/** Rows that are drawn above and below those in sight. */
+/** The number of extra rows rendered above and below the visible rows. */
 const EXTRA_ROWS = 6;
 
 interface TreeProps {
@@ -15,7 +15,10 @@ interface TreeProps {
   readonly onOpen: (topic: string) => void;
 }
 
-/** As in topics.css. On a narrower screen the topic's page takes the place of the tree. */
+/**
+ * Returns whether the screen is wide enough to show the tree and the topic page side by side. The breakpoint
+ * must match topics.css.
+ */
 export const isSideBySide = (): boolean => matchMedia("(min-width: 56rem)").matches;
 
 function choose({ outline, onOpen }: TreeProps, row: TreeRow): void {
@@ -24,7 +27,10 @@ function choose({ outline, onOpen }: TreeProps, row: TreeRow): void {
   else if (!row.open && isSideBySide()) onOpen(`${row.name}/#`);
 }
 
-/** The next loaded row whose name begins with a letter. */
+/**
+ * Moves the keyboard focus to the next loaded row whose label starts with `letter`, wrapping around at the
+ * end.
+ */
 function jumpTo({ page, active, moveTo }: Outline, letter: string): void {
   const found = (page?.rows ?? []).flatMap(({ label }, at) =>
     label.toLowerCase().startsWith(letter.toLowerCase()) ? [(page?.offset ?? 0) + at] : [],

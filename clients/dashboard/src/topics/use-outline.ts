@@ -1,25 +1,31 @@
-/** The state of the tree: what is unfolded, which rows are in sight, and which of them the keyboard is on. */
+/**
+ * A hook for the topic tree's state: the expanded branches, the visible rows, and the row with keyboard
+ * focus.
+ */
 import { useLayoutEffect, useState } from "preact/hooks";
 import { folded, revealing, rowNameOf, UNTOUCHED, unfolded } from "./folding.js";
 import { type Tree, type TreeRow, useTree } from "./use-tree.js";
 import { type Geometry, geometryOf, useViewport, type Viewport } from "./viewport.js";
 
-/** Rows that are loaded above and below those in sight, so that a turn of the wheel finds them there. */
+/**
+ * The number of rows prefetched above and below the visible rows, so that a short scroll need not wait for a
+ * request.
+ */
 const SPARE_ROWS = 20;
-/** The most that GET /tree gives. */
+/** The maximum number of rows that `GET /tree` returns. */
 const ROWS_MAX = 500;
-/** Rows that stay in sight beside one that was looked for. */
+/** The number of rows kept visible above and below a row that the tree jumps to. */
 const MARGIN_ROWS = 4;
 
 export interface Outline extends Tree {
   readonly viewport: Viewport;
   readonly geometry: Geometry;
-  /** The number of the row that the keyboard is on. */
+  /** The index of the row with keyboard focus. */
   readonly active: number;
-  /** `undefined` while the row is not loaded. */
+  /** Returns the row at an index, or `undefined` if it is not loaded. */
   readonly rowAt: (at: number) => TreeRow | undefined;
   readonly moveTo: (at: number) => void;
-  /** Moves to a row that may not be loaded. */
+  /** Moves the keyboard focus to the named row, loading the row first if necessary. */
   readonly find: (name: string) => void;
   readonly setOpen: (row: TreeRow, isOpen: boolean) => void;
 }
@@ -76,7 +82,7 @@ export function useOutline(topic: string, search: string): Outline {
     failure,
     viewport,
     geometry,
-    // The row keeps the keyboard when topics appear above it.
+    // Look the focused row up by name, so that it keeps the focus when topics are inserted above it.
     active: numberOf(cursor.name) ?? Math.min(cursor.at, (page?.total ?? 1) - 1),
     rowAt,
     moveTo,

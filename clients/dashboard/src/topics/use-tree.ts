@@ -1,4 +1,7 @@
-/** Asks the node for the rows that are in sight: once a second, at once when they change, and one request at a time. */
+/**
+ * A hook that loads the visible rows of the topic tree, one request at a time. It polls every second, and
+ * immediately when different rows are needed.
+ */
 
 import { JangadaError } from "@jangada/client";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -8,9 +11,12 @@ import { messageOf, untilVisible } from "../use-polled.js";
 import type { Folding } from "./folding.js";
 
 const EVERY_MS = 1_000;
-/** Scrolling and typing ask no more often than this. */
+/** The minimum interval between requests while the user scrolls or types. */
 const PAUSE_MS = 30;
-/** A house of this many topics opens with all its values in sight. */
+/**
+ * The number of topics up to which the tree starts fully expanded, so that a small installation shows all of
+ * its values.
+ */
 const UNFOLD_TOPICS = 200;
 
 export type Preview = Api.Preview;
@@ -25,13 +31,13 @@ export interface Wanted {
   readonly folding: Folding;
   readonly offset: number;
   readonly limit: number;
-  /** A name to find, in place of `offset`. */
+  /** The name of a row around which to load the page. If set, it is used instead of `offset`. */
   readonly around: string | null;
 }
 
 export interface TreePage extends Answer {
   readonly wanted: Wanted;
-  /** The names of the rows that got a message since the page before. */
+  /** The names of the rows that received a message since the previous poll. */
   readonly changed: ReadonlySet<string>;
 }
 
@@ -60,7 +66,7 @@ export interface Tree {
   readonly failure: string | null;
 }
 
-/** Asks for nothing while `wanted` is `null`. */
+/** Polls the rows of the topic tree that `wanted` describes. Sends no requests while `wanted` is `null`. */
 export function useTree(wanted: Wanted | null): Tree {
   const [tree, setTree] = useState<Tree>({ page: null, failure: null });
   const latest = useRef(wanted);
@@ -78,7 +84,7 @@ export function useTree(wanted: Wanted | null): Tree {
           failure: null,
         }));
       } catch (error) {
-        // The login form follows.
+        // Show no error if the user was logged out, because the login form is about to appear.
         if (error instanceof JangadaError && error.code === "login_required") return;
         setTree(({ page }) => ({ page, failure: messageOf(error) }));
       }

@@ -1,15 +1,21 @@
-/** The geometry of a list of equal rows of which only those in sight are drawn. */
+/**
+ * Scroll geometry for a virtualized list, in which all rows have the same height and only the visible rows
+ * are rendered.
+ */
 import type { RefObject } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 
 export const ROW_PX = 28;
-/** Firefox draws nothing that is higher than about 17 million pixels. A longer list scrolls faster instead. */
+/**
+ * The maximum height of the list element. Firefox cannot render elements taller than about 17 million pixels,
+ * so a longer list scrolls proportionally faster instead.
+ */
 const HEIGHT_PX_MAX = 15_000_000;
 
 export interface Viewport {
   readonly ref: RefObject<HTMLDivElement | null>;
   readonly top: number;
-  /** 0 while the list is hidden. */
+  /** The height of the visible area in pixels, or 0 while the list is hidden. */
   readonly height: number;
   readonly scrollTo: (top: number) => void;
   readonly onScroll: () => void;
@@ -33,20 +39,20 @@ export function useViewport(): Viewport {
     ref.current?.scrollTo({ top: to });
     onScroll();
   };
-  // A browser may forget the place of an element that was hidden.
+  // Restore the scroll position when the list reappears, because a browser may reset it for a hidden element.
   const isHidden = height === 0;
   useLayoutEffect(() => ref.current?.scrollTo({ top }), [isHidden]);
   return { ref, top, height, scrollTo, onScroll };
 }
 
 export interface Geometry {
-  /** Of the whole list, in pixels. */
+  /** The height of the whole list, in pixels. */
   readonly height: number;
-  /** The first row in sight, and how many fit. */
+  /** The index of the first visible row. `count` is the number of rows that fit in the viewport. */
   readonly first: number;
   readonly count: number;
   readonly topOf: (row: number) => number;
-  /** The nearest scroll position at which a row is in sight with `margin` rows beside it. */
+  /** Returns the nearest scroll position at which `row` is visible, with `margin` rows above and below it. */
   readonly showing: (row: number, margin?: number) => number;
 }
 

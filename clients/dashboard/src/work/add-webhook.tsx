@@ -1,4 +1,4 @@
-/** The form that makes a webhook, and the dialog that shows its secret. */
+/** The form that creates a webhook, and the dialog that shows its signing secret. */
 import type { VNode } from "preact";
 import { useId, useState } from "preact/hooks";
 import { CopyDialog, FormButton } from "../dialog.js";
@@ -22,12 +22,15 @@ function headersOf(text: string): Record<string, string> {
   return Object.fromEntries(headers);
 }
 
-/** What is left empty is not sent, so that it has the node's default. */
+/**
+ * Builds and validates a webhook from the form's values. Empty optional fields are omitted, so that the
+ * node's defaults apply.
+ */
 function webhookOf(value: Values): NewWebhook {
   const to = value("to").trim();
   const headers = headersOf(value("headers"));
   const rate = value("rate").trim();
-  // The same route would make a bridge of another address.
+  // Require an HTTP URL, because the same route would create a bridge for an MQTT URL.
   if (!/^https?:\/\//i.test(to)) throw new Error("the address must begin with http:// or https://");
   if (rate !== "" && !(Number(rate) > 0))
     throw new Error("the rate must be a number above 0, such as 10 or 0.5");

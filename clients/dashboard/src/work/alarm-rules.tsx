@@ -1,4 +1,7 @@
-/** The alarm rules, and below them the topics that are raised, unreadable or about to be raised. */
+/**
+ * The table of alarm rules, and the table of topics whose alarm is raised or pending, or whose value is
+ * unreadable.
+ */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
 import type { Alarm, AlarmTopic } from "../../../js/src/wire.js";
@@ -21,7 +24,7 @@ const TOPICS = { ofRule: 10, max: 100 } as const;
 const look = (): ReturnType<typeof alarms.list> => alarms.list(TOPICS.ofRule);
 
 type Listed = AlarmTopic & { readonly rule: string };
-/** Runs a change, says that it is done, and reads the rules again. */
+/** Runs a task that changes an alarm rule, shows `done` or the error, and reloads the rules. */
 type Change = (task: () => Promise<unknown>, done: string) => Promise<void>;
 
 function State({ complete, mutedUntil, raised }: Alarm): VNode {

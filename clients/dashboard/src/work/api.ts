@@ -1,4 +1,7 @@
-/** The routes of consumers and of delayed messages. Webhooks and bridges are consumers with an address. */
+/**
+ * A client for the consumer and delayed message routes. Webhooks and bridges are consumers with a destination
+ * URL.
+ */
 import type * as Api from "../../../js/src/wire.js";
 import { ask, read } from "../api.js";
 
@@ -17,7 +20,7 @@ export interface Page<Row> {
   readonly next: string | null;
 }
 
-/** The node sends this in place of a text that the login may not see. */
+/** The placeholder that the node sends instead of text that the user may not see. */
 export const HIDDEN = "***";
 
 const PAGE_ROWS = 50;
@@ -35,7 +38,7 @@ async function page<Row, List extends string>(
 }
 
 function pathOf(name: string): string {
-  // A browser would resolve these names as steps of the path, and ask another route.
+  // Reject "", "." and "..", which as URL path segments would send the request to a different route.
   if (/^\.{0,2}$/.test(name)) throw new Error("a consumer's name begins with a letter or a digit");
   return `consumers/${encodeURIComponent(name)}`;
 }
@@ -48,13 +51,16 @@ export const work = {
   setPaused: (name: string, paused: boolean): Promise<unknown> => ask("PATCH", pathOf(name), { paused }),
   redrive: (name: string): Promise<unknown> => ask("POST", `${pathOf(name)}/redrive`),
   discard: (name: string): Promise<unknown> => ask("POST", `${pathOf(name)}/discard`),
-  /** The oldest first. */
+  /** Fetches one page of a consumer's failing jobs or dead letters, oldest first. */
   failedJobs: async (name: string, list: "failing" | "dead", cursor: string): Promise<Page<FailedJob>> => {
     const query = new URLSearchParams({ limit: String(PAGE_JOBS), cursor });
     const { jobs, next } = await read<Api.FailedJobPage>(`${pathOf(name)}/${list}?${query}`);
     return { rows: jobs, next };
   },
-  /** The node finds a letter by its own id without a search. */
+  /**
+   * Retries or discards one failed job. Uses the dead letter's own id if there is one, which saves the node a
+   * search.
+   */
   steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> =>
     ask("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`),
   addWebhook: async (name: string, webhook: NewWebhook): Promise<{ name: string; secret: string }> => {

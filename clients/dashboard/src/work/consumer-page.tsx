@@ -1,4 +1,4 @@
-/** The page of a consumer, a webhook or a bridge: how it is doing, its failed jobs and its settings. */
+/** The detail page of a consumer, webhook or bridge, with its status, failed jobs and settings. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
@@ -59,7 +59,7 @@ export function ConsumerPage({
   );
 }
 
-/** What the state means for the messages. */
+/** Returns a short explanation of the consumer's state and its effect on message delivery. */
 function summaryOf(consumer: Consumer): string {
   const { state, link, node, waitingPulls, open, lag } = consumer;
   if (state === "paused") return `This ${kindOf(consumer)} is paused. Its messages wait until it is resumed.`;

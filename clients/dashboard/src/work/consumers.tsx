@@ -90,7 +90,10 @@ export function Consumers({ identity }: { readonly identity: Identity }): VNode 
   );
 }
 
-/** A worker may see its consumer, but may not list the names of all. */
+/**
+ * A form that opens a consumer by name, for users who may view the consumers that they pull from but may not
+ * list all consumers.
+ */
 export function OwnConsumers(): VNode {
   return (
     <section class="card" aria-labelledby="consumers">

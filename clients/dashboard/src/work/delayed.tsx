@@ -1,4 +1,4 @@
-/** The delayed messages and schedules that wait, the next due first. */
+/** The table of pending delayed messages and schedules, ordered by due time. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
@@ -13,7 +13,10 @@ import { type Delayed, work } from "./api.js";
 import { LookUp } from "./look-up.js";
 import { FirstCommands, spanOf, usePaged } from "./parts.js";
 
-/** `null` for a message that is published once. */
+/**
+ * Describes a schedule's interval or cron expression. Returns `null` for a message that is published only
+ * once.
+ */
 function ruleOf({ every, cron, zone }: Delayed): string | null {
   if (every !== undefined) return `every ${every}`;
   return cron === undefined ? null : `${cron} (${zone})`;
@@ -44,7 +47,7 @@ const COLUMNS: readonly Column<Delayed>[] = [
 ];
 
 interface DelayedProps {
-  /** A topic or a filter; "" for all. */
+  /** The topic or filter whose delayed messages are listed, or "" for all topics. */
   readonly filter: string;
   readonly identity: Identity;
 }

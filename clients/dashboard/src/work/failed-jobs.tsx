@@ -1,4 +1,4 @@
-/** A consumer's jobs that have failed and are tried again, and its dead letters. */
+/** The lists of a consumer's failed jobs: those that are still being retried, and the dead letters. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
@@ -13,7 +13,10 @@ import { hashOf } from "../route.js";
 import { deadTopicOf, type FailedJob, work } from "./api.js";
 import { type ActionProps, ago, spanOf, usePaged } from "./parts.js";
 
-/** A page of jobs costs the node a read of each message. A change of the counts loads it sooner. */
+/**
+ * The polling intervals of the two job lists. They are long because the node reads every listed message. The
+ * dead letters also reload when their count changes.
+ */
 const RELOAD_MS = { failing: 3_000, dead: 30_000 };
 
 export function FailingJobs({ consumer: { name }, onChanged }: ActionProps): VNode | null {
@@ -86,14 +89,14 @@ export function DeadLetters({
 }
 
 interface ListProps {
-  /** The consumer's. */
+  /** The consumer's name. */
   readonly name: string;
-  /** `null` for a login that may only look. */
+  /** Called after a job is retried or discarded. `null` for a read-only user, which hides those buttons. */
   readonly onChanged: (() => void) | null;
 }
 
 function Letters({ name, dead, onChanged }: ListProps & { readonly dead: number }): VNode {
-  // Another count means other letters.
+  // `dead` is a dependency so that the list reloads when the number of dead letters changes.
   const load = useCallback((cursor: string) => work.failedJobs(name, "dead", cursor), [name, dead]);
   const { answer, failure, refresh, pager } = usePaged(load, RELOAD_MS.dead);
   const changed = (): void => {

@@ -1,4 +1,4 @@
-/** A box whose text, once it is submitted, becomes part of the page's address. */
+/** A search box that navigates to a URL built from the submitted text. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 

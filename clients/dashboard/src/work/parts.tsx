@@ -1,4 +1,4 @@
-/** What the lists of the Work tab and a consumer's page share. */
+/** Components and helpers shared by the Work tab's lists and the consumer detail page. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { formatSpan } from "../../../../common/format.js";
@@ -18,7 +18,10 @@ export function kindOf({ link, to }: Consumer): Kind {
   return to === null ? "consumer" : "webhook";
 }
 
-/** In whole units, so that the text does not flicker with each answer. */
+/**
+ * Formats a duration coarsely, so that the text does not flicker with each poll. Rounds to whole seconds, and
+ * drops the decimal from values of 10 or more.
+ */
 export const spanOf = (ms: number): string =>
   formatSpan(Math.max(1, Math.round(ms / 1_000)) * 1_000).replace(/^(\d\d+)\.\d/, "$1");
 
@@ -62,7 +65,10 @@ interface Paged<Row> extends Polled<Page<Row>> {
   readonly pager: VNode;
 }
 
-/** Polls one page of a list. `load` has to stay the same from one rendering to the next. */
+/**
+ * Polls the current page of a list, and returns it with its pagination controls. `load` must be stable across
+ * renders.
+ */
 export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>, everyMs?: number): Paged<Row> {
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const cursor = cursors.at(-1) ?? "";
@@ -73,7 +79,7 @@ export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>, ever
   const next = polled.answer?.next ?? null;
   const turn = (page: number): void => {
     if (page < cursors.length) setCursors(cursors.slice(0, page));
-    // Until the next page has come, `next` is still that of the page before.
+    // Ignore a repeated click while the next page loads, when `next` is still the cursor that was just used.
     else if (next !== null && next !== cursor) setCursors([...cursors, next]);
   };
   return {
@@ -84,12 +90,12 @@ export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>, ever
 }
 
 interface FirstCommandsProps {
-  /** The arguments of `jangada`, by what they do. */
+  /** Maps the description of each example command to its `jangada` arguments. */
   readonly commands: Readonly<Record<string, string>>;
   readonly user: string | null;
 }
 
-/** For an empty list: the commands that fill it. */
+/** Shows example CLI commands that add the first item to an empty list. */
 export function FirstCommands({ commands, user }: FirstCommandsProps): VNode {
   const runAction = useRunAction();
   return (

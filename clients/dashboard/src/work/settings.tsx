@@ -1,4 +1,4 @@
-/** A consumer's settings, without those that do not apply to its kind or that the login may not see. */
+/** Shows a consumer's settings, omitting those that do not apply to its kind or that the user may not see. */
 import { Fragment, type VNode } from "preact";
 import { formatNumber, formatSpan } from "../../../../common/format.js";
 import { Tags } from "../access/parts.js";
@@ -6,12 +6,12 @@ import { Prose } from "../prose.js";
 import { type Consumer, HIDDEN, type Mapping } from "./api.js";
 import { kindOf } from "./parts.js";
 
-/** A list is shown as code. An empty value leaves its row out. */
+/** Maps each setting's label to its value. An array is rendered as code, and an empty value hides the row. */
 type Rows = Readonly<Record<string, string | readonly string[] | false | null | undefined>>;
 
 const seconds = (count: number): string => formatSpan(count * 1_000);
 
-/** As `--map` takes it. */
+/** Formats a bridge's topic mapping in the syntax of the `--map` flag. */
 const mappingText = ({ pattern, direction, outage, localPrefix, prefix }: Mapping): string =>
   [pattern, outage ? `${direction}:${outage}` : direction, localPrefix, prefix]
     .map((word) => word || '""')
