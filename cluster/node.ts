@@ -1,4 +1,7 @@
-/** A member of a Raft group: recovers log, snapshots and state machine, connects the core to the peers and runs the Ready loop. */
+/**
+ * A member of a Raft group. It recovers the log, the snapshots and the state machine, connects the Raft core
+ * to the peers, and runs the Ready loop.
+ */
 
 import { asError } from "../common/errors.js";
 import { RateLimitedLog } from "../common/rate-limited-log.js";

@@ -267,8 +267,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Drops the messages to members whose removal is committed but not applied. Such a member would stop on learning of the commit,
-   * possibly while the others still count it towards their quorum. It learns of its removal when they refuse its connections.
+   * Drops the messages to members whose removal is committed but not yet applied. Such a member would stop on
+   * learning of the commit, possibly while the others still count it towards their quorum. Instead, it learns
+   * of its removal when they reject its connections.
    */
   #withoutMessagesToRemoved(ready: CoreReady): CoreReady {
     const { entries, committed, hardState, messages } = ready;

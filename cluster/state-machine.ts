@@ -7,7 +7,10 @@
 import type { LogIndex, Term } from "./base/types.js";
 import type { SnapshotSink, SnapshotSource } from "./log/snapshot-store.js";
 
-/** A committed entry as the state machine sees it. `data` is empty for a new leader's entry and for membership changes. */
+/**
+ * A committed log entry, as passed to the state machine. `data` is empty for a new leader's no-op entry and
+ * for membership changes.
+ */
 export interface CommittedEntry {
   readonly index: LogIndex;
   readonly term: Term;
@@ -38,8 +41,9 @@ export interface StateMachine {
   readonly durableIndex: LogIndex;
 
   /**
-   * Applies committed entries, in order, each exactly once, synchronously. A command's failure is a result, not an
-   * exception; an exception stops the node. `data` never changes after the call: it may be kept without a copy.
+   * Applies committed entries synchronously, in order, and exactly once. A failed command must produce a
+   * result instead of throwing, because an exception stops the node. `data` never changes, so it may be
+   * retained without a copy.
    */
   apply(entries: readonly CommittedEntry[]): void;
 
@@ -69,6 +73,9 @@ export interface StateMachine {
    */
   hasOutgrown(snapshot: SnapshotSource): boolean;
 
-  /** Replaces the whole state by a snapshot's. `apply` is not called until it resolves. Throws `snapshot_corrupt`. */
+  /**
+   * Replaces the whole state with a snapshot's contents. `apply` is not called until this resolves. Throws
+   * `snapshot_corrupt`.
+   */
   restore(source: SnapshotSource): Promise<void>;
 }

@@ -3,7 +3,10 @@
  * They are plain immutable data, independent of the Raft engine, the disk and the meaning of payloads.
  */
 
-/** A member's id: the decimal digits of a positive integer ("1", "2", ...). Never reused after a member is removed. */
+/**
+ * A member's id: a positive integer in decimal ("1", "2", ...). An id is never reused after its member is
+ * removed.
+ */
 export type NodeId = string;
 
 const NODE_ID = /^[1-9][0-9]{0,15}$/;
@@ -33,7 +36,10 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** The state that must be on disk before a reply that relies on it is sent (Raft thesis, section 3.8). `vote` is "" for none. */
+/**
+ * The Raft state that must be on disk before any message that depends on it is sent (Raft thesis, section
+ * 3.8). `vote` is "" if the node has not voted in this term.
+ */
 export interface HardState {
   readonly term: Term;
   readonly vote: NodeId;
@@ -148,7 +154,10 @@ export interface PeerMessage {
   readonly context: string;
 }
 
-/** Timers, which need not keep the process alive. `every` and `after` return a function that cancels the timer. */
+/**
+ * The interface for timers, which need not keep the process alive. `every` and `after` return a function that
+ * cancels the timer.
+ */
 export interface Timers {
   every(periodMs: number, task: () => void): () => void;
   after(delayMs: number, task: () => void): () => void;

@@ -75,5 +75,8 @@ export const LANE_BYTES_MAX: Readonly<Record<Lane, number>> = Object.freeze({
   bulk: 32 * 1024 * 1024,
 });
 
-/** Limit on unauthenticated connections. Beyond it the oldest is closed, so that idle sockets cannot lock a peer out. */
+/**
+ * The maximum number of unauthenticated connections. When it is exceeded, the oldest is closed, so that idle
+ * sockets cannot lock out a peer.
+ */
 export const HANDSHAKES_MAX = 64;

@@ -67,11 +67,13 @@ export interface Transport {
    * queue is full, the frame is dropped and the `onUnreachable` listener is notified.
    */
   send(to: NodeId, frame: PeerFrame): void;
-  /** Sets the one receiver of frames for this node; `from` is the authenticated sender. Called once, before `start`. */
+  /**
+   * Sets the handler for received frames; `from` is the authenticated sender. Call this once, before `start`.
+   */
   onFrame(receiver: (from: NodeId, frame: PeerFrame) => void): void;
   /**
-   * Sets the listener for unreachable peers. Called once, before `start`. `hasHungUp` is true when the other side closed a working link, as
-   * the operating system does for a process that has ended.
+   * Sets the listener for unreachable peers. Call this once, before `start`. `hasHungUp` is true if the peer
+   * closed a working connection, as the operating system does when a process exits.
    */
   onUnreachable(listener: (peer: NodeId, hasHungUp?: boolean) => void): void;
   /**
