@@ -88,12 +88,15 @@ export class Calls {
     return new Promise((resolve, reject) => {
       if (this.#isStopped) return reject(stopped());
       if (this.#waiting.size >= WAITING_MAX) {
-        return reject(new ClusterError("call_failed", "too many calls to peers wait for their answers"));
+        return reject(new ClusterError("call_failed", "too many calls to peers are awaiting a response"));
       }
       this.#last += 1;
       const call = this.#last;
       const cancel = this.#options.after(options.timeoutMs, () => {
-        this.#settle(call, new ClusterError("call_timeout", `node ${to} did not answer ${method} in time`));
+        this.#settle(
+          call,
+          new ClusterError("call_timeout", `node ${to} did not respond to ${method} in time`),
+        );
       });
       this.#waiting.set(call, {
         to,
@@ -120,7 +123,10 @@ export class Calls {
   giveUp(to: NodeId, method: string): void {
     for (const [call, waiting] of this.#waiting) {
       if (waiting.to === to && waiting.method === method)
-        this.#settle(call, new ClusterError("call_timeout", `node ${to} is gone, and was asked ${method}`));
+        this.#settle(
+          call,
+          new ClusterError("call_timeout", `node ${to} became unreachable during ${method}`),
+        );
     }
   }
 

@@ -186,7 +186,7 @@ export function toEngineMessage(message: PeerMessage): EngineMessage {
 
 export function fromEngineMessage(message: EngineMessage): PeerMessage {
   if (!PEER_MESSAGE_KINDS.has(message.type))
-    throw invariantError(`a message of kind ${message.type} is for no peer`);
+    throw invariantError(`a message of kind ${message.type} cannot be sent to a peer`);
   return {
     kind: message.type,
     to: message.to,

@@ -114,7 +114,7 @@ async function recoverMachine(
   await machine.restore(newest);
   assertInvariant(
     machine.durableIndex === newest.meta.index,
-    "a restored state stands elsewhere than its snapshot",
+    "a restored state is not at its snapshot's index",
   );
   return begun;
 }

@@ -128,7 +128,7 @@ export class SnapshotReceiver {
       const { params } = await calls.call(from, SNAPSHOT_METHODS.open, {}, { timeoutMs });
       const listing = listingOf(params);
       if (listing.meta.index < this.#wanted(from)) {
-        throw new ClusterError("call_failed", "the peer has only an older one");
+        throw new ClusterError("call_failed", "the peer has only an older snapshot");
       }
       if (this.#options.hasRoom?.(listing.files.reduce((sum, { bytes }) => sum + bytes, 0)) === false) {
         void this.#tellFailed(from, { isComplete: false });

@@ -55,7 +55,7 @@ export function toDiskError(error: unknown, doing: string): Error {
   if (isDiskFull(error)) {
     return new ClusterError(
       "disk_full",
-      `the disk is full (${doing}): make room and start again: ${detail}`,
+      `the disk is full (${doing}): free some space and start again: ${detail}`,
       {
         cause: error,
       },

@@ -231,14 +231,14 @@ class Scan {
       return;
     }
     if (header.firstSequence !== this.nextSequence) {
-      const why = `frame ${this.nextSequence} is damaged or missing, the next segment goes on at ${header.firstSequence}`;
+      const why = `frame ${this.nextSequence} is damaged or missing, the next segment continues at ${header.firstSequence}`;
       throw logCorrupt(previous.path, previous.end, why);
     }
     if (header.lastIndex !== this.state.lastIndex) {
       throw logCorrupt(
         path,
         0,
-        `the segment goes on after entry ${header.lastIndex}, the log is at ${this.state.lastIndex}`,
+        `the segment continues after entry ${header.lastIndex}, the log is at ${this.state.lastIndex}`,
       );
     }
   }

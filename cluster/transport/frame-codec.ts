@@ -194,7 +194,7 @@ export function parseFacts(text: string): CallParams {
   try {
     return toParams(JSON.parse(text));
   } catch {
-    throw malformedFrame("its facts are no JSON object");
+    throw malformedFrame("expected a JSON object");
   }
 }
 
@@ -240,7 +240,7 @@ export class FrameDecoder {
   }
 
   push(chunk: Uint8Array): void {
-    if (this.#at < this.#chunk.byteLength) throw new RangeError("the chunk before was not taken to its end");
+    if (this.#at < this.#chunk.byteLength) throw new RangeError("the previous chunk was not fully decoded");
     this.#chunk = Buffer.isBuffer(chunk)
       ? chunk
       : Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength);

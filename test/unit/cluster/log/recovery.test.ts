@@ -261,7 +261,7 @@ describe("a damaged log", () => {
         };
         disk.replace(segment(4), Buffer.concat([encodeHeader(header), Buffer.alloc(SEGMENT_BYTES)]));
       },
-      "frame 17 is damaged or missing, the next segment goes on at 40",
+      "frame 17 is damaged or missing, the next segment continues at 40",
     ],
   ])("is refused when %s", async (_what, hurt, where) => {
     const disk = await written(16);
