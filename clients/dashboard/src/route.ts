@@ -43,7 +43,7 @@ export interface Route {
   readonly unit: string;
   readonly lines: string;
   readonly range: Range | undefined;
-  /** The pinned charts to show on the start page. */
+  /** The pinned charts to show on the home page. */
   readonly pins: readonly string[];
   /** The id of the selected client. */
   readonly client: string;

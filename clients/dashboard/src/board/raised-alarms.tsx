@@ -1,5 +1,5 @@
 /**
- * The list of raised alarms on the start page. It is read from retained messages, so users see only the
+ * The list of raised alarms on the home page. It is read from retained messages, so users see only the
  * alarms that they have permission to read.
  */
 import type { AlarmMessage, Identity } from "@jangada/client";

@@ -1,5 +1,5 @@
 /**
- * Pure functions that suggest charts for the start page when few are pinned. They use only the rows that the
+ * Pure functions that suggest charts for the home page when few are pinned. They use only the rows that the
  * topic tree has already loaded.
  */
 import { numberOf, WHOLE } from "../../../../common/fields.js";

@@ -1,4 +1,4 @@
-/** A tile that shows one pinned or suggested chart on the start page. */
+/** A tile that shows one pinned or suggested chart on the home page. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
