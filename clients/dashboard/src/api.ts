@@ -51,13 +51,13 @@ export async function ask(
   const json =
     body === undefined ? {} : { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
   const answer = await fetch(new URL(path, HOME), { method, signal, ...json }).catch((cause: unknown) => {
-    throw new JangadaError("unreachable", "the node does not answer", { cause });
+    throw new JangadaError("unreachable", "the node does not respond", { cause });
   });
   if (answer.ok) return answer;
   const problem: Partial<Api.Problem> = await answer.json().catch(() => ({}));
   throw new JangadaError(
     problem.code ?? "bad_answer",
-    problem.detail ?? `the node answered ${answer.status}`,
+    problem.detail ?? `the node responded with ${answer.status}`,
     {
       status: answer.status,
     },

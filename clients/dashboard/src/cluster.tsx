@@ -75,9 +75,9 @@ function edgeColumns(nodes: Figures): readonly Column<Edge>[] {
     {
       name: "State",
       cell: (edge) =>
-        isSilent(edge) ? <span class="failure">not heard</span> : <span class="alive">alive</span>,
+        isSilent(edge) ? <span class="failure">unreachable</span> : <span class="alive">alive</span>,
     },
-    { name: "Behind", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
+    { name: "Lag", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
     { name: "Clients", isNumber: true, cell: ({ clients }) => formatNumber(clients) },
     ...figureColumns(figures, nodes, ({ name }: Edge) => name),
     { name: "Version", cell: ({ version }) => version },
@@ -168,12 +168,12 @@ function columnsOf(
         catchUp ? (
           <span class="warning">catching up</span>
         ) : (
-          <span class={alive ? "alive" : "failure"}>{alive ? "alive" : "not heard"}</span>
+          <span class={alive ? "alive" : "failure"}>{alive ? "alive" : "unreachable"}</span>
         ),
     },
     { name: "Log", isNumber: true, cell: (member) => known(member, member.matchIndex) },
     {
-      name: "Behind",
+      name: "Lag",
       isNumber: true,
       cell: (member) => known(member, Math.max(0, commitIndex - member.matchIndex)),
     },

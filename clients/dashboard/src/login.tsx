@@ -47,21 +47,21 @@ export function Admitted({ login, children }: AdmittedProps): VNode {
   return (
     <section class="login" aria-labelledby="login">
       <h2 id="login">Log in</h2>
-      {form === "ended" && <p class="hint">Your login has ended.</p>}
+      {form === "ended" && <p class="hint">You have been logged out.</p>}
       <Form
         action="Log in"
         takesFocus
         onSubmit={(value) => jangada.logIn(value("user").trim(), value("password"))}
         onCancel={needsLogin(identity) ? undefined : () => setForm(null)}
-        cancel="Go on as a visitor"
+        cancel="Continue as a visitor"
       >
         <Field label="User" name="user" autocomplete="username" />
         <Field label="Password" name="password" type="password" autocomplete="current-password" required />
       </Form>
       <p class="foot">
         <small>
-          A token of your company's login works as the password, without a name. To get another login, run
-          this on the node's machine: <code>jangada user add NAME</code>
+          A token from your identity provider works as the password, without a name. To add a user, run this
+          on the node's machine: <code>jangada user add NAME</code>
         </small>
       </p>
     </section>

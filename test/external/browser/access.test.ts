@@ -132,7 +132,7 @@ it("grants, explains and revokes", async () => {
   await told("revoked");
   await judge("grants");
   await open("#/access?part=why");
-  await page.getByLabel("Right").selectOption("write");
+  await page.getByLabel("Permission").selectOption("write");
   for (const [Topic, outcome] of [
     ["a b/1", "Refused"],
     [`devices/${LONG}/x`, "Allowed"],
@@ -143,7 +143,7 @@ it("grants, explains and revokes", async () => {
   }
   await judge("why");
   await open("#/access");
-  await click(`Rights of ${LONG}`);
+  await click(`Grants of ${LONG}`);
   await shows("dialog[open]", "devices/%u/#");
   await press("Done");
 });
@@ -263,7 +263,7 @@ it("a user gets the views that are of use, and the form when the login ends", as
   await shows(".tail", `devices/${LONG}/test`);
   expect(await page.locator(".commands").first().textContent()).toContain(`curl -u '${LONG}'`);
   await admin.ask("PATCH", `/access/users?name=${encodeURIComponent(LONG)}`, { generatePassword: true });
-  await shows("main", "Your login has ended");
+  await shows("main", "You have been logged out");
 });
 
 it("a visitor follows what is public, and a reader of $SYS looks without acting", async () => {

@@ -43,7 +43,7 @@ it("lists the edges and the workers, counts the clients of all, and disconnects 
   const cells = (...names: string[]) =>
     Promise.all(names.map((name) => row.locator(`td[data-name=${name}]`).textContent()));
   await expect
-    .poll(() => cells("Edge", "Member", "State", "Clients", "Behind", "HTTP"), PATIENCE)
+    .poll(() => cells("Edge", "Member", "State", "Clients", "Lag", "HTTP"), PATIENCE)
     .toEqual([other.node.nodeId, "1", "alive", "2", "0", other.node.http]);
   await expect.poll(() => cells("Memory"), PATIENCE).toEqual([expect.stringMatching(/iB$/)]);
   expect(await edges.locator("tbody tr").count()).toBe(2);

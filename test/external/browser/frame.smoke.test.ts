@@ -230,7 +230,7 @@ it("tells no figures of others that nobody knows: without a leader, how far each
     const asked = await cluster.follower();
     await page.goto(`http://${asked.http.host}:${asked.http.port}/#/cluster`);
     const figures = (): Promise<string[]> =>
-      page.locator("td:is([data-name=Log], [data-name=Behind])").allInnerTexts();
+      page.locator("table[aria-label=Members] td:is([data-name=Log], [data-name=Lag])").allInnerTexts();
     await expect.poll(figures, PATIENCE).toEqual(Array(6).fill(expect.stringMatching(/^\d/)));
     for (const other of cluster.nodes) if (other !== asked) await other.kill();
     await expect.poll(figures, { timeout: 30_000 }).toEqual(Array(6).fill("-"));

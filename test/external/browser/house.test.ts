@@ -59,7 +59,7 @@ const LOADED: Readonly<Record<string, string>> = {
   refused: ".client-events li",
   consumer: ".letters li",
   bridge: ".settings",
-  cluster: ":has([data-name=Reach]) [data-name=Role]",
+  cluster: ":has([data-name=History]) [data-name=Role]",
   limits: "td",
 };
 

@@ -151,7 +151,7 @@ it("draws all rooms by name, a meter's bars and a plug's energy on one axis, whe
   await page.getByLabel("Lines").selectOption("room/+");
   await page.getByLabel("Unit").fill("°C");
   await click("Pin room/+");
-  await page.getByText("pinned to the first screen").waitFor();
+  await page.getByText("pinned to the home page").waitFor();
   await openShared("meter#?kind=counter&unit=kWh", "plug#?kind=state&unit=W");
   await click("Add to my pins");
   await lists(PINNED, ["room/+", "meter", "plug"]);
@@ -172,7 +172,7 @@ it("says why a visitor's browser without storage cannot pin, and why a field can
     'Object.defineProperty(globalThis, "localStorage", { get() { throw new Error("denied"); } })',
   );
   await openShared("air#co2", "air#nothing");
-  await lists(".no-plot", ["No kept message has this number."]);
+  await lists(".no-plot", ["No stored message has this number."]);
   await click("Add to my pins");
   await page.getByText("allow site data").waitFor();
   await lists(PINNED, ["air co2", "air nothing"]);

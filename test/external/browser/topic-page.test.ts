@@ -302,7 +302,7 @@ it("pages to older messages and from the earliest, and shows the newest of a flo
   await shows(".tail", "No messages yet");
   await client.publishBatch("log/flood", countdown(999, 0).reverse());
   await lists(LINES, countdown(999, 900));
-  await lists(".missing", ["Some messages were passed over here."]);
+  await lists(".missing", ["Some messages were skipped here."]);
   expect(said).toEqual([]);
 });
 
@@ -445,7 +445,7 @@ it("goes on by itself when its node has died and is started again", async () => 
   await client.publish("survivor", "before");
   await lists(LINES, ["before"]);
   await server.child.stop("SIGKILL");
-  await shows(".state", "the node does not answer");
+  await shows(".state", "the node does not respond");
   server = await startServer({ dataDir, httpPort: server.http.port });
   await client.publish("survivor", "after");
   await lists(LINES, ["after", "before"]);

@@ -241,7 +241,7 @@ it("shows a bridge's link, and why a webhook is down", async () => {
   await shows(row(/^hook /), "404");
   await shows(row(/^hook /).locator(".badge"), "down");
   await visit("?consumer=cloud");
-  for (const text of ["over MQTT 5.0", "Sent1", "Topics indown/#", "Prefix theresite-7/"])
+  for (const text of ["over MQTT 5.0", "Sent1", "Topics indown/#", "Remote prefixsite-7/"])
     await shows(main(), text);
   await button("Pause cloud").click();
   await shows(main(), "This bridge is paused");
@@ -301,7 +301,7 @@ it("shows a worker and a reader of $SYS what their grants allow, without an admi
   expect(await main().textContent()).not.toContain("mailer");
   await page.getByLabel("Name of a consumer").fill("mailer");
   await page.keyboard.press("Enter");
-  await shows(main(), "you need the right to read $dead/mailer");
+  await shows(main(), "you need permission to read $dead/mailer");
   await admin.grant("worker", ["read"], "$dead/mailer");
   await shows(page.locator(".letters"), '"to": "rui"');
   expect(await main().getByRole("button").count()).toBe(0);

@@ -71,7 +71,7 @@ function FirstUser(): VNode {
       </p>
       <p class="hint">
         The first user becomes an administrator and <strong>closes the cluster for good</strong>. Clients
-        without a login are disconnected.
+        without credentials are disconnected.
       </p>
       <Form action="Add the first user" onSubmit={add}>
         <Field label="Name" name="name" autocomplete="username" required />

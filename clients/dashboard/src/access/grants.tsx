@@ -13,7 +13,7 @@ import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.j
 
 export const GRANT_COLUMNS: readonly Column<Grant>[] = [
   { name: "To", cell: ({ to }) => <Name text={to} /> },
-  { name: "Right", cell: ({ right }) => right },
+  { name: "Permission", cell: ({ right }) => right },
   { name: "Filter", cell: ({ filter }) => <Name text={filter} /> },
 ];
 
@@ -50,10 +50,10 @@ export function Grants(): VNode {
             label="User or group"
             name="to"
             required
-            hint="@users have a login, @anonymous have none, @everyone is both."
+            hint="@users are authenticated, @anonymous are not, @everyone is both."
           />
           <label>
-            Right
+            Permission
             <select name="rights">
               <option>read</option>
               <option>write</option>
@@ -89,11 +89,11 @@ export function Grants(): VNode {
 /** A button that shows the grants of a user and of the user's groups. */
 export function RightsOf({ user }: { readonly user: User }): VNode {
   const [isOpen, setIsOpen] = useState(false);
-  const title = `Rights of ${user.name}`;
+  const title = `Grants of ${user.name}`;
   return (
     <>
       <button type="button" aria-label={title} onClick={() => setIsOpen(true)}>
-        Rights
+        Grants
       </button>
       {isOpen && (
         <Dialog title={title} onClose={() => setIsOpen(false)}>
@@ -116,7 +116,7 @@ function GrantsOf({ name, groups, blocked, hasPassword }: User): VNode {
   const subjects = new Set([name, ...groups, "@users", "@everyone"]);
   return (
     <>
-      {blocked && <p class="failure">No right counts while the user is blocked.</p>}
+      {blocked && <p class="failure">No permission applies while the user is blocked.</p>}
       {hasPassword && subjects.has("@admins") && <p>An administrator may do everything.</p>}
       {!hasPassword && <p class="hint">A token may bring further groups, but never @admins.</p>}
       <PagedGrid

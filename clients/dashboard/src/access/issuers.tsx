@@ -66,7 +66,7 @@ export function Issuers(): VNode {
             <Field label="Audience" name="audience" required hint="The aud claim." />
             <Field label="Algorithms" name="algorithms" required defaultValue="RS256" />
           </div>
-          <Field label="JWKS address" name="jwksUrl" type="url" />
+          <Field label="JWKS URL" name="jwksUrl" type="url" />
           <label>
             Or the keys, as JWK or JWKS
             <textarea name="keys" rows={2} spellcheck={false} />
@@ -79,7 +79,7 @@ export function Issuers(): VNode {
           <Field
             label="Admin group"
             name="adminGroup"
-            hint="Tokens with this group have every right. Without it, none has."
+            hint="Tokens with this group have all permissions. If empty, no token does."
           />
         </FormButton>
       </div>

@@ -119,7 +119,7 @@ function share(used: number, limit = 0): VNode | string {
 }
 
 const USAGE_COLUMNS: readonly Column<Usage>[] = [
-  { name: "User", cell: ({ user }) => <Name text={user || "without a login"} /> },
+  { name: "User", cell: ({ user }) => <Name text={user || "(anonymous)"} /> },
   {
     name: "Connections",
     isNumber: true,
@@ -130,7 +130,7 @@ const USAGE_COLUMNS: readonly Column<Usage>[] = [
     isNumber: true,
     cell: ({ subscriptions, limits }) => share(subscriptions, limits.subscriptions),
   },
-  { name: "Slowed", isNumber: true, cell: ({ slowed }) => formatNumber(slowed) },
+  { name: "Throttled", isNumber: true, cell: ({ slowed }) => formatNumber(slowed) },
   { name: "Refused", isNumber: true, cell: ({ refused }) => formatNumber(refused) },
 ];
 

@@ -45,7 +45,7 @@ export function Users({ me }: { readonly me: string | null }): VNode {
     },
     { name: "Groups", cell: ({ groups }) => <Name text={groups.join(", ") || "-"} /> },
     {
-      name: "Login",
+      name: "Credentials",
       cell: ({ blocked, hasPassword }) =>
         blocked ? <span class="failure">blocked</span> : hasPassword ? "password" : "token",
     },

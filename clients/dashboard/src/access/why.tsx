@@ -24,9 +24,9 @@ export function Why(): VNode {
   return (
     <div class="columns">
       <Form action="Explain" onSubmit={explain}>
-        <Field label="User" name="user" hint="Empty for a client without a login." />
+        <Field label="User" name="user" hint="Empty for an anonymous client." />
         <label>
-          Right
+          Permission
           <select name="right">
             <option>read</option>
             <option>write</option>

@@ -61,7 +61,7 @@ export function TellMeWhen({ subject, user, onSaved }: TellMeWhenProps): VNode {
       {saved !== null && (
         <CopyDialog
           title={`Saved the rule ${saved}`}
-          hint="Its alarms appear on the first screen. To get a notification, add a webhook on $alarms/#. This one sends them to the phone app of ntfy; choose a topic there that nobody can guess."
+          hint="Its alarms appear on the home page. To get a notification, add a webhook on $alarms/#. This one sends them to the phone app of ntfy; choose a topic there that nobody can guess."
           text={jangadaLine(HOME, TO_A_PHONE, user)}
           onClose={() => setSaved(null)}
         />

@@ -23,12 +23,12 @@ const ORDERS: ReadonlySet<string | undefined> = new Set([
   "messagesOut",
   "bytesOut",
 ]);
-const FILTERS = { refused: "Refused", connected: "Connected", away: "Away", left: "Left" } as const;
+const FILTERS = { refused: "Refused", connected: "Connected", away: "Offline", left: "Closed" } as const;
 const NONE = {
   refused: "No client was refused.",
   connected: "No client is connected.",
-  away: "No session waits for its client.",
-  left: "No client has left.",
+  away: "No client with a persistent session is offline.",
+  left: "There are no closed connections.",
 } as const;
 
 function useSettled(text: string): string {

@@ -149,9 +149,11 @@ function connectionFacts(edge: ClientReport["edge"], connection: Connection): Fa
 }
 
 function lifeOf({ kept, expirySeconds, endsAt }: Session): string {
-  if (endsAt !== null) return `ends in ${formatSpan(Math.max(0, endsAt - Date.now()))}`;
+  if (endsAt !== null) return `expires in ${formatSpan(Math.max(0, endsAt - Date.now()))}`;
   if (!kept) return "ends with the connection";
-  return expirySeconds === null ? "kept for ever" : `kept for ${formatSpan(expirySeconds * 1_000)}`;
+  return expirySeconds === null
+    ? "persistent, no expiry"
+    : `persistent for ${formatSpan(expirySeconds * 1_000)}`;
 }
 
 function WillText({ topic, payload, qos, retain, delaySeconds }: Will): VNode {
@@ -179,7 +181,7 @@ function Facts({ edge, connection, session, will, events: [last] }: ClientReport
     ["Lag", lagging && LAG.cell(lagging)],
     ["In flight", session && formatNumber(session.inFlight)],
     ["Session", session && lifeOf(session)],
-    ["Will", will ? <WillText key="will" {...will} /> : connection && edge === "mqtt" ? "none" : null],
+    ["Last will", will ? <WillText key="will" {...will} /> : connection && edge === "mqtt" ? "none" : null],
   ];
   const facts = all.filter(([, value]) => value);
   if (facts.length === 0) return null;

@@ -9,8 +9,17 @@ export const EDGES = { mqtt: "MQTT", sse: "SSE", http: "HTTP" } as const;
 
 export const isRefusal = (event: ClientEvent | null): boolean => event?.kind.endsWith("_refused") === true;
 
+/** The display text for each client state that the API reports. */
+const STATE_LABELS = {
+  refused: "refused",
+  connected: "connected",
+  away: "offline",
+  left: "closed",
+  unknown: "never seen",
+} as const;
+
 export function StateMark({ state }: { readonly state: State | "unknown" }): VNode {
-  return <span class={`client-state ${state}`}>{state === "unknown" ? "never seen" : state}</span>;
+  return <span class={`client-state ${state}`}>{STATE_LABELS[state]}</span>;
 }
 
 /** Renders text from the node, formatting the commands and flags between backticks as code. */
@@ -25,8 +34,8 @@ export function Unanswered({ unanswered }: Answered): VNode | null {
   if (unanswered.length === 0) return null;
   return (
     <p class="warning">
-      {unanswered.length === 1 ? "Node" : "Nodes"} {unanswered.join(", ")} did not answer, so streams, rates
-      and refusals from there are missing. A node that is down or runs an older release cannot answer.
+      {unanswered.length === 1 ? "Node" : "Nodes"} {unanswered.join(", ")} did not respond, so streams, rates
+      and refusals from there are missing. A node that is down or runs an older release cannot respond.
     </p>
   );
 }

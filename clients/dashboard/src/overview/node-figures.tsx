@@ -34,7 +34,7 @@ export function NodeFigures({
     <section aria-labelledby="node">
       <div class="bar">
         <h2 id="node">The last hour{nodes.length + edges.length > 1 && ` at node ${nodeId}`}</h2>
-        <a href="metrics">All figures, for Prometheus</a>
+        <a href="metrics">All metrics, for Prometheus</a>
       </div>
       <div class="charts">
         {KINDS.map((kind) => (

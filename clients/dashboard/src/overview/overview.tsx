@@ -28,7 +28,7 @@ export function ClusterView({ report: { answer, failure }, mayAct }: ClusterView
     <div class="stack">
       {failure !== null ? (
         <section class="problems" data-severity="critical" aria-labelledby="problems">
-          <h2 id="problems">No current figures</h2>
+          <h2 id="problems">No current statistics</h2>
           <p role="alert">{failure}</p>
           {answer !== null && (
             <p class="hint">Those below are from {new Date(answer.at).toLocaleString()}.</p>
@@ -110,7 +110,7 @@ function Rankings({ nodes, edges = [], publishers, subscribers, slow, shares, to
       {shares.length > 0 && (
         <Card
           caption="Shared subscriptions"
-          columns={[{ name: "Share", cell: ({ name }) => <Name text={name} /> }, LAG]}
+          columns={[{ name: "Subscription", cell: ({ name }) => <Name text={name} /> }, LAG]}
           rows={shares}
           keyOf={({ name }) => name}
           empty=""

@@ -97,7 +97,7 @@ function Charting(props: ChartProps & { readonly range: Range }): VNode {
   }, [newest]);
   const empty =
     range === "all"
-      ? "No kept message has this number."
+      ? "No stored message has this number."
       : `No message of the last ${RANGES[range].title} has this number.`;
   return (
     <>

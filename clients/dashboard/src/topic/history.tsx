@@ -68,7 +68,7 @@ export function History({ followed: { state, turnPage }, form, route }: HistoryP
     <>
       {isFlooded && (
         <p class="warning">
-          Messages arrive faster than this page reads them. It shows the newest and passes over the rest.
+          Messages arrive faster than this page reads them. It shows the newest and skips the rest.
         </p>
       )}
       <ol class={route === undefined ? "tail" : "tail named"} aria-label="Messages, newest first">
@@ -128,8 +128,8 @@ interface RowProps {
 }
 
 const MISSING = {
-  "passed over": "Some messages were passed over here.",
-  trimmed: "The messages before this one are no longer kept.",
+  "passed over": "Some messages were skipped here.",
+  trimmed: "The messages before this one are no longer stored.",
 } as const;
 
 function Row({ line, brief, before, form, href }: RowProps): VNode {

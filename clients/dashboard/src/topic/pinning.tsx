@@ -96,7 +96,7 @@ export function Pins({
     add: (...more) =>
       runAction(
         change((before) => [...new Set([...before, ...more])]),
-        "pinned to the first screen of Topics",
+        "pinned to the home page",
       ),
     remove: (pin) =>
       runAction(

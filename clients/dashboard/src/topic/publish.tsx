@@ -26,7 +26,7 @@ export function Publish({ topic, ...rest }: PublishProps): VNode {
   const refusal =
     rest.user === null
       ? "Log in to publish."
-      : "You may not publish here. An administrator can grant you the right.";
+      : "You may not publish here. An administrator can grant you permission.";
   return (
     <section class="publish" aria-labelledby="publish">
       <h3 id="publish">Publish</h3>

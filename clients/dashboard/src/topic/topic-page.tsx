@@ -145,7 +145,7 @@ function UnreadPage(shown: Shown): VNode {
   const refusal =
     identity.user === null
       ? "Log in to read this."
-      : "You may not read this. An administrator can grant you the right.";
+      : "You may not read this. An administrator can grant you permission.";
   return (
     <>
       <section aria-label="Topic">
@@ -181,7 +181,7 @@ function FilterPage(shown: Shown): VNode {
 function Matching({ topic, route, form, setForm }: Shown): VNode {
   const [isPaused, setIsPaused] = useState(false);
   const followed = useFeed({ topic, from: route.from, isPaused });
-  const halt = isPaused ? "paused" : followed.state?.hasNewer ? "showing the past" : null;
+  const halt = isPaused ? "paused" : followed.state?.hasNewer ? "showing history" : null;
   return (
     <>
       <div class="bar tools">
@@ -199,7 +199,7 @@ function Matching({ topic, route, form, setForm }: Shown): VNode {
 function figuresOf({ messages, bytes, nextOffset, rates }: RatedTopic): string {
   const rate = rates.messagesIn >= 0.05 && `${formatNumber(rates.messagesIn)}/s`;
   const all = nextOffset > messages && `${formatNumber(nextOffset)} published`;
-  const parts = [rate, `${counted(messages)} kept (${formatBytes(bytes)})`, all];
+  const parts = [rate, `${counted(messages)} stored (${formatBytes(bytes)})`, all];
   return parts.map((part) => (part === false ? "" : ` · ${part}`)).join("");
 }
 

@@ -23,7 +23,7 @@ const COLUMNS: readonly Column<RatedTopic>[] = [
   { name: "Messages", sort: "messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
   { name: "Size", sort: "bytes", isNumber: true, cell: ({ bytes }) => formatBytes(bytes) },
   { name: "Published", isNumber: true, cell: ({ nextOffset }) => formatNumber(nextOffset) },
-  { name: "Kept", cell: ({ retentionInForce }) => retentionInForce && limitsOf(retentionInForce) },
+  { name: "Retention", cell: ({ retentionInForce }) => retentionInForce && limitsOf(retentionInForce) },
   { name: "Rule", cell: ({ retentionInForce }) => <Name text={retentionInForce?.rule?.filter ?? "-"} /> },
 ];
 

@@ -24,7 +24,7 @@ function ruleOf({ every, cron, zone }: Delayed): string | null {
 
 function dueOf({ due, stopped }: Delayed): string {
   if (stopped !== undefined)
-    return stopped === "not_authorized" ? "stopped: no right to write" : "stopped: no topic";
+    return stopped === "not_authorized" ? "stopped: no permission" : "stopped: no topic";
   return due > Date.now() ? `in ${spanOf(due - Date.now())}` : "now";
 }
 

@@ -81,7 +81,7 @@ export function DeadLetters({
         <Letters name={name} dead={dead} onChanged={mayAct ? onChanged : null} />
       ) : (
         <p class="hint">
-          To see them, you need the right to read <code>{topic}</code>.
+          To see them, you need permission to read <code>{topic}</code>.
         </p>
       )}
     </section>
@@ -121,7 +121,7 @@ function whenText({ state, diedAt, nextAttemptAt }: FailedJob): string {
   if (diedAt !== null) return ago(diedAt);
   if (nextAttemptAt !== null) return `the next in ${spanOf(nextAttemptAt - Date.now())}`;
   if (state === "open") return "being tried now";
-  return state === "held" ? "held until the other side takes a message" : "waiting for its turn";
+  return state === "held" ? "held until the other side accepts a message" : "waiting for its turn";
 }
 
 function Job({ name, job, onChanged }: ListProps & { readonly job: FailedJob }): VNode {
