@@ -1,9 +1,12 @@
-/** The addresses of a bridge as users write them. No error here repeats an address, which may hold a password or a token. */
+/**
+ * Parses the remote broker URLs that users give for a bridge. Error messages never include the URL, because
+ * it may contain a password or a token.
+ */
 import { invalid } from "../../base/errors.js";
 import { MASK, URL_LENGTH_MAX } from "../webhook/destination.js";
 
 const BROKER_SCHEME = /^\s*(mqtts?|wss?):/i;
-/** What other MQTT libraries call these schemes. */
+/** Maps the URL schemes that other MQTT libraries use to the equivalent supported scheme. */
 const OTHER_SCHEMES: Readonly<Record<string, string>> = {
   tcp: "mqtt",
   ssl: "mqtts",
@@ -13,13 +16,16 @@ const OTHER_SCHEMES: Readonly<Record<string, string>> = {
 };
 
 export interface BrokerAddress {
-  /** Without the login. */
+  /** The broker's URL, with the user name and password removed. */
   readonly url: string;
   readonly username: string | undefined;
   readonly password: string | undefined;
 }
 
-/** Also for the schemes of other libraries, so that their refusal names ours. */
+/**
+ * Returns whether `text` starts with an MQTT or WebSocket URL scheme. Other libraries' schemes, such as
+ * `tcp://`, also count, so that the validation error can name the scheme to use instead.
+ */
 export function isBrokerAddress(text: string): boolean {
   return BROKER_SCHEME.test(text) || ourSchemeFor(text) !== undefined;
 }
@@ -33,12 +39,18 @@ export function isEncrypted(url: string): boolean {
   return /^(mqtts|wss):/.test(url);
 }
 
-/** Some services sign the query of a WebSocket's address. */
+/**
+ * Returns the URL with its query string masked, because some services put a signature in the query of a
+ * WebSocket URL.
+ */
 export function maskedAddress(url: string): string {
   return url.replace(/\?.*/s, `?${MASK}`);
 }
 
-/** `present` are the bridge's addresses so far, for which a masked one may stand. Throws `invalid_request`. */
+/**
+ * Parses a broker URL and separates the credentials from it. A URL with a masked query is resolved against
+ * `present`, the bridge's current URLs. Throws `invalid_request`.
+ */
 export function parseBrokerAddress(
   field: string,
   written: string,
@@ -58,7 +70,8 @@ export function parseBrokerAddress(
       return refuse("the login has a % that begins no escape; write % as %25");
     }
   });
-  // `URL` leaves the host of an unknown scheme as it is, and the guard needs the usual spelling of an address such as 0x7f.1.
+  // Normalize the host by parsing it as an HTTP URL. `URL` leaves the host of an unknown scheme unchanged,
+  // and the outbound address check needs the standard form of an IP address such as 0x7f.1.
   const host = new URL(`http://${url.hostname}`).hostname + (url.port === "" ? "" : `:${url.port}`);
   const rest = url.protocol.startsWith("ws") ? url.pathname + url.search : "";
   const plain = `${url.protocol}//${host}${rest}`;
@@ -75,7 +88,7 @@ function problemOfAddress(text: string): string | null {
   if (ours !== undefined) return `begin the address with ${ours}:// instead`;
   if (!/^(mqtts?|wss?):\/\/[^/\\]/i.test(text))
     return "a broker's address must begin with mqtt://, mqtts://, ws:// or wss:// and a host, as in mqtts://hub.example:8883";
-  // `URL` would drop these silently.
+  // Reject control characters, which `URL` would remove silently.
   if (/\p{Cc}/u.test(text)) return "the address has a line break or another control character";
   const url = URL.canParse(text) ? new URL(text) : null;
   if (url === null || !URL.canParse(`http://${url.hostname}`))

@@ -1,4 +1,7 @@
-/** Makes a bridge's settings from the fields of a request, and shows them. No error here repeats an address or a secret. */
+/**
+ * Builds a bridge's settings from the fields of a request, and formats them for responses. Error messages
+ * never include a URL or a secret.
+ */
 import { randomBytes } from "node:crypto";
 import { invalid, JangadaError } from "../../base/errors.js";
 import { isTopicName } from "../../base/topic-names/topic-name.js";
@@ -18,10 +21,12 @@ import { checkedAuthorities, checkedPair } from "./pem.js";
 
 type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
 
-/** Webhooks have `maxRate` too, so it is none of the fields that only a bridge has. */
+/**
+ * Separates the default of `maxRate` from the bridge-only defaults, because webhooks also have that field.
+ */
 const { maxRate: NO_RATE, ...LATER_FIELDS } = LATER_UNSET;
 
-/** The fields beside `to`, as they are when they are not set. */
+/** The default values of the bridge-only fields. The address, `to`, has no default. */
 const UNSET: Fields = {
   fallbacks: [],
   prefix: "",
@@ -43,7 +48,10 @@ const UNSET: Fields = {
 
 const LATER_SETTINGS_SINCE = 7;
 
-/** Every connection unsubscribes from each of them, so the oldest are forgotten. */
+/**
+ * The maximum number of removed incoming filters that a bridge remembers. Every connection unsubscribes from
+ * each of them, so the oldest are dropped beyond this limit.
+ */
 const FORMER_MAX = 128;
 
 export const BRIDGE_FIELDS = Object.keys(UNSET) as readonly (keyof Fields)[];
@@ -55,7 +63,10 @@ interface GivenMapping extends Pick<Mapping, "pattern" | "direction"> {
   readonly outage?: "keep" | "drop" | undefined;
 }
 
-/** `null` removes a field, and a missing one stays. */
+/**
+ * The bridge fields of a create or update request. `null` resets a field to its default, and an omitted field
+ * keeps its current value.
+ */
 export type GivenBridge = {
   readonly [Name in keyof Fields]?:
     | (Name extends "mappings" ? readonly GivenMapping[] : Fields[Name])
@@ -67,7 +78,10 @@ function refuse(field: string, detail: string): never {
   throw invalid(`${field}: ${detail}`);
 }
 
-/** Throws `invalid_request`. The topics are checked by `checkTopics`. */
+/**
+ * Merges the fields of a request into a bridge's previous settings, if any, and validates the result. Throws
+ * `invalid_request`. Topics are validated separately by `checkTopics`.
+ */
 export function makeBridge(name: string, given: GivenBridge, before: BridgeSettings | null): BridgeSettings {
   const present = before ?? { ...UNSET, url: "", maxRate: NO_RATE };
   const merged = Object.fromEntries(
@@ -122,7 +136,10 @@ function checkNotifications(bridge: BridgeSettings): void {
   );
 }
 
-/** Throws `upgrade_pending`. A member of an older release may come to lead, and would then run the bridge. */
+/**
+ * Throws `upgrade_pending` if a bridge uses a setting that the current cluster version does not support. A
+ * member on an older release could become the leader, and would run the bridge without that setting.
+ */
 export function assertKnownToAll(behaviour: number, destination: string): void {
   if (behaviour >= LATER_SETTINGS_SINCE) return;
   const setting = isBridge(destination) ? laterSettingOf(readBridge(destination)) : undefined;
@@ -133,7 +150,10 @@ export function assertKnownToAll(behaviour: number, destination: string): void {
     );
 }
 
-/** What the session at the other broker may still be subscribed to. Another client id has another session. */
+/**
+ * Returns the filters that the bridge no longer uses, but to which its session on the remote broker may still
+ * be subscribed. A changed client id means a different session, so the list is then empty.
+ */
 function formerFilters(before: BridgeSettings | null, now: Fields): string[] {
   if (before?.clientId !== now.clientId) return [];
   const wanted = new Set(remoteFiltersOf(now));
@@ -141,7 +161,10 @@ function formerFilters(before: BridgeSettings | null, now: Fields): string[] {
   return [...earlier].filter((filter) => !wanted.has(filter)).slice(-FORMER_MAX);
 }
 
-/** The user or the password that stands in the addresses. */
+/**
+ * Returns the user name or password embedded in the bridge's URLs, if any. Throws if the URLs and the request
+ * give conflicting values.
+ */
 function loginPart(
   part: "username" | "password",
   given: GivenBridge,
@@ -177,20 +200,20 @@ function checkedTls(to: string, fields: Fields, present: Fields): Pick<Fields, "
       idle,
       "it is a setting of TLS, which the address does not use; begin that with mqtts:// or wss://, or remove the setting",
     );
-  // One text may have both, as a file of a web server does.
+  // Accept a private key inside `cert`, because a web server's PEM file may contain both.
   const key = cert.includes("PRIVATE KEY-----") && fields.key === present.key ? cert : fields.key;
   if (cert !== "" && key === "") refuse("cert", "a client certificate needs its `key`");
   if (cert === "" && key !== "")
     refuse("key", "a key needs its certificate in `cert`; to do without, remove both");
   const isPairKept = cert === "" || (cert === present.cert && key === present.key);
   return {
-    // A bundle takes a tenth of a second to parse.
+    // Validate the CA bundle only if it changed, because parsing takes about 100 ms.
     ca: ca === "" || ca === present.ca ? ca : checkedAuthorities(ca),
     ...(isPairKept ? { cert, key } : checkedPair(cert, key)),
   };
 }
 
-/** As administrators see it. */
+/** Returns a bridge's settings as shown to administrators, with secrets masked. */
 export function describeBridge(bridge: BridgeSettings) {
   return {
     to: maskedAddress(bridge.url),

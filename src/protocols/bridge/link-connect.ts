@@ -1,12 +1,15 @@
-/** The CONNECT of a bridge, in each version that it speaks. Pure. */
+/** Builds a bridge's CONNECT packet for each supported protocol version. This module has no side effects. */
 import type { IConnectPacket } from "mqtt-packet";
 import { limits } from "../../base/limits/limits.js";
 import { type BridgeSettings, notificationTopicOf } from "../../services/consumers/bridge/bridge-settings.js";
 
-/** "bridge" is 3.1.1 with mosquitto's flag in the version byte, which asks for No Local and Retain As Published. */
+/**
+ * A protocol variant with which a bridge can connect. "bridge" is MQTT 3.1.1 with mosquitto's bridge flag in
+ * the version byte, which requests No Local and Retain As Published.
+ */
 export type Dialect = "5.0" | "bridge" | "3.1.1";
 
-/** In the order in which they are tried. */
+/** The protocol variants to try, in order, for each value of a bridge's `protocol` setting. */
 export const DIALECTS: Readonly<Record<BridgeSettings["protocol"], readonly Dialect[]>> = {
   auto: ["5.0", "bridge", "3.1.1"],
   "5.0": ["5.0"],
@@ -31,7 +34,7 @@ export function connectOf(settings: BridgeSettings, dialect: Dialect): IConnectP
     cmd: "connect",
     ...(dialect === "5.0" ? { protocolVersion: 5, properties } : { protocolVersion: 4 }),
     ...(dialect === "bridge" && { bridgeMode: true }),
-    // MQTT 3.1.1 has no password without a user name.
+    // Send the user name, even if empty, whenever there is a password, as MQTT 3.1.1 requires.
     ...(username + password !== "" && { username }),
     ...(password !== "" && { password: Buffer.from(password) }),
     ...(settings.notifications === "both" && { will }),

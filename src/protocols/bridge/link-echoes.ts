@@ -1,17 +1,23 @@
-/** Recognises a bridge's own messages when a broker sends them back: plain MQTT 3.1.1 has no No Local, and some brokers of 5.0 ignore it. */
+/**
+ * Detects echoes: a bridge's own messages that the remote broker sends back to it. Plain MQTT 3.1.1 has no No
+ * Local option, and some MQTT 5.0 brokers ignore it.
+ */
 import { createHash } from "node:crypto";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { LinkMessage } from "../../services/consumers/bridge/link.js";
 
-/** An echo that never comes must not hide an equal message of another client for long. */
+/**
+ * How long the bridge waits for the remote broker to echo a sent message. If the echo never arrives, an
+ * identical message from another client would be mistaken for it, so the wait is short.
+ */
 const KEPT_MS = 30_000;
 const KEPT_MAX = 65_536;
 
 export class Echoes {
-  /** What a broker of 5.0 does with No Local. */
+  /** Whether the remote MQTT 5.0 broker honours ("kept") or ignores the No Local subscription option. */
   noLocal: "unknown" | "kept" | "ignored" = "unknown";
   readonly #clock: Clock;
-  /** By fingerprint, oldest first. */
+  /** The sent messages that the remote broker may still echo, keyed by fingerprint, oldest first. */
   readonly #expected = new Map<string, { count: number; readonly untilMs: number }>();
 
   constructor(clock: Clock) {
@@ -26,7 +32,9 @@ export class Echoes {
     this.noLocal = "ignored";
   }
 
-  /** An echo has had the time to come. */
+  /**
+   * Records that a sent message was not echoed in time, which shows that the remote broker honours No Local.
+   */
   noneCame(): void {
     if (this.noLocal !== "unknown") return;
     this.noLocal = "kept";
@@ -47,7 +55,9 @@ export class Echoes {
     }
   }
 
-  /** Returns whether the message was expected, and then expects it once less. */
+  /**
+   * Consumes one expected echo of the message with this fingerprint. Returns false if no echo was expected.
+   */
   take(fingerprint: string): boolean {
     const expected = this.#live(fingerprint);
     if (expected === undefined) return false;

@@ -1,4 +1,7 @@
-/** Why a bridge's connection has failed, with the remedy. Pure. No reason holds a secret, and of the other broker's texts only host names. */
+/**
+ * Builds the messages that explain why a bridge's connection failed and how to fix it. They contain no
+ * secrets, and no text from the remote broker except host names. This module has no side effects.
+ */
 import type { PeerCertificate } from "node:tls";
 import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.js";
 import { RefusedAddress } from "../dial/addresses.js";
@@ -7,10 +10,16 @@ import { isEncrypted } from "./address.js";
 const OTHER_ID = "give the bridge another client id (--client-id)";
 const OTHER_VERSION = "it does not speak this version of MQTT; let the bridge find one (--protocol auto)";
 const CERTIFICATE_FLAGS = "--remote-cert and --remote-key";
-/** Brokers do not keep to the difference between a wrong password and a missing right. */
+/**
+ * The CONNACK codes for "bad user name or password" and "not authorized". They are treated alike, because
+ * brokers do not distinguish them consistently.
+ */
 const ABOUT_THE_LOGIN: readonly number[] = [4, 5, 0x86, 0x87];
 
-/** The return codes of MQTT 3.1.1 (3.2.2.3) and the reason codes of MQTT 5.0 (2.4), which do not overlap. */
+/**
+ * Explanations of the return codes of MQTT 3.1.1 (3.2.2.3) and the reason codes of MQTT 5.0 (2.4). One map
+ * holds both, because the codes do not overlap.
+ */
 const CODES: ReadonlyMap<number, string> = new Map([
   [1, OTHER_VERSION],
   [2, `it does not take this client id; ${OTHER_ID}`],
@@ -39,7 +48,7 @@ export function wordsOfCode(code: number, words = CODES.get(code) ?? "its log ma
   return `${words} (code 0x${code.toString(16).padStart(2, "0")})`;
 }
 
-/** For the code of a CONNACK. */
+/** Returns an explanation and a remedy for the error code in the remote broker's CONNACK. */
 export function causeOfRefusal(code: number, { username, password, cert }: BridgeSettings): string {
   if (!ABOUT_THE_LOGIN.includes(code)) return wordsOfCode(code);
   const flags = "--remote-user and --remote-password-file";
@@ -92,7 +101,10 @@ const CAUSES: readonly (readonly [code: RegExp, cause: string])[] = [
   ],
 ];
 
-/** The names for which Node says that a certificate is. The other broker has chosen them, so only plain ones are repeated. */
+/**
+ * Explains a TLS host name mismatch, listing the names in the certificate. The remote broker controls these
+ * names, so only those made of host name characters are included.
+ */
 function causeOfWrongName(error: Error, url: URL): string {
   const { subjectaltname = "", subject } = (error as { cert?: Partial<PeerCertificate> }).cert ?? {};
   const listed = subjectaltname.split(", ").map((entry) => entry.replace(/^(DNS|IP Address):/, ""));
@@ -110,7 +122,9 @@ function causeOfStatus(status: string): string {
   return `it answered the WebSocket request with ${status}; ${remedy}`;
 }
 
-/** What else may listen at a port that has closed the connection, by the scheme that was used. */
+/**
+ * The URL schemes to suggest when the remote port closes the connection, keyed by the scheme that was tried.
+ */
 const OTHER_SCHEMES: Readonly<Record<string, string>> = {
   "mqtt:": "mqtts:// if it has TLS, or ws:// if it speaks HTTP",
   "ws:": "wss:// if it has TLS, or mqtt:// if it has no WebSocket",
@@ -118,14 +132,17 @@ const OTHER_SCHEMES: Readonly<Record<string, string>> = {
   "wss:": "ws:// if it has no TLS, or mqtts:// if it has no WebSocket",
 };
 
-/** For a connection that ended before a CONNACK. `error` is `null` if it was just closed. */
+/**
+ * Explains why a connection ended before CONNACK. `error` is `null` if the connection closed without an
+ * error.
+ */
 export function causeOfError(
   error: NodeJS.ErrnoException | null,
   url: URL,
   { cert }: BridgeSettings,
 ): string {
   if (error instanceof RefusedAddress) return error.message;
-  // It must not pass for a fault of the other broker.
+  // Report a `TypeError` as a local bug, so that it is not blamed on the remote broker.
   if (error instanceof TypeError)
     return `this node has failed (${error.message}); please report that as a bug`;
   const code = typeof error?.code === "string" ? error.code : "";

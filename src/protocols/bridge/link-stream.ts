@@ -1,4 +1,4 @@
-/** Opens the bytes of a bridge's connection: TCP or TLS, and WebSocket over either. */
+/** Opens the byte stream of a bridge's connection: TCP, TLS, or WebSocket over either. */
 import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
@@ -22,7 +22,7 @@ function tlsOf({ ca, cert, key, alpn, verifyHostname }: BridgeSettings): Connect
   };
 }
 
-/** Rejects when `signal` aborts. */
+/** Connects to the remote broker at `url` and returns the byte stream. Rejects if `signal` is aborted. */
 export async function openStream(
   url: URL,
   settings: BridgeSettings,
@@ -48,7 +48,8 @@ export async function openStream(
     const options = { createConnection: () => socket, perMessageDeflate: false };
     const webSocket = new WebSocket(url, "mqtt", options as object).on("error", () => undefined);
     const stream = createWebSocketStream(webSocket).on("error", () => undefined);
-    // After a reset, the stream would wait for ever to finish its writing.
+    // Destroy the stream when its input ends. After a reset, it would otherwise wait forever to finish
+    // writing.
     stream.once("end", () => parts.clock.soon(() => stream.destroy()));
     await once(webSocket, "open", { signal });
     return stream;

@@ -1,4 +1,7 @@
-/** A bridge's connection: finds the version that the other broker speaks, subscribes, and carries messages. */
+/**
+ * A bridge's connection to the remote broker. It negotiates the MQTT version, subscribes, and sends and
+ * receives messages.
+ */
 import type { IConnackPacket, Packet } from "mqtt-packet";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel } from "../../base/runtime/clock.js";
@@ -29,11 +32,14 @@ import { openStream, portOf } from "./link-stream.js";
 const UNSUPPORTED_VERSION: readonly number[] = [1, 0x84];
 const NO_SUBSCRIBERS = 0x10;
 const QUOTA_EXCEEDED = 0x97;
-/** The reason codes of a DISCONNECT that a message can cause. */
+/** The DISCONNECT reason codes that may mean that the remote broker rejected a published message. */
 const ABOUT_A_MESSAGE: readonly number[] = [0x80, 0x81, 0x82, 0x83, 0x87, 0x90, 0x95, 0x99, 0x9a, 0x9b];
 const RATE_TOO_HIGH = 0x96;
 const FIRST_FAILURE_CODE = 0x80;
-/** The window for a broker that names none. Packet identifiers must not run out, and brokers of 3.1.1 have no way to push back. */
+/**
+ * The maximum number of unacknowledged messages if the remote broker announces no Receive Maximum. Packet
+ * identifiers must not run out, and MQTT 3.1.1 brokers cannot signal a limit.
+ */
 const SEND_MAX = 1_024;
 const CLOSE_MS = 1_000;
 const ECHO_MS = 250;
@@ -41,22 +47,26 @@ const ECHO_MS = 250;
 interface Peer {
   readonly client: MqttClient;
   readonly dialect: Dialect;
-  /** Set once the link uses this connection. */
+  /** The remote broker's CONNACK, or `null` until the bridge starts to use this connection. */
   connack: IConnackPacket | null;
-  /** The reason code of its CONNACK or DISCONNECT, or 0; and its first error. */
+  /** The reason code of the remote broker's CONNACK or DISCONNECT, or 0 if none was received. */
   code: number;
   error: Error | null;
 }
 
 interface Unanswered {
-  /** Takes the reason code of the PUBACK, SUBACK or UNSUBACK. */
+  /** Called with the reason code of the PUBACK, SUBACK or UNSUBACK. */
   readonly answered: (code: number) => void;
-  /** Set if the message is expected back. Without a PUBACK its echo may never come. */
+  /**
+   * The message's fingerprint, if the remote broker is expected to echo it. The expectation is cancelled if
+   * no PUBACK arrives, because the echo may then never arrive either.
+   */
   readonly fingerprint?: string | undefined;
 }
 
 export function createDialer(parts: ConnectParts): Dialer {
-  // An echo may come over the next connection.
+  // Track expected echoes per bridge, not per connection, because the remote broker may send a message back
+  // after a reconnect.
   const echoes = new WeakMap<BridgeSettings, Echoes>();
   return {
     open(settings, url, listener) {
@@ -74,7 +84,7 @@ class MqttLink implements BridgeLink {
   readonly #listener: LinkListener;
   readonly #filters: readonly string[];
   readonly #echoes: Echoes;
-  /** By packet identifier. */
+  /** The sent packets that await an acknowledgement, keyed by packet identifier. */
   readonly #unanswered = new Map<number, Unanswered>();
   readonly #closed = new AbortController();
   #peer: Peer | null = null;
@@ -82,9 +92,9 @@ class MqttLink implements BridgeLink {
   #hasSuback = false;
   #noLocalTest: "none" | "pinged" | "due" = "none";
   #isPaused = false;
-  /** One for each PINGREQ without an answer, oldest first. */
+  /** One callback for each PINGREQ that awaits its PINGRESP, oldest first. */
   readonly #pings: (() => void)[] = [];
-  /** For the CONNACK, and then for the keep-alive. */
+  /** Cancels the current timer: the CONNACK timeout while connecting, and the keep-alive timer afterwards. */
   #cancelTimer: Cancel | null = null;
   #cancelSubscribing: Cancel | null = null;
 
@@ -128,7 +138,8 @@ class MqttLink implements BridgeLink {
       if (code === NO_SUBSCRIBERS && fingerprint !== undefined) this.#echoes.take(fingerprint);
       if (code === 0 && fingerprint !== undefined && peer.dialect === "5.0") this.#testNoLocal();
       if (code === 0 || code === NO_SUBSCRIBERS) done("");
-      // Ending the connection keeps the order: the later messages may find room again.
+      // Close the connection to preserve message order. Later messages could otherwise be accepted before
+      // this one, once the remote broker has capacity again.
       else if (code === QUOTA_EXCEEDED)
         this.#end({
           reason: `${this.#place} did not take a message: ${wordsOfCode(code)}`,
@@ -171,7 +182,7 @@ class MqttLink implements BridgeLink {
       return;
     }
     const { client, dialect } = peer;
-    // A DISCONNECT withdraws the will.
+    // Publish the offline notification explicitly, because DISCONNECT discards the will message.
     if (this.#settings.notifications === "both") client.write(this.#publishOf(peer, this.#notice("0"), 0));
     const properties = { sessionExpiryInterval: 0 };
     client.send({
@@ -193,7 +204,10 @@ class MqttLink implements BridgeLink {
     return { topic, payload: Buffer.from(state), qos: 1, retain: true, ...plain };
   }
 
-  /** Some brokers of 5.0 ignore No Local, and a shared subscription cannot have it. */
+  /**
+   * Returns whether the remote broker may send a message on `topic` back to this bridge. That can happen even
+   * with MQTT 5.0: some brokers ignore No Local, and shared subscriptions cannot use it.
+   */
   #mayEcho({ dialect }: Peer, topic: string): boolean {
     return (
       dialect !== "bridge" &&
@@ -206,8 +220,11 @@ class MqttLink implements BridgeLink {
   }
 
   /**
-   * An expected echo hides an equal message of another client, so a broker that keeps No Local must be found out quickly. One that
-   * ignores it has sent the echo by the time that it answers a ping after the PUBACK, or soon after and as its next message.
+   * Tests whether the remote broker honours No Local, by sending a ping after a PUBACK. A broker that ignores
+   * No Local echoes the message before the PINGRESP, or shortly afterwards as its next message.
+   *
+   * The result is needed quickly: while an echo is expected, an identical message from another client is
+   * discarded.
    */
   #testNoLocal(): void {
     const echoes = this.#echoes;
@@ -244,14 +261,17 @@ class MqttLink implements BridgeLink {
     this.#fail(`cannot connect to ${this.#place}: ${cause}`);
   }
 
-  /** For a cause that is no message. */
+  /** Closes the connection because of a failure that no published message caused. */
   #fail(reason: string): void {
     this.#end({ reason, mayBeRefusal: false });
   }
 
   /**
-   * Some brokers answer a version that they lack by hanging up. So does one that is starting, and the bridge would then go on
-   * without properties. An older version is therefore used only if it has been found twice.
+   * Connects with the newest protocol version that the remote broker supports.
+   *
+   * Some brokers reject an unsupported version by closing the connection. A broker that is starting does the
+   * same, and falling back would then lose message properties needlessly. After such a close, an older
+   * version is therefore used only if a second negotiation has the same result.
    */
   async #negotiate(): Promise<void> {
     const dialects = DIALECTS[this.#settings.protocol];
@@ -276,12 +296,15 @@ class MqttLink implements BridgeLink {
     }
   }
 
-  /** A connection that is not to be used is closed after its CONNACK, and acknowledges nothing. */
+  /**
+   * Opens a connection with one protocol variant and waits for CONNACK. If `isToBeUsed` is false, the
+   * connection is only a probe: it closes after CONNACK and acknowledges no messages.
+   */
   async #shakeHands(
     dialect: Dialect,
     isToBeUsed: boolean,
   ): Promise<{ peer: Peer; outcome: "used" | "accepted" | "failed" }> {
-    // A node without bridges does not load the codec.
+    // Import the client lazily, so that a node without bridges does not load its codec.
     const { MqttClient } = await import("../mqtt-client/client.js");
     const stream = await openStream(this.#url, this.#settings, this.#parts, this.#closed.signal);
     return new Promise((resolve) => {
@@ -327,7 +350,11 @@ class MqttLink implements BridgeLink {
     void this.#subscribe(peer, sessionPresent);
   }
 
-  /** Any byte counts as an answer, since a PINGRESP may wait behind a backlog. While the link does not read, none can come. */
+  /**
+   * Pings the remote broker twice per keep-alive period, and fails after three silent half periods. Any
+   * received byte counts as activity, because PINGRESP may be queued behind a backlog. Silence is not counted
+   * while reading is paused.
+   */
   #keepAlive(peer: Peer, periodMs: number, silentHalves: number): void {
     const { bytesRead } = peer.client;
     this.#cancelTimer = this.#parts.clock.after(periodMs / 2, () => {
@@ -352,7 +379,10 @@ class MqttLink implements BridgeLink {
     }
   }
 
-  /** Resolves with the reason code of the answer, and never if the link ends first. */
+  /**
+   * Sends a packet and resolves with the reason code of its acknowledgement. The promise never settles if the
+   * connection closes first.
+   */
   #request(peer: Peer, packetOf: (messageId: number) => Packet): Promise<number> {
     return new Promise((answered) => {
       const packetId = this.#freeId(peer);
@@ -361,9 +391,13 @@ class MqttLink implements BridgeLink {
     });
   }
 
-  /** Also for a session that is present: the connection that began it may have ended before its SUBSCRIBE. */
+  /**
+   * Subscribes to the bridge's incoming filters and unsubscribes from removed ones. This also runs for a
+   * resumed session, because the connection that created it may have closed before its SUBSCRIBE.
+   */
   async #subscribe(peer: Peer, hasSession: boolean): Promise<void> {
-    // The SUBACK comes behind the backlog of the session, which on a slow line takes long.
+    // Extend the SUBACK timeout while messages arrive. The SUBACK is queued behind the session's backlog,
+    // which takes long on a slow network.
     const wait = (receivedBefore: number): void => {
       this.#cancelSubscribing = this.#parts.clock.after(3 * limits.bridgeConnectMs, () => {
         if (this.#received > receivedBefore) wait(this.#received);
@@ -391,7 +425,11 @@ class MqttLink implements BridgeLink {
     );
   }
 
-  /** Resolves with a problem, or "". Only in 5.0 does it wait for the PUBACK, because there the message counts towards the Receive Maximum. */
+  /**
+   * Publishes the bridge's online notification to the remote broker, if configured. Resolves with an error
+   * description, or "" for none. Waits for the PUBACK only in MQTT 5.0, where the message counts towards the
+   * Receive Maximum.
+   */
   #notify({ dialect }: Peer): Promise<string> {
     return new Promise((resolve) => {
       const isWanted = this.#settings.notifications === "both";
@@ -400,14 +438,18 @@ class MqttLink implements BridgeLink {
     });
   }
 
-  /** Resolves with the filters that were refused. They are asked for again, since an operator there may grant the right. */
+  /**
+   * Subscribes to `filters` and resolves with those that were rejected. Rejected filters are retried
+   * periodically, because the remote broker's operator may grant the permission later.
+   */
   async #ask(peer: Peer, filters: readonly string[]): Promise<readonly string[]> {
     const topics = new TopicMap(this.#settings);
-    // One filter in each packet, since some brokers take no more than eight.
+    // Send one filter per SUBSCRIBE, because some brokers accept at most eight in a packet.
     const codes = await Promise.all(
       filters.map((topic) => {
         const qos = topics.dropsIncoming(topic) ? 0 : 1;
-        // The retained messages are wanted each time: one that was published at QoS 0 during an outage was not queued.
+        // Request retained messages on every subscribe, because the remote broker did not queue those
+        // published at QoS 0 during an outage.
         const options = peer.dialect === "5.0" && { nl: !isShared(topic), rap: true, rh: 0 };
         const subscriptions = [{ topic, qos, ...options } as const];
         return this.#request(peer, (messageId) => ({ cmd: "subscribe", messageId, subscriptions }));
@@ -465,7 +507,10 @@ class MqttLink implements BridgeLink {
   }
 }
 
-/** With TLS 1.3 a client certificate is refused after the handshake. */
+/**
+ * Returns whether `error` comes from TLS. Such an error can occur on an established connection, because TLS
+ * 1.3 rejects a client certificate only after the handshake.
+ */
 function isTlsError(error: NodeJS.ErrnoException | null): boolean {
   return String(error?.code).startsWith("ERR_SSL_");
 }

@@ -18,12 +18,18 @@ function asRequest<Result>(read: () => Result): Result {
   }
 }
 
-/** Only the certificates, because they are shown, and the text may have a key too. */
+/**
+ * Validates a CA bundle and returns only its certificates, as PEM. The input may also contain a private key,
+ * which must be removed because the result is shown to users.
+ */
 export function checkedAuthorities(ca: string): string {
   return asRequest(() => certificatesIn(fileOf("ca", ca)).join(""));
 }
 
-/** The certificate comes first, then its issuers. Throws `invalid_request`. */
+/**
+ * Validates a client certificate and its key, and returns both as PEM. The certificate chain starts with the
+ * leaf, followed by its issuers. Throws `invalid_request`.
+ */
 export function checkedPair(cert: string, key: string): { cert: string; key: string } {
   return asRequest(() => {
     const pair = pairOf(fileOf("cert", cert), fileOf("key", key));

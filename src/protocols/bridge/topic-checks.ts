@@ -1,4 +1,7 @@
-/** Checks that the filters, prefixes and mappings of a bridge give valid filters on both sides. */
+/**
+ * Checks that a bridge's filters, prefixes and mappings produce valid topic filters on both the local and the
+ * remote broker.
+ */
 
 import { invalid, JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
@@ -12,19 +15,22 @@ function refuse(field: string, detail: string): never {
   throw new JangadaError("invalid_filter", `${field}: ${detail}`);
 }
 
-/** The local filters of the mappings that go this way. */
+/** Returns the local topic filters of the mappings that forward messages in the direction `way`. */
 export function mappedFilters(mappings: readonly Mapping[], way: "out" | "in"): string[] {
   return mappings
     .filter(({ direction }) => direction === way || direction === "both")
     .map(({ localPrefix, pattern }) => localPrefix + pattern);
 }
 
-/** The local filters of all that comes in. */
+/** Returns the local topic filters for all messages that the bridge receives from the remote broker. */
 export function incomingFilters(bridge: BridgeSettings): string[] {
   return [...mappedFilters(bridge.mappings, "in"), ...bridge.in];
 }
 
-/** `filters` are those that go out besides the mappings. Throws `invalid_filter` and `invalid_request`. */
+/**
+ * Validates a bridge's filters, prefixes and mappings. `filters` are the outgoing filters that are configured
+ * in addition to the mappings. Throws `invalid_filter` or `invalid_request`.
+ */
 export function checkTopics(filters: readonly string[], topics: BridgeSettings): void {
   const { localPrefix, prefix, mappings } = topics;
   for (const [field, direction, list] of [

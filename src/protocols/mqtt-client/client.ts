@@ -1,6 +1,7 @@
 /**
- * The client's end of one MQTT connection, for bridges and the import: packets in, packets out. It keeps no session and repeats
- * nothing. `mqtt-packet` codes all packets but PUBLISH and its PUBACK (see publish.ts).
+ * A minimal MQTT client for bridges and the mosquitto import. It sends and receives packets on one
+ * connection, with no session state and no retransmission. `mqtt-packet` encodes and decodes all packets
+ * except PUBLISH and PUBACK (see publish.ts).
  */
 import type { Duplex } from "node:stream";
 import { generate, type IConnectPacket, type Packet, type Parser, parser, writeToStream } from "mqtt-packet";
@@ -9,35 +10,40 @@ import { variableInteger } from "../mqtt/packets/packet-writer.js";
 import { PacketType, packetType } from "../mqtt/packets/protocol.js";
 import { type Publish, pubackOf, publishIn } from "./publish.js";
 
-// The cache is 65,536 buffers.
+// Disable the number cache of `mqtt-packet`, which would allocate 65,536 buffers.
 writeToStream.cacheNumbers = false;
 
 export interface ClientListener {
-  /** The listener acknowledges it, with `acknowledge`. */
+  /** Called for each received PUBLISH. The listener must acknowledge it with `MqttClient.acknowledge`. */
   publish(publish: Publish): void;
-  /** Any other packet. The first one is the CONNACK. */
+  /** Called for received packets other than PUBLISH. The first packet is always CONNACK. */
   packet(packet: Packet): void;
-  /** Called once, and last. `error` is `null` if the connection was just closed. */
+  /**
+   * Called once when the connection closes, after all other calls. `error` is `null` if there was no error.
+   */
   closed(error: Error | null): void;
 }
 
 const PACKET_ID_MAX = 65_535;
 
 export class MqttClient {
-  /** Grows with each sign of life, also within a long packet. */
+  /**
+   * The total number of bytes received. It shows that the broker is alive even in the middle of a long
+   * packet.
+   */
   bytesRead = 0;
   readonly #stream: Duplex;
   readonly #listener: ClientListener;
   readonly #version: { readonly protocolVersion: 4 | 5 };
   readonly #framer: Framer;
   readonly #parser: Parser;
-  /** The packets of this turn, which go out in one write. */
+  /** The packets queued in the current event loop turn, which are sent in a single write. */
   #pending: Buffer[] = [];
   #written: (() => void)[] = [];
   #lastId = 0;
   #error: Error | null = null;
 
-  /** Sends the CONNECT. */
+  /** Starts reading from `stream` and sends the CONNECT packet. */
   constructor(stream: Duplex, connect: IConnectPacket, listener: ClientListener) {
     this.#stream = stream;
     this.#listener = listener;
@@ -62,7 +68,10 @@ export class MqttClient {
     this.send(connect);
   }
 
-  /** The numbers wrap, so a caller with old packets under way must skip theirs. */
+  /**
+   * Returns the next packet identifier. Identifiers wrap around, so the caller must skip any that are still
+   * in flight.
+   */
   nextId(): number {
     this.#lastId = (this.#lastId % PACKET_ID_MAX) + 1;
     return this.#lastId;
@@ -72,7 +81,10 @@ export class MqttClient {
     this.write(generate(packet, this.#version));
   }
 
-  /** `written` is called if the system has taken the bytes. */
+  /**
+   * Queues an encoded packet for sending. `written` is called once the operating system has accepted the
+   * bytes.
+   */
   write(packet: Buffer, written?: () => void): void {
     if (written !== undefined) this.#written.push(written);
     if (this.#pending.push(packet) === 1) queueMicrotask(() => this.#flush());
@@ -83,20 +95,23 @@ export class MqttClient {
     else if (qos === 2) this.send({ cmd: "pubrec", messageId: packetId, reasonCode: 0 });
   }
 
-  /** Takes effect after the present packet. */
+  /** Pauses reading after the current packet. */
   pause(): void {
     this.#framer.hold();
     this.#stream.pause();
   }
 
-  /** Must not be called from the listener. */
+  /** Resumes reading and handles the buffered packets. Must not be called from a listener callback. */
   resume(): void {
     this.#framer.release();
     this.#stream.resume();
     this.#guarded(() => this.#framer.resume());
   }
 
-  /** Sends what is pending, and reads no more packets. Closing with unread bytes would reset the connection, so they are discarded. */
+  /**
+   * Sends the queued packets and closes the connection gracefully. Further input is read and discarded,
+   * because closing with unread bytes would reset the connection.
+   */
   end(written?: () => void): void {
     this.#flush();
     this.#framer.stop();
@@ -134,7 +149,7 @@ export class MqttClient {
   #take(packet: Packet): void {
     if (packet.cmd === "pubrel")
       this.send({ cmd: "pubcomp", messageId: packet.messageId ?? 0, reasonCode: 0 });
-    // The package makes a list of a property that came twice.
+    // Reject a CONNACK with a duplicate property, which `mqtt-packet` decodes as an array.
     else if (packet.cmd === "connack" && Object.values(packet.properties ?? {}).some(Array.isArray))
       this.destroy(notMqtt());
     else this.#listener.packet(packet);

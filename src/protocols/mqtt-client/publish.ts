@@ -1,6 +1,7 @@
 /**
- * A client's PUBLISH in both directions. Pure. `mqtt-packet` would group user properties by name, lose an empty one that is repeated,
- * and take most of the time of a backlog, so these are read with the server's own code.
+ * Encodes and decodes PUBLISH packets for the MQTT client, without side effects. Decoding uses the server's
+ * code, because `mqtt-packet` would group user properties by name, lose a repeated empty one, and dominate
+ * the time needed to transfer a backlog.
  */
 import { type PublishPacket, readPublish } from "../mqtt/packets/publish.js";
 import { PacketRefused } from "../mqtt/packets/refusal.js";
@@ -11,16 +12,16 @@ export interface Message {
   readonly qos: 0 | 1 | 2;
   readonly retain: boolean;
   readonly contentType: string;
-  /** The properties that a broker passes on, as on the wire. */
+  /** The MQTT 5 properties that a broker forwards with the message, in their wire encoding. */
   readonly properties: Uint8Array;
-  /** What is left of its life; 0 for never. */
+  /** The number of seconds until the message expires, or 0 if it never expires. */
   readonly expirySeconds: number;
 }
 
 export interface Publish extends Message {
-  /** 0 at QoS 0. */
+  /** The packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
-  /** Why a node cannot hold its properties, or "". */
+  /** The reason why the message's properties cannot be stored, or "" if they are valid. */
   readonly problem: string;
 }
 
@@ -31,7 +32,7 @@ function lengthBytes(length: number): number {
   return length < 2 ** 7 ? 1 : length < 2 ** 14 ? 2 : length < 2 ** 21 ? 3 : 4;
 }
 
-/** Writes a variable byte integer (MQTT 5.0, 1.5.5), and returns its end. */
+/** Writes a Variable Byte Integer (MQTT 5.0, 1.5.5) and returns the offset after it. */
 function writeLength(packet: Buffer, length: number, start: number): number {
   let at = start;
   let rest = length;
@@ -39,7 +40,9 @@ function writeLength(packet: Buffer, length: number, start: number): number {
   return packet.writeUInt8(rest, at);
 }
 
-/** The QoS is 0 if `packetId` is 0, and else at least 1. */
+/**
+ * Encodes a PUBLISH packet. Its QoS is 0 if `packetId` is 0, and otherwise the message's QoS, but at least 1.
+ */
 export function publishOf(
   { topic, payload, properties, contentType, expirySeconds, qos }: Message,
   packetId: number,
@@ -75,7 +78,10 @@ export function publishOf(
   return packet;
 }
 
-/** The body is `bytes[start, end)`, of which the result has views. Throws `PacketRefused` if not even its topic and identifier can be read. */
+/**
+ * Decodes the PUBLISH body in `bytes[start, end)`. The result references `bytes` without copying. Throws
+ * `PacketRefused` only if the topic and packet identifier cannot be read.
+ */
 export function publishIn(version: 4 | 5, first: number, bytes: Buffer, start: number, end: number): Publish {
   let packet: PublishPacket;
   let problem = "";
@@ -84,18 +90,19 @@ export function publishIn(version: 4 | 5, first: number, bytes: Buffer, start: n
     if (packet.fault?.code === "properties_too_large") problem = `it has ${packet.fault.detail}`;
   } catch (error) {
     if (!(error instanceof PacketRefused)) throw error;
-    // Ending the connection would bring the same message again, for ever.
+    // Decode the packet without its properties and report the problem. If the connection were closed instead,
+    // the broker would redeliver the same message forever.
     packet = readPublish(4, first, bytes, start, end);
     problem = `its properties are malformed: ${error.message}`;
   }
   const { payload, qos, retain, contentType, properties, packetId } = packet;
   const topic = bytes.toString("utf8", packet.topicStart, packet.topicEnd);
-  // An interval of 0 is what is left of a life that has nearly ended.
+  // Round a received interval of 0, which means "about to expire", up to 1, because 0 means "never" here.
   const expirySeconds = packet.expirySeconds === null ? 0 : Math.max(1, packet.expirySeconds);
   return { topic, payload, qos, retain, contentType, properties, expirySeconds, packetId, problem };
 }
 
-/** A success has the same four bytes in both versions (MQTT 5.0, 3.4.2.1). */
+/** Encodes a successful PUBACK, which is the same four bytes in MQTT 3.1.1 and 5.0 (MQTT 5.0, 3.4.2.1). */
 export function pubackOf(packetId: number): Buffer {
   return Buffer.from([0x40, 2, packetId >> 8, packetId & 255]);
 }

@@ -1,6 +1,6 @@
 /**
- * A connected client, from CONNACK to the end of its connection: dispatches each packet and owns the parts that serve the client. State that
- * outlives the connection is in the replicated session.
+ * A connected MQTT client, from CONNACK until its connection closes. It dispatches incoming packets and owns
+ * the components that handle them. State that outlives the connection is in the replicated session.
  */
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import type { MqttFacts } from "../../services/overview/clients/own-clients.js";
@@ -31,7 +31,10 @@ import { refusalDisconnect } from "./refusal-notices.js";
 import { handleSubscribe } from "./subscribing.js";
 import { handleUnsubscribe, nameOf, type SubscribingClient, Subscriptions } from "./subscriptions.js";
 
-/** The parts of a client see only the `ServerContext`, and no other client. */
+/**
+ * The server context plus the registry of connected clients. A client's components receive only the
+ * `ServerContext`, so they cannot access other clients.
+ */
 export interface ClientContext extends ServerContext {
   readonly clients: ClientRegistry;
 }
@@ -40,15 +43,15 @@ export interface ClientOptions {
   readonly context: ClientContext;
   readonly connection: Connection;
   readonly connect: ConnectFields;
-  /** From CONNECT, or assigned by the server. */
+  /** The client id from CONNECT, or the id that the server assigned. */
   readonly id: string;
-  /** After the server's limit was applied. */
+  /** The keep-alive interval, after the server's maximum was applied. */
   readonly keepAliveSeconds: number;
   readonly session: Session;
   readonly access: ClientAccess;
 }
 
-/** The refusal for each reason that the group has to end a connection. */
+/** The error code and message for each reason for which the cluster can disconnect a client. */
 const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]>> = {
   taken_over: ["taken_over", "another connection has the same client id"],
   administrative: ["kicked", "disconnected by an operator"],
@@ -59,7 +62,10 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]
   ],
 };
 
-/** These pauses suspend the keep-alive. `Pause.Replies` does not, because the client causes it. */
+/**
+ * The read pauses that the server causes, during which the keep-alive timeout is suspended. `Pause.Replies`
+ * is excluded because the client causes it.
+ */
 const SERVER_PAUSES =
   Pause.Publishes |
   Pause.Saturated |
@@ -78,7 +84,10 @@ export class Client
   readonly connection: Connection;
   readonly connect: ConnectFields;
   readonly level: ProtocolLevel;
-  /** Commands carry the epoch, so that the state machine can ignore a replaced connection. */
+  /**
+   * The client's session. Commands include its epoch, which identifies this connection, so that the state
+   * machine can ignore a connection that was replaced.
+   */
   readonly session: ClientSession;
   readonly access: ClientAccess;
   readonly subscriptions: Subscriptions = new Subscriptions(this);
@@ -88,14 +97,14 @@ export class Client
   readonly #keepAlive: KeepAlive | null;
   readonly #keepAliveSeconds: number;
   readonly #connectedAtMs: number;
-  /** Made for the first publish of a user with rate limits. */
+  /** The publish rate limiter. It is created on the first publish, and only if the user has rate limits. */
   #pacer: Pacer | null = null;
   #resumesLater = false;
   #isPumpAsked = false;
   #isDisplaced = false;
   #isEnded = false;
   #withWill = true;
-  /** From DISCONNECT. */
+  /** The Session Expiry Interval from the client's DISCONNECT, or `null` if it sent none. */
   #expirySeconds: number | null = null;
 
   constructor({ context, connection, connect, id, keepAliveSeconds, session, access }: ClientOptions) {
@@ -113,7 +122,10 @@ export class Client
     this.#keepAlive = keepAliveSeconds === 0 ? null : new KeepAlive(context.clock, keepAliveSeconds, this);
   }
 
-  /** Made on first use, like the delivery: many clients only subscribe, or only publish. */
+  /**
+   * The handler for the client's PUBLISH packets. It is created on first use, because many clients only
+   * subscribe.
+   */
   get publisher(): Publisher {
     this.#publisher ??= new Publisher(this);
     return this.#publisher;
@@ -127,7 +139,10 @@ export class Client
     return this.#delivery;
   }
 
-  /** Once, after CONNACK. If the session has no subscription and no pending message, its delivery is made only when it subscribes. */
+  /**
+   * Resumes message delivery for the session. Called once, after CONNACK. If the session has no subscriptions
+   * and no pending messages, this is deferred until the client subscribes.
+   */
   resume(session: Session): void {
     const { subscriptions, shared, passes, live, inflight } = session;
     const open = passes.length + live.received.length + (inflight?.length ?? 0);
@@ -135,7 +150,10 @@ export class Client
     else this.#resumesLater = session.isKept;
   }
 
-  /** A delivery that resumed after the commit would take the new subscriptions for those of an earlier connection. */
+  /**
+   * Resumes delivery if `resume` deferred it. Must be called before a SUBSCRIBE is submitted: resuming after
+   * the commit would mistake the new subscriptions for those of an earlier connection.
+   */
   beforeSubscribe(): void {
     const session = this.context.broker.state.sessions.byNumber(this.session.number);
     if (this.#resumesLater && session?.epoch === this.session.epoch) this.delivery.resume(session);
@@ -213,7 +231,7 @@ export class Client
     const type = packetType(first);
     const isPublish = type === PacketType.Publish;
     if (isPublish && hasRates(this.access.rights.limits)) this.#pacer ??= new Pacer(this);
-    // DISCONNECT must not overtake publishes that wait in the pacer.
+    // Queue DISCONNECT in the rate limiter too, so that it does not overtake the publishes waiting there.
     if (this.#pacer !== null && (isPublish || type === PacketType.Disconnect)) {
       this.#pacer.take(first, bytes.subarray(start, end), skipped);
     } else if (isPublish) this.publisher.publish(first, bytes, start, end, skipped);
@@ -221,7 +239,8 @@ export class Client
   }
 
   #dispatch(type: number, bytes: Buffer, start: number, end: number): void {
-    // An acknowledgement frees room in the window: more is sent after the chunk.
+    // Try to send more messages after this chunk of input, because an acknowledgement frees space in the send
+    // window.
     this.#isPumpAsked = true;
     switch (type) {
       case PacketType.Puback:
@@ -244,7 +263,7 @@ export class Client
         this.subscriptions.handleOrQueue(handleUnsubscribe, bytes, start, end);
         break;
       case PacketType.Pingreq:
-        // MQTT-3.12.4-1
+        // The server must respond to PINGREQ with PINGRESP (MQTT-3.12.4-1).
         this.connection.reply(PINGRESP);
         break;
       case PacketType.Disconnect:
@@ -261,7 +280,10 @@ export class Client
     }
   }
 
-  /** DISCONNECT (3.14). Only reason 0x00 discards the will (MQTT-3.14.4-3). Throws `PacketRefused`. */
+  /**
+   * Handles DISCONNECT (MQTT 5.0, 3.14). Only reason code 0x00 discards the will message (MQTT-3.14.4-3).
+   * Throws `PacketRefused`.
+   */
   disconnect(bytes: Buffer, start: number, end: number): void {
     const { reason, expirySeconds } = decodeDisconnect(this.level, bytes, start, end);
     if (expirySeconds !== null && expirySeconds > 0 && this.connect.expirySeconds === 0) {
@@ -287,7 +309,8 @@ export class Client
   }
 
   isPaused(): boolean {
-    // A client whose DISCONNECT waits in the pacer sends no more pings.
+    // Also suspend the keep-alive while packets wait in the rate limiter: a client whose DISCONNECT is queued
+    // there sends no more pings.
     return this.connection.isPausedBy(SERVER_PAUSES) || this.hasUnhandled;
   }
 
@@ -307,30 +330,39 @@ export class Client
     this.#delivery?.pump();
   }
 
-  /** Drops a packet above the client's Maximum Packet Size (MQTT-3.1.2-24, 3.1.2-25). */
+  /**
+   * Sends a response packet, unless it exceeds the client's Maximum Packet Size (MQTT-3.1.2-24, 3.1.2-25).
+   */
   answer(packet: Buffer): void {
     if (packet.length <= this.connect.packetBytesMax) this.connection.reply(packet);
   }
 
-  /** Lets the delivery send more at the next flush. */
+  /** Schedules an attempt to deliver more messages at the connection's next flush. */
   pumpSoon(): void {
     this.#isPumpAsked = true;
     this.connection.wake();
   }
 
-  /** Ends a pause and restarts the keep-alive: the client's packets were not read meanwhile. */
+  /**
+   * Clears one reason for pausing reads. Also restarts the keep-alive timeout, because the client's packets
+   * were not read during the pause.
+   */
   unpause(reason: Pause): void {
     this.#keepAlive?.heard();
     this.connection.unpause(reason);
   }
 
-  /** The access rules have changed. A client that lost a topic that it reads is disconnected; a gain widens its subscriptions. */
+  /**
+   * Recomputes the client's permissions after the access rules have changed. A client that lost access to a
+   * subscribed topic is disconnected. If it gained access, its subscriptions start to match the new topics.
+   */
   renewRights(): void {
     const { access, subscriptions } = this;
     const { gate, clock } = this.context;
     const before = access.rights;
     access.rights = gate.rightsOf(access.login, this.id);
-    // The state machine does not know of an issuer's keys, so it would publish the will.
+    // Suppress the will message if the key that signed the client's token was withdrawn. The state machine
+    // does not know the issuer's keys, so it would publish the will.
     if (gate.authenticator.withdrawals?.isWithdrawn(access.login)) this.#withWill = false;
     if (
       !gate.admits(access.login) ||
@@ -339,7 +371,8 @@ export class Client
       this.connection.refuse(...DISPLACED.revoked);
       return;
     }
-    // Reading the account also gives it the new limits.
+    // Release rate-limited packets if the new limits allow it. Reading `access.account` also applies those
+    // limits to the account.
     if (access.account.waitMs === 0 && this.hasUnhandled) clock.soon(() => this.#pacer?.resume());
     subscriptions.narrow(access.rights);
     subscriptions.applyChanges();
@@ -347,13 +380,16 @@ export class Client
     subscriptions.refreshSys();
   }
 
-  /** The group has taken the session from this connection, so no `close-session` follows. */
+  /**
+   * Disconnects the client after the cluster has detached its session from this connection. No
+   * `close-session` command is needed in this case.
+   */
   displaced(reason: DisplacedReason): void {
     this.#isDisplaced = true;
     this.connection.refuse(...DISPLACED[reason]);
   }
 
-  /** Ends the connection for a failed command that no acknowledgement can report. */
+  /** Closes the connection after a command failed in a way that no acknowledgement can report. */
   fail(code: RefusalCode, detail: string): void {
     if (code === "session_displaced") this.displaced("taken_over");
     else this.connection.refuse(code, detail);
@@ -418,11 +454,14 @@ export class Client
   }
 }
 
-/** The connected clients of this node, by client id and by session: one connection each (MQTT-3.1.4-3). */
+/**
+ * The clients connected to this node, indexed by client id and by session. Each has at most one connection
+ * (MQTT-3.1.4-3).
+ */
 export class ClientRegistry {
   readonly #byId = new Map<string, Client>();
   readonly #bySession = new Map<number, Client>();
-  /** Clients whose session is being opened. */
+  /** The number of clients whose session is being opened. */
   #opening = 0;
 
   get size(): number {
@@ -438,19 +477,22 @@ export class ClientRegistry {
     return client?.session.epoch === epoch ? client : undefined;
   }
 
-  /** Connections whose session waits for its commit. */
+  /** The number of connections whose `open-session` command is not committed yet. */
   get opening(): number {
     return this.#opening;
   }
 
-  /** Reserves a place while a session is opened; false when the node is full. A takeover always succeeds. */
+  /**
+   * Reserves a connection slot while a session is being opened. Returns false if the node is at its
+   * connection limit. Taking over a connected client id always succeeds.
+   */
   reserve(id: string, clientsMax: number): boolean {
     if (!this.#byId.has(id) && this.#byId.size + this.#opening >= clientsMax) return false;
     this.#opening += 1;
     return true;
   }
 
-  /** Ends a reservation, whether or not the session was opened. */
+  /** Releases a reserved connection slot, whether or not the session was opened. */
   unreserve(): void {
     this.#opening -= 1;
   }
@@ -460,7 +502,9 @@ export class ClientRegistry {
     this.#bySession.set(client.session.number, client);
   }
 
-  /** Leaves a newer connection with the same id or session in place. */
+  /**
+   * Removes a client from the registry, without affecting a newer connection that has the same id or session.
+   */
   remove(client: Client): void {
     if (this.#byId.get(client.id) === client) this.#byId.delete(client.id);
     const { number } = client.session;

@@ -1,4 +1,7 @@
-/** The user properties by which a client of MQTT 5 makes a retained publish conditional, and asks for versions. */
+/**
+ * Parses the MQTT 5 user properties with which a client makes a retained publish conditional
+ * (compare-and-swap), or requests the versions of retained messages.
+ */
 
 import { invalid, JangadaError } from "../../base/errors.js";
 import type { VersionCondition } from "../../state-machine/command.js";
@@ -9,7 +12,10 @@ import type { MessageFault, PublishPacket } from "./packets/publish.js";
 import { PacketRefused } from "./packets/refusal.js";
 import { named, ownProperties } from "./user-properties.js";
 
-/** Saves decoding the properties of most messages, those with the marks of an event among them. */
+/**
+ * A quick test for encoded properties that may contain a publish condition. It avoids decoding the properties
+ * of most messages, including those that have only `jangada-event` or `jangada-end`.
+ */
 const SUSPECT = /jangada(?!-event|-end)/i;
 const NAMES = ["if-match", "if-none-match"];
 
@@ -21,14 +27,20 @@ export const NOT_CONDITIONAL: MessageFault = {
 
 export interface Conditional {
   readonly conditions: readonly VersionCondition[];
-  /** Without the conditions, which would otherwise cross a bridge and fail at the other end. */
+  /**
+   * The message's encoded properties with the conditions removed. A bridge would otherwise forward the
+   * conditions, and they would fail on the remote broker.
+   */
   readonly properties: Uint8Array;
 }
 
-/** A PUBLISH or a will. */
+/** The fields of a PUBLISH packet or will message that are needed to parse its conditions. */
 type Sent = Pick<PublishPacket, "properties" | "retain" | "expirySeconds"> & { readonly payload: Uint8Array };
 
-/** `null` for a plain publish. */
+/**
+ * Parses the `jangada-if-match` and `jangada-if-none-match` conditions of a message. Returns `null` if it has
+ * none, and a `MessageFault` if they are invalid.
+ */
 export function conditionalIn(
   { properties, retain, payload, expirySeconds }: Sent,
   topic: string,
@@ -58,7 +70,10 @@ export function conditionalIn(
   }
 }
 
-/** Throws `invalid_request` for a user property that is meant to guard the publish, and would only be passed on. */
+/**
+ * Throws `invalid_request` for an unknown user property that looks like a condition or a lock expiry. The
+ * property would otherwise be forwarded without the effect that the publisher intended.
+ */
 function assertNoUnknownCondition(key: string, isConditional: boolean): void {
   const name = ownNameOf(key) ?? "";
   const refuse = (remedy: string): never => {
@@ -70,7 +85,10 @@ function assertNoUnknownCondition(key: string, isConditional: boolean): void {
     refuse("a lock ends with its Message Expiry Interval");
 }
 
-/** Throws `PacketRefused`. A will that ignored its condition would clear the lock of a later holder. */
+/**
+ * Throws `PacketRefused` if the will message has a condition, which is not supported. If the condition were
+ * ignored, the will could clear a lock that another client has acquired since.
+ */
 export function assertUnconditionalWill({ will }: ConnectPacket): void {
   if (will !== null && conditionalIn(will, will.topic) !== null)
     throw new PacketRefused(NOT_CONDITIONAL.code, NOT_CONDITIONAL.detail);

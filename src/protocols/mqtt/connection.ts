@@ -1,6 +1,6 @@
 /**
- * One byte stream, a socket or a WebSocket: passes its packets to a `PacketHandler`, batches the replies, pauses reading and closes. Knows no
- * topic and no session.
+ * An MQTT connection over a socket or WebSocket. It passes incoming packets to a `PacketHandler`, batches
+ * responses, pauses reading, and closes the stream. It does not deal with topics or sessions.
  */
 
 import type { Duplex } from "node:stream";
@@ -20,8 +20,9 @@ import { meaningOf, PacketRefused, type Refusal, type RefusalCode } from "./pack
 import type { Traffic } from "./sys/sys-topics.js";
 
 /**
- * While this much of a packet is missing, each chunk resets the keep-alive: on a slow network the packet may take longer than the keep-alive,
- * and the client cannot ping in the middle of it.
+ * While at least this many bytes of a packet are still missing, each received chunk resets the keep-alive
+ * timeout. On a slow network, a packet may take longer than that timeout, and the client cannot ping in the
+ * middle of it.
  */
 const PROGRESS_BYTES_MIN = 1_000;
 
@@ -32,50 +33,64 @@ const CLOSED: Departure = { code: "connection_lost", detail: "the connection was
  * of a chunk.
  */
 export const Pause = {
-  /** Too many of the client's publishes wait for commit. */
+  /** Reading is paused because too many of the client's publishes are waiting for commit. */
   Publishes: 1,
-  /** Too much waits for commit on the whole node. */
+  /** Reading is paused because too many commands are waiting for commit on the whole node. */
   Saturated: 2,
-  /** The client does not read its answers. */
+  /** Reading is paused because the client is not reading the server's responses. */
   Replies: 4,
-  /** The MQTT server is stopping. */
+  /** Reading is paused because the MQTT server is stopping. */
   Stopping: 8,
-  /** Packets behind CONNECT wait until the session is open (MQTT 5.0, 3.1.4). */
+  /** Reading is paused after CONNECT until the session is open (MQTT 5.0, 3.1.4). */
   Opening: 16,
-  /** Too many of the client's SUBSCRIBEs and UNSUBSCRIBEs wait for commit. */
+  /**
+   * Reading is paused because too many of the client's SUBSCRIBE and UNSUBSCRIBE packets are waiting for
+   * commit.
+   */
   Subscriptions: 32,
-  /** A change of subscriptions was slow, so other clients go first. */
+  /** Reading is paused after a slow subscription change, so that other clients get CPU time. */
   Cooldown: 64,
-  /** The pacer's queue is full. */
+  /** Reading is paused because the queue of rate-limited publishes is full. */
   Rate: 128,
-  /** The node's other processes are asked how many subscriptions the user has there, or a packet waits in `PendingFilters`. */
+  /**
+   * Reading is paused while the node's other processes report the user's subscription count, or while a
+   * packet waits for capacity in `PendingFilters`.
+   */
   Room: 256,
-  /** The store is searched for the start of the past that a SUBSCRIBE asks for. */
+  /**
+   * Reading is paused while the store is searched for the start of the history that a SUBSCRIBE requested.
+   */
   Search: 512,
 } as const;
 export type Pause = (typeof Pause)[keyof typeof Pause];
 
 /** Handles the packets of a connection: a `Handshake` until CONNACK, then a `Client`. */
 export interface PacketHandler extends FrameHandler {
-  /** No command of this connection waits for commit. */
+  /** Whether the connection has no commands waiting for commit. */
   readonly isIdle: boolean;
-  /** Packets were read and wait to be handled: the end of the input does not close the connection yet. */
+  /**
+   * Whether received packets are still queued for handling. If so, the end of the input does not close the
+   * connection yet.
+   */
   readonly hasUnhandled?: boolean;
-  /** Called once after all packets of a chunk. */
+  /** Called once after all packets in a received chunk have been handled. */
   afterRead?(): void;
-  /** A part of a long packet arrived. */
+  /** Called when another part of a long, incomplete packet has arrived. */
   progressed?(): void;
-  /** Follows `Connection.wake`: the handler replies to the packets that are settled. */
+  /**
+   * Called after `Connection.wake`, so that the handler can acknowledge the packets whose commands have
+   * completed.
+   */
   flush?(): void;
-  /** The stream has taken everything that was written. */
+  /** Called when the stream's write buffer has drained. */
   drained?(): void;
-  /** The packet that reports the refusal to the client; `null` for none. */
+  /** Returns the packet that tells the client why the connection is closing, or `null` to send none. */
   lastPacket(refusal: Refusal): Buffer | null;
-  /** Called once when the connection closes. Replies made during the call are still sent. */
+  /** Called once when the connection closes. Responses queued during the call are still sent. */
   ended(departure: Departure): void;
 }
 
-/** Shared by all connections of an MQTT server. */
+/** The dependencies that all connections of an MQTT server share. */
 export interface ConnectionContext {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -109,16 +124,18 @@ export class Connection {
   #isOpen = true;
   #isClosing = false;
   #isGone = false;
-  /** The client has closed its side. */
+  /** Whether the client has closed its side of the connection. */
   #hasInputEnded = false;
   #pauses = 0;
-  /** Written at the end of the chunk, or by the next flush. */
+  /**
+   * The queued responses. They are written after the current chunk of input is handled, or by the next flush.
+   */
   #replies: Buffer[] | null = null;
   #isReading = false;
   #isFlushAsked = false;
-  /** Answers written since the stream was last empty. */
+  /** The number of response bytes that were buffered since the stream last drained. */
   #replyBytes = 0;
-  /** The input that is counted in the buffer budget. */
+  /** The number of buffered input bytes that currently count towards the node's buffer limit. */
   #inputBytes = 0;
 
   constructor({ context, stream, address, channel, createHandler, onGone }: ConnectionOptions) {
@@ -139,22 +156,26 @@ export class Connection {
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     this.#output.open();
     if (stream.onGathered !== undefined) stream.onGathered = (chunkBytes) => this.#countInput(chunkBytes);
-    // A reset is an ordinary end; "close" follows. Thousands of ends in one turn would keep a leader from its heartbeats.
+    // Treat a reset like a normal end of input; "close" follows it. Use the scheduler, because handling
+    // thousands of disconnects in one event loop turn would delay a Raft leader's heartbeats.
     const end = (): void => context.clock.scheduler.run(() => this.#endInput(), "departures");
     stream.on("error", end).on("end", end).on("close", end);
   }
 
-  /** The address without its port. */
+  /** The client's address without the port. */
   get host(): string {
     return this.address.replace(/:\d+$/, "");
   }
 
-  /** False after `close`: nothing more is read or written. */
+  /** Whether the connection can still read and write. It is false after `close`. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
 
-  /** Bytes that wait to be written. Infinity for a destroyed stream, so that delivery stops while buffered packets are still handled. */
+  /**
+   * The number of bytes waiting to be written. It is Infinity for a destroyed stream, so that delivery stops
+   * while the remaining input is handled.
+   */
   get backlogBytes(): number {
     return this.#stream.destroyed ? Number.POSITIVE_INFINITY : this.#output.backlogBytes;
   }
@@ -164,14 +185,17 @@ export class Connection {
     this.#framer.handler = handler;
   }
 
-  /** Writes an answer, together with the others of the same chunk or the same turn. */
+  /**
+   * Queues a response. Responses to the same chunk of input, or from the same event loop turn, share one
+   * write.
+   */
   reply(bytes: Buffer): void {
     if (!this.#isOpen) return;
     this.#addReply(bytes);
     if (!this.#isReading) this.wake();
   }
 
-  /** Writes deliveries after the pending replies. The caller must check `backlogBytes` first. */
+  /** Writes outgoing messages, after any queued responses. The caller must check `backlogBytes` first. */
   send(bytes: Uint8Array): void {
     if (!this.#isOpen) return;
     this.#writeReplies();
@@ -179,7 +203,10 @@ export class Connection {
     this.#output.write(bytes);
   }
 
-  /** Counts a packet or a payload that waits elsewhere for this connection, until `release`. */
+  /**
+   * Counts a packet or payload that another component buffers for this connection towards the node's buffer
+   * limit, until `release` is called.
+   */
   retain(bytes: Uint8Array): void {
     this.#context.buffers.retain(this.bufferAccount, bytes);
     this.#context.buffers.enforce();
@@ -189,7 +216,10 @@ export class Connection {
     this.#context.buffers.release(this.bufferAccount, bytes);
   }
 
-  /** See `BufferOwner`. The handler learns of it in the next tick, because it may be running now. */
+  /**
+   * Destroys the connection to free its buffers (see `BufferOwner`). The packet handler is notified on the
+   * next tick, because it may be running now.
+   */
   evict(): void {
     process.nextTick(() => this.refuse(BUFFERS_FULL.code, BUFFERS_FULL.detail));
     this.#framer.stop();
@@ -204,7 +234,7 @@ export class Connection {
     this.#context.flusher.add(this);
   }
 
-  /** Writes the replies, and resumes reading if no reason to pause is left. */
+  /** Writes the queued responses, and resumes reading if no reason to pause remains. */
   flush(): void {
     this.#isFlushAsked = false;
     this.attempt(() => this.#handler.flush?.());
@@ -219,7 +249,7 @@ export class Connection {
 
   /** Pauses reading until `unpause` has cleared this reason and all others. */
   pause(reason: Pause): void {
-    // A closing connection keeps draining its input.
+    // Do not pause a closing connection, which must keep draining its input.
     if (this.#isClosing) return;
     if (this.#pauses === 0) {
       this.#framer.hold();
@@ -234,12 +264,15 @@ export class Connection {
     if (this.#pauses === 0) this.wake();
   }
 
-  /** `reasons` is a bit mask; true if any of them is set. */
+  /** Returns whether reading is paused for any of the reasons in the bit mask `reasons`. */
   isPausedBy(reasons: number): boolean {
     return (this.#pauses & reasons) !== 0;
   }
 
-  /** Ends the connection. The refusal is counted, logged and, where the protocol allows, sent to the client (MQTT 5.0, 4.13). */
+  /**
+   * Closes the connection with an error. The error is counted, logged and, where the protocol allows, sent to
+   * the client (MQTT 5.0, 4.13).
+   */
   refuse(code: RefusalCode, detail: string, reason: Reason | null = meaningOf(code)): void {
     if (this.#isClosing) return;
     this.#context.metrics.refused(code);
@@ -247,7 +280,10 @@ export class Connection {
     this.close(refusal, this.#handler.lastPacket(refusal));
   }
 
-  /** Sends the pending output and discards further input: unread input would reset the connection before the client has read the last packet. */
+  /**
+   * Closes the connection after sending the pending output. Further input is read and discarded, because
+   * unread input would cause a reset before the client has read the last packet.
+   */
   close(departure: Departure, lastPacket: Buffer | null = null): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
@@ -265,24 +301,29 @@ export class Connection {
     this.#leave();
   }
 
-  /** Reads no more and ends as soon as nothing waits for an answer. */
+  /** Stops reading, and closes the connection as soon as no packet is waiting for its response. */
   closeWhenIdle(): void {
     this.pause(Pause.Stopping);
     if (this.#handler.isIdle) this.stop();
   }
 
-  /** The handler calls this when its last command is answered. */
+  /**
+   * Completes a pending `closeWhenIdle`. The packet handler calls this when its last command has completed.
+   */
   idle(): void {
     if (this.isPausedBy(Pause.Stopping)) this.stop();
   }
 
-  /** Ends the connection because the MQTT server ends, which is not counted as a refusal. */
+  /**
+   * Closes the connection because the MQTT server is stopping. This is not counted as an error in the
+   * metrics.
+   */
   stop(): void {
     if (this.#isClosing) return;
     this.close(STOPPING, this.#handler.lastPacket({ ...STOPPING, reason: meaningOf(STOPPING.code) }));
   }
 
-  /** Runs `task` so that an error in it ends this connection only. */
+  /** Runs `task`. If it throws, only this connection is closed. */
   attempt(task: () => void): void {
     try {
       task();
@@ -291,7 +332,10 @@ export class Connection {
     }
   }
 
-  /** As `attempt`, for a packet that had to wait and so has missed the `afterRead` of its chunk. */
+  /**
+   * Runs the deferred handling of a packet, and closes the connection if it throws. Then calls the handler's
+   * `afterRead`, because the packet missed the call for its own chunk of input.
+   */
   finishPacket(task: () => void): void {
     this.attempt(() => {
       task();
@@ -299,16 +343,22 @@ export class Connection {
     });
   }
 
-  /** Buffered packets are still handled after the input ends: the last may be a DISCONNECT that discards the will (MQTT-3.14.4-3). */
+  /**
+   * Handles the end of the input. Buffered packets are still processed, because the last one may be a
+   * DISCONNECT that discards the will message (MQTT-3.14.4-3).
+   */
   #endInput(): void {
     this.#hasInputEnded = true;
-    // A destroyed stream never drains.
+    // Stop waiting for the client to read its responses, because a destroyed stream never drains.
     if (this.#stream.destroyed) this.unpause(Pause.Replies);
     this.closeWhenRead();
     this.#leave();
   }
 
-  /** Waits for both `close` and the stream, because buffered packets may outlive the stream. */
+  /**
+   * Releases the connection once `close` has been called and the stream has closed. Both are required,
+   * because buffered packets may outlive the stream.
+   */
   #leave(): void {
     if (this.#isGone || !this.#isClosing || !this.#stream.closed) return;
     this.#isGone = true;
@@ -326,7 +376,10 @@ export class Connection {
     if (this.#isOpen) this.#handle(chunk);
   }
 
-  /** Handles the packets of a chunk, or with `null` the packets that were buffered during a pause. */
+  /**
+   * Handles the packets in `chunk`. If `chunk` is `null`, handles the packets that were buffered during a
+   * pause.
+   */
   #handle(chunk: Buffer | null): void {
     const frames = this.#framer.frames;
     const startMs = beginPiece();
@@ -361,7 +414,7 @@ export class Connection {
     else this.#replies.push(bytes);
   }
 
-  /** Pauses reading when the client leaves too many replies unread. */
+  /** Writes the queued responses. Pauses reading if the client leaves too many of them unread. */
   #writeReplies(): void {
     const replies = this.#replies;
     if (replies === null) return;
@@ -384,18 +437,21 @@ export class Connection {
       this.refuse(error.code, error.message, error.reason);
       return;
     }
-    // A broken invariant stops the node; any other error ends this connection only.
+    // Rethrow a broken invariant, which must stop the node. Any other error closes only this connection.
     if (error instanceof FatalError) throw error;
     this.#context.logger.error({ err: error, address: this.address }, "a packet could not be handled");
     this.refuse("internal", "a packet could not be handled");
   }
 }
 
-/** Flushes connections on the next tick, so that all replies that one log entry settles for a connection share one write. */
+/**
+ * Flushes connections on the next tick, so that all of a connection's responses that result from one log
+ * entry share one write.
+ */
 export class ReplyFlusher {
   #waiting: Connection[] = [];
 
-  /** The caller must not add a connection again before its flush. */
+  /** Schedules a flush of `connection`. The caller must not add the connection again before that flush. */
   add(connection: Connection): void {
     this.#waiting.push(connection);
     if (this.#waiting.length === 1) process.nextTick(() => this.#flush());

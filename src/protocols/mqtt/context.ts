@@ -34,30 +34,39 @@ export interface MqttServerOptions extends TransportOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly host: string;
-  /** 0 picks a free port. With `null` the MQTT server does not listen and serves attached streams only. */
+  /**
+   * The port to listen on, or 0 for any free port. If `null`, the server does not listen and serves only
+   * attached streams.
+   */
   readonly port: number | null;
   readonly payloadBytesMax: number;
-  /** Connected clients; a few more sockets may wait for their CONNECT. */
+  /** The maximum number of connected clients. Some additional sockets may be waiting for their CONNECT. */
   readonly connectionsMax: number;
-  /** Whether publishing or subscribing to a missing topic makes it. */
+  /** Whether publishing or subscribing to a missing topic creates it. */
   readonly autoCreate: boolean;
-  /** Sockets of all protocol servers. */
+  /** The limit on open sockets, which all protocol servers share. */
   readonly sockets: SocketBudget;
-  /** Buffers of all protocol servers. */
+  /** The limit on buffered bytes, which all protocol servers share. */
   readonly buffers: BufferBudget;
-  /** The longest that a session outlives its connection. */
+  /** The maximum time for which a session is stored after its connection closes. */
   readonly sessionExpirySecondsMax: number;
-  /** 65,535 means no limit: a client may then also switch its keep-alive off. */
+  /** The maximum keep-alive interval. 65,535 means no limit, and also lets clients disable the keep-alive. */
   readonly keepAliveSecondsMax: number;
-  /** Topic filters of one client; `limits.subscriptionsMax` when it is left out. */
+  /** The maximum number of topic filters per client. Defaults to `limits.subscriptionsMax`. */
   readonly subscriptionsMax?: number;
-  /** For each of the two ports; no limit when it is `null` or left out. */
+  /**
+   * The maximum rate of new connections, applied separately to the plain and TLS ports. There is no limit if
+   * it is `null` or omitted.
+   */
   readonly admissionsPerSecond?: number | null;
-  /** Packet identifiers of deliveries; all 65,535 when it is left out. */
+  /** The number of packet identifiers available for outgoing messages. Defaults to all 65,535. */
   readonly packetIds?: number;
-  /** Topic filters that are refused, as they are written. */
+  /** The topic filters to which clients may not subscribe. They are compared as exact strings. */
   readonly denySubscribe: readonly string[];
-  /** The update interval of the `$SYS` topics (0 disables them), the version that they report, and the way to the node's other processes. */
+  /**
+   * The options of the `$SYS` topics: the update interval (0 disables them), the version to report, and the
+   * links to the node's other processes.
+   */
   readonly sys: { readonly intervalMs: number; readonly version: string; readonly links?: NodeLinks };
 }
 
@@ -69,7 +78,10 @@ export interface ServerContext extends MqttServerOptions, Omit<ConnectionContext
   readonly delivery: DeliveryContext;
   readonly closer: SessionCloser;
   readonly lostOpens: LostOpens;
-  /** Shared, so that a client that reconnects does not get a new line each time. */
+  /**
+   * The rate-limited log of rejected requests. All connections share it, so that a reconnecting client does
+   * not cause a new line each time.
+   */
   readonly refusalLog: RateLimitedLog;
   readonly refusedConnects: RefusedConnects;
   readonly connectionLog: ConnectionLog;

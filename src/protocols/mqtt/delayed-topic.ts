@@ -1,4 +1,7 @@
-/** Reads a publish to `$delayed/SECONDS/topic`, which is published to `topic` after so many seconds. */
+/**
+ * Parses delayed publishes. A message sent to `$delayed/SECONDS/topic` is published to `topic` after that
+ * delay.
+ */
 
 import { ERROR_CODES, invalid, JangadaError } from "../../base/errors.js";
 import type { Random } from "../../base/runtime/random.js";
@@ -18,9 +21,15 @@ import type { MessageFault } from "./packets/publish.js";
 
 export const DELAYED_PREFIX = "$delayed/";
 const KEY_PROPERTY = "jangada-key";
-/** No delay needs more characters, and the parser's work grows with them. */
+/**
+ * The maximum number of characters in the delay of a `$delayed` topic. No delay needs more, and parsing time
+ * grows with the length.
+ */
 const DELAY_LENGTH_MAX = 64;
-/** In characters of [a-z0-9]: too many for two nodes, or two starts of one, to draw the same. */
+/**
+ * The length of the random prefix of generated keys, in characters from [a-z0-9]. It is long enough to avoid
+ * collisions between nodes and across restarts.
+ */
 const KEY_PREFIX_LENGTH = 14;
 
 export interface DelayedTopic {
@@ -38,7 +47,10 @@ const BAD_KEY: MessageFault = {
   detail: `the user property ${KEY_PROPERTY} is given once, and is ${KEY_RULE}`,
 };
 
-/** Reads a well-formed name that is not itself a topic: it is a delayed topic, or else it is refused. */
+/**
+ * Parses `$delayed/DELAY/topic` into its delay and target topic. Returns a `MessageFault` for any other name,
+ * so it must not be called for ordinary topic names.
+ */
 export function delayedTopicOf(name: string, warn: Warn): DelayedTopic | MessageFault {
   if (!name.startsWith(DELAYED_PREFIX)) return INVALID_TOPIC;
   const slash = name.indexOf("/", DELAYED_PREFIX.length);
@@ -51,7 +63,10 @@ export function delayedTopicOf(name: string, warn: Warn): DelayedTopic | Message
   return isTopicName(topic) ? { topic, delayMs } : INVALID_TOPIC;
 }
 
-/** The key in a message's properties; `null` if it has none. */
+/**
+ * Returns the key of a delayed message from its `jangada-key` user property: `null` if there is none, or a
+ * `MessageFault` if the key is invalid or repeated.
+ */
 export function delayKeyOf(properties: Uint8Array): string | MessageFault | null {
   const keys = readMessageProperties(properties).userProperties.filter(([name]) => name === KEY_PROPERTY);
   const key = keys[0]?.[1];
@@ -59,7 +74,10 @@ export function delayKeyOf(properties: Uint8Array): string | MessageFault | null
   return keys.length === 1 && isDelayKey(key) ? key : BAD_KEY;
 }
 
-/** Adds the schedule in a message's properties to its delay. `nowMs` is the log's time. */
+/**
+ * Returns when a delayed message is due, from its delay and any recurring schedule in its user properties.
+ * `nowMs` is the cluster's current wall-clock time.
+ */
 export function timingOf(
   { delayMs }: DelayedTopic,
   properties: Uint8Array,
@@ -82,7 +100,10 @@ export function timingOf(
   }
 }
 
-/** Keys for messages that have none: one random prefix and a count, because drawing a whole key costs many times a publish. */
+/**
+ * Generates keys for delayed messages that have none. A key is a fixed random prefix plus a counter, because
+ * a fully random key would cost many times as much as a publish.
+ */
 export class MadeKeys {
   readonly #random: Random;
   #prefix = "";

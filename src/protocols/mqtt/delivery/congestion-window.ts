@@ -7,12 +7,18 @@ import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { Pump } from "./context.js";
 import type { ExchangeTable } from "./exchange-table.js";
 
-/** A message whose acknowledgement measures the network's speed. There is one at a time, to save clock reads. */
+/**
+ * A message whose acknowledgement is timed to measure the network's speed. Only one message is timed at once,
+ * to save clock reads.
+ */
 interface Probe {
   readonly id: number;
-  /** Unacknowledged bytes when the probe was sent. */
+  /** The number of unacknowledged bytes when the probe message was sent. */
   readonly bytes: number;
-  /** The time of sending, then of the next acknowledgement, which excludes the round trip. */
+  /**
+   * The start time of the measurement. It is first the send time, and is then moved to the next
+   * acknowledgement to exclude the round-trip time.
+   */
   sinceMs: number;
   hasMoved: boolean;
 }
@@ -23,7 +29,10 @@ interface RateSample {
   readonly ms: number;
 }
 
-/** The largest factor of one step: a few acknowledgements may arrive together by chance. */
+/**
+ * The maximum factor by which the window grows in one step. It is limited because a few acknowledgements may
+ * arrive together by chance.
+ */
 const GROWTH_MAX = 8;
 
 export class CongestionWindow {
@@ -32,29 +41,37 @@ export class CongestionWindow {
   readonly #delivery: Pump;
   #bytesMax = limits.lineBytesStart;
   #probe: Probe | null = null;
-  /** The first of a run of slow measurements. */
+  /**
+   * The first of the current series of slow measurements, or `null` if the last measurement was fast enough.
+   */
   #slow: RateSample | null = null;
   /** The client's own processing time, which does not depend on the bytes sent. */
   #ownMs = 0;
-  /** The window was full since the last probe. */
+  /** Whether the window has been full since the last measurement. */
   #wasFull = false;
-  /** An acknowledgement came since the wait for one began. */
+  /** Whether an acknowledgement has arrived since the silence timer last fired. */
   #hasMoved = false;
   #cancelSilence: Cancel | null = null;
 
-  /** `delivery` is pumped when more may be sent although nothing was acknowledged. */
+  /**
+   * Creates the window. It calls `delivery.pump` when a timeout, rather than an acknowledgement, allows more
+   * messages to be sent.
+   */
   constructor(clock: Clock, exchanges: ExchangeTable, delivery: Pump) {
     this.#clock = clock;
     this.#exchanges = exchanges;
     this.#delivery = delivery;
   }
 
-  /** The last message may exceed the window, so that a large one is never stuck. */
+  /**
+   * Whether another message may be sent. That message may exceed the window, so a large message is never
+   * blocked permanently.
+   */
   get isOpen(): boolean {
     return this.#exchanges.unackedBytes < this.#bytesMax;
   }
 
-  /** A message of QoS 1 or 2 was sent. */
+  /** Records that a QoS 1 or 2 message was sent with the packet identifier `id`. */
   sent(id: number): void {
     const bytes = this.#exchanges.unackedBytes;
     if (this.#probe === null && 2 * bytes >= Math.min(limits.lineBytesStart, this.#bytesMax))
@@ -64,7 +81,7 @@ export class CongestionWindow {
     this.#awaitSilence();
   }
 
-  /** PUBACK or PUBREC came. */
+  /** Records a PUBACK or PUBREC, and resizes the window if this completes a measurement. */
   acknowledged(id: number): void {
     this.#hasMoved = true;
     const probe = this.#probe;
@@ -97,13 +114,16 @@ export class CongestionWindow {
     }
     this.#slow ??= sample;
     if (isClientDelay(sample, this.#slow)) {
-      // Doubled, because the client's jobs vary in length.
+      // Allow twice the measured processing time, because the client's jobs vary in duration.
       this.#ownMs = 2 * ms;
       this.#bytesMax = Number.POSITIVE_INFINITY;
     } else this.#bytesMax = Math.min(this.#bytesMax, Math.max(limits.lineBytesMin, inTime));
   }
 
-  /** Doubles a full window after a silence: the client may acknowledge in batches and be waiting for more messages. */
+  /**
+   * Starts a timer that doubles a full window if no acknowledgement arrives. The client may acknowledge in
+   * batches and be waiting for more messages.
+   */
   #awaitSilence(): void {
     this.#cancelSilence ??= this.#clock.after(limits.lineSilenceMs, () => {
       this.#cancelSilence = null;
@@ -116,8 +136,9 @@ export class CongestionWindow {
 }
 
 /**
- * The client is slow, and not the network, if a quarter of the bytes takes nearly as long. Without this test a worker that acknowledges after
- * each job would get ever fewer jobs.
+ * Returns whether the client, rather than the network, causes the delay: a quarter of the bytes took nearly
+ * as long as before. Without this test, a client that acknowledges after each job would receive fewer and
+ * fewer jobs.
  */
 function isClientDelay(sample: RateSample, before: RateSample): boolean {
   return 4 * sample.bytes <= before.bytes && 4 * sample.ms >= 3 * before.ms;

@@ -1,4 +1,7 @@
-/** The surroundings of a delivery: the parts that all clients of an MQTT server share, and the facts of one connection. */
+/**
+ * The inputs of message delivery: the components that all clients of an MQTT server share, and the options of
+ * one connection.
+ */
 import type { Rights } from "../../../base/access/rights.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
@@ -12,23 +15,29 @@ import { VersionedEncoder } from "./stamp.js";
 
 export interface DeliveryContextOptions {
   readonly broker: Broker;
-  /** Counts against the node's memory. */
+  /**
+   * The counter of bytes held by pending retained-message deliveries, which count towards the node's memory
+   * limit.
+   */
   readonly usage?: { passBytes: number };
   readonly metrics: Pick<ProtocolMetrics, "messagesOut" | "bytesOut" | "dropped">;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** How many packet identifiers there are. A simulation has few, so that they collide. */
+  /** The number of available packet identifiers. The simulator uses a small number to provoke collisions. */
   readonly packetIds?: number | undefined;
 }
 
 export interface DeliveryContext extends DeliveryContextOptions {
   readonly packetIds: number;
-  /** By protocol level, and for the clients of level 5 that want versions. */
+  /**
+   * The PUBLISH encoders: one per protocol level, and one for MQTT 5 clients that requested the versions of
+   * retained messages.
+   */
   readonly encoders: Readonly<Record<4 | 5 | "versioned", PublishEncoder>>;
   readonly progress: ProgressGatherer;
 }
 
-/** One per MQTT server. */
+/** Creates the delivery components that all clients share. Called once per MQTT server. */
 export function createDeliveryContext(options: DeliveryContextOptions): DeliveryContext {
   const nowMs = (): number => options.broker.nowMs();
   const { packetIds = PACKET_IDS } = options;
@@ -44,19 +53,22 @@ export function createDeliveryContext(options: DeliveryContextOptions): Delivery
   };
 }
 
-/** The client's connection. */
+/** The part of the client's connection that is used to send messages. */
 export interface Outlet {
   readonly isOpen: boolean;
-  /** Bytes written and not yet taken by the operating system. */
+  /** The number of written bytes that the operating system has not accepted yet. */
   readonly backlogBytes: number;
   readonly channel?: { readonly isEncrypted: boolean };
   send(bytes: Uint8Array): void;
-  /** Counts a payload that waits for this client in the buffer budget, until `release`. */
+  /**
+   * Counts a payload that is queued for this client towards the node's buffer limit, until `release` is
+   * called.
+   */
   retain(payload: Uint8Array): void;
   release(payload: Uint8Array): void;
 }
 
-/** The epoch tells the connections of one session apart. */
+/** Identifies a client's session. The `epoch` distinguishes successive connections to the same session. */
 export interface ClientSession {
   readonly number: number;
   readonly epoch: number;
@@ -67,28 +79,33 @@ export interface DeliveryOptions {
   readonly context: DeliveryContext;
   readonly outlet: Outlet;
   readonly meter?: { sent(messages: number, bytes: number): void };
-  /** Has the present rights of the client. */
+  /** The client's identity and current permissions. */
   readonly access: { readonly rights: Rights; readonly login?: { readonly user: string } };
   readonly level: 4 | 5;
   readonly session: ClientSession;
   readonly clientId: string;
-  /** Receive Maximum of CONNECT (MQTT 5.0, 3.1.2.11.3); 65,535 by default. */
+  /** The client's Receive Maximum from CONNECT (MQTT 5.0, 3.1.2.11.3). Defaults to 65,535. */
   readonly receiveMax: number;
-  /** Maximum Packet Size of CONNECT (3.1.2.11.4); Infinity by default. */
+  /** The client's Maximum Packet Size from CONNECT (MQTT 5.0, 3.1.2.11.4). Defaults to Infinity. */
   readonly packetBytesMax: number;
-  /** Topic Alias Maximum of CONNECT (3.1.2.11.5); 0 by default. */
+  /** The client's Topic Alias Maximum from CONNECT (MQTT 5.0, 3.1.2.11.5). Defaults to 0. */
   readonly topicAliasMax: number;
   readonly wantsVersions?: boolean;
-  /** Delivery cannot go on (the store failed, say): the connection is to be closed. */
+  /**
+   * Called when delivery cannot continue, for example after a store failure. It must close the connection.
+   */
   readonly onFailed: (error: unknown) => void;
 }
 
-/** Lets a part of the delivery ask for more messages to be sent. */
+/** Lets a component of `Delivery` trigger an attempt to send more messages. */
 export interface Pump {
   pump(): void;
 }
 
-/** The current state of the session; `undefined` once it has ended or another connection owns it. */
+/**
+ * Returns the session's current replicated state, or `undefined` if the session has ended or another
+ * connection owns it.
+ */
 export function presentSession({ context, session }: DeliveryOptions): Session | undefined {
   const present = context.broker.state.sessions.byNumber(session.number);
   return present?.epoch === session.epoch ? present : undefined;

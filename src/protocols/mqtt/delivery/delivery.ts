@@ -1,21 +1,26 @@
 /**
- * Everything that goes out to one MQTT client. Read the folder in this order:
+ * Sends messages to one MQTT client. Read this folder in the following order:
  *
- *     delivery.ts                              which source sends next
- *     live-, retained-, shared-source.ts       the three sources: each finds its next message and offers it
- *     past-reader.ts, stamp.ts                 the stored messages that a SUBSCRIBE asks for, as a part of its retained pass
- *     sender.ts                                whether, when and how an offered message is sent
- *     outbox.ts                                packets to the socket, as far as the client's windows allow
- *     exchanges.ts, progress.ts                acknowledgements, and their way into the replicated state
- *     share-windows.ts                         how many messages each share may give the client
+ * - delivery.ts chooses which source sends next.
+ * - live-source.ts, retained-source.ts and shared-source.ts are the three sources. Each finds its next
+ *   message and offers it to the sender.
+ * - past-reader.ts and stamp.ts replay the history that a SUBSCRIBE requests, as part of its retained pass
+ *   (the iteration over the matching retained messages).
+ * - sender.ts decides whether, when and how an offered message is sent.
+ * - outbox.ts writes packets to the socket, as far as flow control allows.
+ * - exchanges.ts and progress.ts handle acknowledgements and record them in the replicated state.
+ * - share-windows.ts limits how many messages each shared subscription may assign to the client.
  *
- * Each share takes turns with the others and with the client's own subscriptions. Those keep their order: retained messages come before
- * later live ones, because clients take the first live message as the end of the retained ones.
+ * Each shared subscription takes turns with the others and with the client's non-shared subscriptions. For
+ * non-shared subscriptions, retained messages are sent before later live messages, because clients treat the
+ * first live message as the end of the retained ones.
  *
- * Any node must be able to go on with a kept session, under the same packet identifiers. A canonical delivery needs no commit for that: its
- * identifier is derived from its position, and it goes in the canonical order, by the head at which the session came to have it. A node that resumes
- * the session goes the same way and gives out the same identifiers. Any other delivery is persisted in the session's in-flight table before it, or
- * anything after it, is sent.
+ * Any node must be able to resume a persistent session with the same packet identifiers. A delivery is
+ * "canonical" if its identifier is derived from the message's position and it is sent in canonical order,
+ * that is, ordered by the stream head (the newest position) at which the session acquired the message. A node
+ * that resumes the session reproduces that order and those identifiers, so a canonical delivery needs no
+ * commit. Any other delivery is recorded in the session's replicated in-flight table before it, or any later
+ * message, is sent.
  */
 
 import type { Backlog } from "../../../services/overview/lags.js";
@@ -31,28 +36,47 @@ import { type RetainedOwner, RetainedSource, type WantedPast } from "./retained-
 import { Sender } from "./sender.js";
 import { SharedSource } from "./shared-source.js";
 
-/** Heads above and below all others. */
+/** Sentinel stream positions: `NEVER` is above every real position, and `NONE` is below. */
 const NEVER = Number.POSITIVE_INFINITY;
 const NONE = -1;
 
-/** A session without subscriptions and open exchanges needs no delivery before it subscribes; unless it is kept, no `resume` either. */
+/**
+ * Chooses the next live, retained or shared-subscription message to send to one client. A session with no
+ * subscriptions and no in-flight messages needs no `Delivery` until it subscribes. Unless that session is
+ * persistent, it needs no call to `resume` either.
+ */
 export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
-  /** Takes the client's acknowledgements. `pump` is to be called when their chunk is read. */
+  /**
+   * The handler for the client's acknowledgements. Call `pump` after passing it those from one chunk of
+   * input.
+   */
   readonly exchanges: Exchanges;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
   readonly #sender: Sender;
   readonly #live: LiveSource;
-  /** Made on first use: most clients need neither. */
+  /**
+   * The sources of retained and shared-subscription messages. They are created on first use, because most
+   * clients need neither.
+   */
   #retained: RetainedSource | null = null;
   #shared: SharedSource | null = null;
-  /** The subscriptions that the sources use. Compared by identity: the state replaces the array at each change. */
+  /**
+   * The session's subscriptions as last seen by this delivery. The replicated state replaces the array on
+   * each change, so comparing references detects changes.
+   */
   #subscriptions: Session["subscriptions"] | null = null;
   #isRunning = true;
   #isPumpAsked = false;
-  /** Another source can go on when the live cursor has come to this position. */
+  /**
+   * The position that the live stream must reach before retained or shared-subscription messages can
+   * continue, or `null` if none are waiting.
+   */
   #awaitedCursor: number | null = null;
-  /** Shares leave the free room to the live source or the past, which send in a later turn of the event loop. */
+  /**
+   * Whether shared subscriptions are leaving the free send window to live or history messages, which will be
+   * sent in a later event loop turn.
+   */
   #awaitsLive = false;
 
   constructor(options: DeliveryOptions) {
@@ -70,12 +94,15 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     return { cursor, subscriptions: isBehind ? this.#live.stretches() : [], unacknowledged };
   }
 
-  /** Served from memory or the store instead of live. */
+  /** Whether the client is catching up from memory or the store, instead of receiving messages live. */
   get isBehind(): boolean {
     return this.#live.isBehind || this.#retained?.isPastNext === true;
   }
 
-  /** Once, after CONNACK and before any SUBSCRIBE is submitted: goes on from the replicated state of the session. */
+  /**
+   * Resumes delivery from the session's replicated state. Must be called once, after CONNACK and before any
+   * SUBSCRIBE is submitted.
+   */
   resume(session: Session): void {
     this.#subscriptions = session.subscriptions;
     if (session.isKept) {
@@ -87,7 +114,9 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.pump();
   }
 
-  /** Sends as much as there is room for. The source that has waited longest goes first. */
+  /**
+   * Sends as many messages as flow control allows, starting with the message source that has waited longest.
+   */
   pump(): void {
     if (!this.#isRunning) return;
     this.#outbox.flush();
@@ -110,13 +139,14 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.exchanges.reporter.abandon(table.exchangeAt(table.find(packetId)));
   }
 
-  /** Live messages above this position have to wait. */
+  /** Returns the highest position at which a live message may be sent now. Later messages have to wait. */
   liveCeiling(): number {
     if (!this.#isUpToDate()) return NONE;
     this.#relaxOrder();
     if (this.#keepsOrder) return Math.min(this.#nextPass, this.#nextItem);
     if (this.#retained?.isPastNext === true) return this.#nextPass;
-    // Retained messages do not wait for a backlog.
+    // Hold back a lagging client's backlog while retained messages are pending, so that they do not wait
+    // behind it.
     return this.#live.isBehind && this.#nextPass !== NEVER ? NONE : this.#nextPass;
   }
 
@@ -130,15 +160,19 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * False between the commit of a kept session's SUBSCRIBE or UNSUBSCRIBE and `subscriptionsChanged`: the filters may be wrong for the newest
-   * messages.
+   * Returns whether this delivery has seen the session's current subscriptions. The result is false from the
+   * commit of a persistent session's SUBSCRIBE or UNSUBSCRIBE until `subscriptionsChanged` is called. During
+   * that time, the filters may be wrong for the newest messages.
    */
   knowsSubscriptions(): boolean {
     const options = this.#options;
     return !options.session.isKept || presentSession(options)?.subscriptions === this.#subscriptions;
   }
 
-  /** Replaces the local filters of a session that is not kept, from the present head on. Retained messages that match `wanted`, and the `past`, are sent first. */
+  /**
+   * Replaces the filters of a non-persistent session, starting at the newest stream position. The retained
+   * messages that match `wanted`, and the history requested by `past`, are sent first.
+   */
   setFilters(
     filters: readonly SubscriptionOptions[],
     wanted: readonly SubscriptionOptions[],
@@ -151,7 +185,7 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.pump();
   }
 
-  /** A `subscribe` or `unsubscribe` of the session was applied. */
+  /** Updates the delivery after one of the session's `subscribe` or `unsubscribe` commands was applied. */
   subscriptionsChanged(): void {
     const session = presentSession(this.#options);
     if (session === undefined || !this.#isRunning) return;
@@ -160,13 +194,17 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
       if (session.memberships.length > 0 || this.#shared !== null) this.#ensureShared().changed(session);
       this.#addPasses(session, false);
       if (session.isKept) this.#live.changed(session);
-      // The state has room for a bounded number of past subscriptions, and forgets them when the cursor has passed.
+      // Report progress so that ended subscriptions are freed. The replicated state holds a limited number of
+      // them, and removes each once the session's cursor has passed its end.
       if (session.subscriptions.some(({ until }) => until !== NEVER)) this.exchanges.reporter.later();
     }
     this.pump();
   }
 
-  /** Messages of shares were given to this session. They wait for the end of the turn: a SUBACK of the same log entry goes first. */
+  /**
+   * Queues the messages that shared subscriptions assigned to this session. They are sent at the end of the
+   * event loop turn, so that a SUBACK from the same log entry is sent first.
+   */
   assigned(items: readonly SharedItem[]): void {
     this.#ensureShared().add(items, this.#ownTurns);
     this.#pumpSoon();
@@ -195,7 +233,10 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.#outbox.flush();
   }
 
-  /** The connection is over. The result goes into `close-session`, which is to be submitted after this. */
+  /**
+   * Stops delivery when the connection closes. The caller must then submit `close-session` with the returned
+   * position.
+   */
   close(): { readonly sentThrough: number } {
     if (this.#isRunning) this.exchanges.reporter.close();
     this.#isRunning = false;
@@ -205,41 +246,56 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     return { sentThrough: this.#live.sentThrough };
   }
 
-  /** Grows whenever the client's own subscriptions have had a turn. */
+  /**
+   * A counter that increases whenever the client's non-shared subscriptions have sent messages. Shared
+   * subscriptions use it to take turns with them.
+   */
   get #ownTurns(): number {
     return this.#live.turns + (this.#retained?.turns ?? 0);
   }
 
-  /** Heads at which the next pass and the next message of a share have their place in the canonical order. */
+  /**
+   * The stream position at which the next set of retained messages is due in the send order, or `NEVER` if
+   * none is pending.
+   */
   get #nextPass(): number {
     return this.#retained?.nextAsOf ?? NEVER;
   }
 
-  /** Shares have a place only while the session has no in-flight table: the state does not say in which order it gave out messages at one head. */
+  /**
+   * The stream position at which the next shared-subscription message is due in the send order, or `NEVER`.
+   * These messages are ordered by position only while the session has no in-flight table, because the
+   * replicated state does not record the order of assignments made at the same position.
+   */
   get #nextItem(): number {
     return this.exchanges.hasInflightTable ? NEVER : (this.#shared?.nextAsOf ?? NEVER);
   }
 
   /**
-   * Whether only the canonical order is safe: until every message that an earlier connection may have sent has its identifier again, and as
-   * long as the session has no in-flight table.
+   * Whether messages must be sent in canonical order, the order that any node resuming the session would
+   * reproduce. A persistent session requires it until every message that an earlier connection may have sent
+   * has its packet identifier again, and for as long as the session has no in-flight table.
    */
   get #keepsOrder(): boolean {
     return this.#options.session.isKept && (this.exchanges.isResuming || !this.exchanges.hasInflightTable);
   }
 
-  /** Notes that the sources have sent everything again, and gives the session an in-flight table from then on if the group allows it. */
+  /**
+   * Lifts the strict send order of a resumed session once all retransmissions are done. From then on, the
+   * session uses a replicated in-flight table, if the cluster version supports it.
+   */
   #relaxOrder(): void {
     if (!this.#keepsOrder) return;
     const { exchanges } = this;
-    // Shares would otherwise wait for the whole past.
+    // End the retransmission phase on reaching an unfinished history replay. Shared subscriptions would
+    // otherwise wait for the whole replay.
     if (this.#retained?.isInOpenPast === true) exchanges.isResuming = false;
     exchanges.isResuming &&=
       this.#live.resendsThrough > this.#live.cursor ||
       this.#retained?.isResuming === true ||
       (!exchanges.hasInflightTable && this.#shared?.isResuming === true);
     if (!exchanges.isResuming) exchanges.startInflightTable();
-    // The other sources may have waited for this.
+    // Retry retained and shared-subscription messages, which the strict send order may have blocked.
     if (!this.#keepsOrder && (this.#retained ?? this.#shared) !== null) this.#pumpSoon();
   }
 
@@ -250,7 +306,10 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.#outbox.flush();
   }
 
-  /** At one head the live message goes first, then those of shares, then retained ones. */
+  /**
+   * Sends messages in canonical order, which any node can reproduce. At each stream position, the live
+   * message is first, then shared-subscription messages, then retained messages.
+   */
   #pumpInOrder(): void {
     const { cursor, resendsThrough } = this.#live;
     for (let pass = NONE; pass !== this.#nextPass; ) {

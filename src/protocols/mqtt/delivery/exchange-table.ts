@@ -1,42 +1,57 @@
 /**
- * The open QoS 1 and 2 exchanges of a client, by packet identifier (MQTT-2.2.1-4). The low bits of the identifier select a slot in one array
- * of numbers, so a message allocates nothing. Collisions are rare, because open identifiers are close together; they go into the map `#aside`.
+ * Tracks a client's open exchanges (in-flight QoS 1 and 2 deliveries) by packet identifier (MQTT-2.2.1-4).
+ * The low bits of the identifier select a slot in a flat array of numbers, so adding a message allocates
+ * nothing. Collisions are rare, because open identifiers are close together. Colliding entries are stored in
+ * the overflow map `#aside`.
  */
 import type { OpenExchange } from "../../../state-machine/command.js";
 
-/** The number of the live stream among the sources of a session. */
+/**
+ * The source number that identifies the live stream. A session's retained-message deliveries and shared
+ * subscriptions have other numbers.
+ */
 export const LIVE = 0;
 
-/** The values of the first two stages equal the QoS of the PUBLISH. */
+/**
+ * The stages of an outgoing QoS 1 or 2 exchange. The values of the first two equal the QoS of the PUBLISH.
+ */
 export const Stage = {
   /** PUBLISH at QoS 1 was sent. */
   AwaitsPuback: 1,
   /** PUBLISH at QoS 2 was sent. */
   AwaitsPubrec: 2,
-  /** PUBREC came; PUBREL waits until that is committed. */
+  /** PUBREC was received. PUBREL is sent once the receipt is committed. */
   Received: 3,
   /** PUBREL was sent. */
   AwaitsPubcomp: 4,
-  /** Over for the client, but the identifier is not free before that is committed. */
+  /**
+   * The client has completed the exchange. The packet identifier stays reserved until the completion is
+   * committed.
+   */
   Done: 5,
-  /** The identifier is taken, and this connection has not sent PUBLISH yet. */
+  /** The packet identifier is reserved, but this connection has not sent the PUBLISH yet. */
   Unsent: 6,
 } as const;
 export type Stage = (typeof Stage)[keyof typeof Stage];
 
 const SLOTS_MIN = 2;
 
-/** The fields of a slot. Identifier 0 marks a free one; the bytes are those of the PUBLISH, until it is acknowledged. */
+/**
+ * The offsets of the fields within a table slot. An `ID` of 0 marks a free slot. `BYTES` holds the size of
+ * the PUBLISH until it is acknowledged.
+ */
 const ID = 0;
 const POSITION = 1;
 const STAGE = 2;
 const BYTES = 3;
 const FIELDS = 4;
 
-/** An exchange in `#aside` has the slot number `ASIDE + id`. */
+/**
+ * The base of the slot numbers for the overflow map `#aside`, in which an entry has the number `ASIDE + id`.
+ */
 const ASIDE = 0x1_0000;
 
-/** Shared by all tables that have had no exchange yet. */
+/** The empty slot array that all tables share until their first entry is added. */
 const NO_SLOTS: number[] = [];
 const NONE_ASIDE = new Map<number, { position: number; stage: Stage; bytes: number }>();
 const NONE_OPEN: ReadonlyMap<number, readonly OpenExchange[]> = new Map();
@@ -44,31 +59,43 @@ const NO_DETAILS = new Map<number, OpenExchange>();
 
 export class ExchangeTable {
   readonly #windowMax: number;
-  /** Not a typed array, which has a fixed cost of several times a small table. */
+  /**
+   * The table's slots, each consisting of `FIELDS` numbers. This is a plain array, because a typed array's
+   * fixed overhead is several times the size of a small table.
+   */
   #slots = NO_SLOTS;
   #mask = -1;
   #aside = NONE_ASIDE;
-  /** By id, as they were opened; live messages that went as shared bytes have none. */
+  /**
+   * The details with which each exchange was opened, keyed by packet identifier. Exchanges opened by the fast
+   * path, `openLive`, have no entry.
+   */
   #details = NO_DETAILS;
   #size = 0;
   #inWindow = 0;
-  /** Exchanges at the stage `Done`. */
+  /** The number of exchanges at the stage `Done`. */
   #done = 0;
   #unackedBytes = 0;
   /** The largest size since the table was last empty. */
   #sizePeak = 0;
 
-  /** `windowMax` limits the exchanges that the client has not completed (Receive Maximum: MQTT 5.0, 4.9). */
+  /**
+   * Creates an empty table. `windowMax` limits the number of exchanges that the client has not completed
+   * (Receive Maximum: MQTT 5.0, 4.9).
+   */
   constructor(windowMax: number) {
     this.#windowMax = windowMax;
   }
 
-  /** How many more messages the client takes; negative when a resumed session has more open than that. */
+  /**
+   * The number of additional messages that the client's Receive Maximum allows. It is negative if a resumed
+   * session already has more in flight.
+   */
   get free(): number {
     return this.#windowMax - this.#inWindow;
   }
 
-  /** Identifiers in use. */
+  /** The number of packet identifiers in use. */
   get size(): number {
     return this.#size;
   }
@@ -78,7 +105,7 @@ export class ExchangeTable {
     return this.#unackedBytes;
   }
 
-  /** Begins an exchange; false when the identifier is in use. */
+  /** Adds a QoS 1 or 2 exchange to the table. Returns false if its packet identifier is in use. */
   open(exchange: OpenExchange, stage: Stage): boolean {
     if (!this.openLive(exchange.packetId, exchange.position, stage, 0)) return false;
     if (this.#details === NO_DETAILS) this.#details = new Map();
@@ -86,7 +113,10 @@ export class ExchangeTable {
     return true;
   }
 
-  /** Like `open`, without details: for a live message whose PUBLISH is sent now. */
+  /**
+   * Adds an exchange for a live message whose PUBLISH is being sent now, without storing an `OpenExchange`
+   * object. Returns false if the packet identifier is in use.
+   */
   openLive(id: number, position: number, stage: Stage, bytes: number): boolean {
     if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * (this.#mask + 1)));
     const slot = id & this.#mask;
@@ -101,7 +131,10 @@ export class ExchangeTable {
     return true;
   }
 
-  /** The slot of an identifier, valid until the table changes; -1 for none. */
+  /**
+   * Returns the slot of a packet identifier, or -1 if it is not in use. The slot is valid until the table
+   * changes.
+   */
   find(id: number): number {
     if (id === 0 || this.#size === 0) return -1;
     const slot = id & this.#mask;
@@ -109,7 +142,7 @@ export class ExchangeTable {
     return this.#aside.size > 0 && this.#aside.has(id) ? ASIDE + id : -1;
   }
 
-  /** The PUBLISH of an exchange that was `Unsent` goes out. */
+  /** Records that the PUBLISH of an `Unsent` exchange was sent, and counts its bytes as unacknowledged. */
   sent(id: number, bytes: number): void {
     const slot = this.find(id);
     this.advance(slot, this.#details.get(id)?.qos ?? Stage.AwaitsPuback);
@@ -119,7 +152,7 @@ export class ExchangeTable {
     else aside.bytes = bytes;
   }
 
-  /** The exchanges that are not over. */
+  /** Returns the exchanges that the client has not completed, grouped by the source of their message. */
   openBySource(): ReadonlyMap<number, readonly OpenExchange[]> {
     if (this.#size === this.#done) return NONE_OPEN;
     const bySource = new Map<number, OpenExchange[]>();
@@ -151,7 +184,9 @@ export class ExchangeTable {
     return this.#detailsAt(slot)?.source ?? LIVE;
   }
 
-  /** The next step of an exchange; `Done` makes room in the window. */
+  /**
+   * Moves the exchange in `slot` to a new stage. At `Done`, it no longer counts towards the Receive Maximum.
+   */
   advance(slot: number, stage: Stage): void {
     this.#heard(slot);
     this.#count(this.stageAt(slot), -1);
@@ -164,7 +199,7 @@ export class ExchangeTable {
     if (aside !== undefined) aside.stage = stage;
   }
 
-  /** Ends an exchange: its identifier is free. */
+  /** Removes the exchange in `slot`, which frees its packet identifier. */
   remove(slot: number): void {
     this.#count(this.stageAt(slot), -1);
     this.#heard(slot);
@@ -180,7 +215,7 @@ export class ExchangeTable {
     else if (stage === Stage.Done) this.#done += more;
   }
 
-  /** Stops counting the PUBLISH as unacknowledged. */
+  /** Stops counting the bytes of the PUBLISH in `slot` as unacknowledged. */
   #heard(slot: number): void {
     const aside = slot < ASIDE ? undefined : this.#aside.get(slot - ASIDE);
     if (aside === undefined) {
@@ -225,7 +260,10 @@ export class ExchangeTable {
     this.#slots[FIELDS * slot + BYTES] = bytes;
   }
 
-  /** Shrinks the arrays step by step after a burst. */
+  /**
+   * Releases memory when the table becomes empty. An oversized slot array is halved each time, so it shrinks
+   * gradually after a burst.
+   */
   #emptied(): void {
     const slots = this.#mask + 1;
     if (slots > SLOTS_MIN && 8 * this.#sizePeak < slots) this.#resize(slots / 2);

@@ -1,5 +1,6 @@
 /**
- * The QoS 1 and 2 exchanges with one client (MQTT 5.0, 4.3): their packet identifiers, and which acknowledgement each waits for.
+ * Manages the outgoing QoS 1 and 2 exchanges with one client (MQTT 5.0, 4.3). It allocates their packet
+ * identifiers and tracks which acknowledgement each one awaits.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -18,12 +19,18 @@ const FAILURE_MIN = 0x80;
 
 export class Exchanges {
   readonly reporter: Reporter;
-  /** The client may hold identifiers of an earlier connection that the table does not have yet. */
+  /**
+   * Whether the session is still being resumed. If so, the client may hold packet identifiers from an earlier
+   * connection that are not in the table yet.
+   */
   isResuming = false;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
   readonly #table: ExchangeTable;
-  /** Where the search for a free identifier goes on: downwards, since the derived ones of the next messages lie above. */
+  /**
+   * The packet identifier at which the search for a free one continues. The search runs downwards, because
+   * upcoming messages derive ascending identifiers from their positions.
+   */
   #spareId = 1;
 
   constructor(options: DeliveryOptions, outbox: Outbox, delivery: Pump) {
@@ -33,12 +40,18 @@ export class Exchanges {
     this.reporter = new Reporter(options, outbox, delivery);
   }
 
-  /** PUBACK (MQTT-4.3.2-3). Like the two below it throws `PacketRefused` when the exchange waits for another packet (MQTT 5.0, 4.13). */
+  /**
+   * Handles PUBACK (MQTT-4.3.2-3). Like `pubrec` and `pubcomp`, it throws `PacketRefused` if the exchange
+   * awaits a different packet (MQTT 5.0, 4.13).
+   */
   puback(packetId: number): void {
     if (this.#end(packetId, Stage.AwaitsPuback)) this.#outbox.acknowledged(packetId);
   }
 
-  /** PUBREC (MQTT-4.3.3-4); a failure code ends the exchange. An unknown identifier gets PUBREL 0x92 (MQTT 5.0, 3.6.2.1). */
+  /**
+   * Handles PUBREC (MQTT-4.3.3-4). A failure code ends the exchange. For an unknown packet identifier, PUBREL
+   * is sent with reason code 0x92 (MQTT 5.0, 3.6.2.1).
+   */
   pubrec(packetId: number, reason: number): void {
     const slot = this.#table.find(packetId);
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);
@@ -48,7 +61,8 @@ export class Exchanges {
       this.#outbox.acknowledged(packetId);
     } else if (stage === Stage.AwaitsPubcomp) this.#outbox.release(packetId);
     else if (stage === Stage.AwaitsPuback) throw outOfTurn(packetId);
-    // No PUBREL while resuming: the client would take the message that is about to be resent for a new one.
+    // Do not release an unknown identifier while the session is resuming. After the PUBREL, the client would
+    // treat the message that is about to be retransmitted as a new one.
     else if (stage === Stage.Done && reason < FAILURE_MIN && !this.isResuming)
       this.#outbox.releaseUnknown(packetId);
   }
@@ -57,7 +71,10 @@ export class Exchanges {
     this.#end(packetId, Stage.AwaitsPubcomp);
   }
 
-  /** Takes over the exchanges that the state knows of a kept session. Their PUBRELs go first of all (MQTT-4.6.0-4). */
+  /**
+   * Restores a persistent session's open exchanges from the replicated state. Their PUBREL packets are sent
+   * before anything else (MQTT-4.6.0-4).
+   */
   resume({ inflight, live, passes, shared }: Session): void {
     this.isResuming = true;
     this.reporter.hasInflightTable = inflight !== null;
@@ -76,12 +93,19 @@ export class Exchanges {
     this.#options.context.progress.join(this.reporter);
   }
 
-  /** False while a node of an older release may resume the session, or did serve it last: such a node knows only canonical deliveries. */
+  /**
+   * Whether the session records in-flight messages in the replicated state. It is false while a node on an
+   * older release may resume the session, or served it last. Such a node can only derive packet identifiers
+   * and send order from message positions.
+   */
   get hasInflightTable(): boolean {
     return this.reporter.hasInflightTable;
   }
 
-  /** Persists all open exchanges, once the group's behaviour has in-flight tables. */
+  /**
+   * Enables the session's replicated in-flight table and records all open exchanges in it, if the cluster
+   * version supports that.
+   */
   startInflightTable(): void {
     if (this.reporter.hasInflightTable || this.#options.context.broker.state.behaviour < INFLIGHT_TABLE_SINCE)
       return;
@@ -90,7 +114,10 @@ export class Exchanges {
       this.persist(this.reporter.progressOf(source));
   }
 
-  /** From now on packets wait until the source's open exchanges are committed. False when the session has no in-flight table. */
+  /**
+   * Records a message source's open exchanges in the replicated in-flight table, and holds later packets
+   * until that is committed. Returns false if the session has no in-flight table.
+   */
   persist(progress: Progress): boolean {
     if (this.reporter.hasInflightTable) {
       progress.persist();
@@ -99,7 +126,10 @@ export class Exchanges {
     return this.reporter.hasInflightTable;
   }
 
-  /** Whether one more message can be tracked. A message that may have been sent (`again`) has its place in the state already. */
+  /**
+   * Returns whether there is capacity to track another QoS 1 or 2 message. A possible retransmission
+   * (`again`) needs no additional capacity in the replicated state.
+   */
   hasPlace(progress: Progress | null, again: boolean): boolean {
     return this.#orReport(this.#table.size < limits.unsettledMax && (again || progress?.isFull !== true));
   }
@@ -108,12 +138,15 @@ export class Exchanges {
     return this.#orReport(this.#table.size + count <= this.#options.context.packetIds);
   }
 
-  /** Whether the derived identifier of this position is in use (MQTT-2.2.1-4). */
+  /** Returns whether the packet identifier derived from `position` is in use (MQTT-2.2.1-4). */
   isTaken(position: number): boolean {
     return this.#table.find(packetIdOf(position, this.#options.context.packetIds)) >= 0;
   }
 
-  /** Prefers the derived identifier. `hasIdentifiers` must hold. */
+  /**
+   * Returns an unused packet identifier, preferably the one derived from `position`. The caller must check
+   * `hasIdentifiers` first.
+   */
   freeIdentifier(position: number): number {
     const { packetIds } = this.#options.context;
     if (!this.isTaken(position)) return packetIdOf(position, packetIds);
@@ -122,7 +155,10 @@ export class Exchanges {
     return this.#spareId;
   }
 
-  /** Takes the identifier. PUBLISH is up to the caller; PUBREL follows for an exchange that is past PUBREC. */
+  /**
+   * Reserves the exchange's packet identifier, and queues PUBREL if its PUBREC was already received. The
+   * caller is responsible for sending PUBLISH.
+   */
   open(exchange: OpenExchange): void {
     const { packetId, received } = exchange;
     const isOpen = this.#table.open(exchange, received ? Stage.AwaitsPubcomp : Stage.Unsent);
@@ -130,8 +166,9 @@ export class Exchanges {
   }
 
   /**
-   * A message of QoS 1 or 2 is not sent. Another node might send it, under an identifier that a later message gets here, so later ones wait for
-   * the commit. `mayBeHeld`: the client may have it at QoS 2 from an earlier connection.
+   * Records that a QoS 1 or 2 message is skipped. Later packets wait until this is committed, because a node
+   * that resumes the session might otherwise send the message with a packet identifier that was reused here.
+   * `mayBeHeld` is true if the client may have received the message at QoS 2 on an earlier connection.
    */
   passOver(progress: Progress, position: number, mayBeHeld: boolean): void {
     if (mayBeHeld && !this.isTaken(position)) {
@@ -146,7 +183,10 @@ export class Exchanges {
     else this.reporter.later();
   }
 
-  /** Completes an exchange that is at stage `expected`; false for an identifier that awaits no acknowledgement. */
+  /**
+   * Completes an exchange, which must be at the stage `expected`. Returns false if the packet identifier
+   * awaits no acknowledgement.
+   */
   #end(packetId: number, expected: Stage): boolean {
     const slot = this.#table.find(packetId);
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);
@@ -156,13 +196,17 @@ export class Exchanges {
     return true;
   }
 
-  /** A report may make room: the cursor may have passed positions that the state has, or inherited exchanges. */
+  /**
+   * Returns `hasRoom`, and schedules a progress report if it is false. A report may free capacity, because
+   * the cursor may have passed positions recorded in the replicated state, or exchanges from an earlier
+   * connection.
+   */
   #orReport(hasRoom: boolean): boolean {
     if (!hasRoom) this.reporter.later();
     return hasRoom;
   }
 
-  /** The exchange of a canonical delivery at QoS 2. */
+  /** Builds a QoS 2 exchange whose packet identifier is derived from the message's position. */
   #canonical(source: number, position: number, received: boolean): OpenExchange {
     const packetId = packetIdOf(position, this.#options.context.packetIds);
     return { source, position, packetId, qos: 2, subscriptionId: null, received };

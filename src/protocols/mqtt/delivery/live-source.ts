@@ -1,6 +1,7 @@
 /**
- * The messages that a client's own subscriptions match (not its shares), from the live stream or from the store while the client is behind. A kept
- * session has the filters that the replicated state gives each part of the stream; any other has those of its connection.
+ * Supplies the messages that match a client's non-shared subscriptions, from the live stream or, while the
+ * client is behind, from the store. A persistent session uses the filters that the replicated state records
+ * for each range of positions. Other sessions use their connection's filters.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
@@ -30,30 +31,42 @@ const NO_FILTERS = new FilterSet([]);
 const NONE_ADDED: ReadonlyMap<string, number> = new Map();
 
 export class LiveSource implements SubscriberSink {
-  /** How often the source has moved on by sending. */
+  /**
+   * The number of batches from which this source has sent messages. Shared subscriptions use it to take
+   * turns.
+   */
   turns = 0;
   backlogThrough = 0;
   readonly #options: DeliveryOptions;
   readonly #sender: Sender;
   readonly #owner: LiveOwner;
-  /** `null` unless the session is kept. */
+  /** The delivery progress to record in the replicated state, or `null` if the session is not persistent. */
   #progress: Progress | null = null;
   #filters = NO_FILTERS;
   #running: Subscription | null = null;
-  /** The cursor while no subscription runs. */
+  /** The stream position from which to continue. It serves as the cursor while no subscription is running. */
   #stoppedAt = 0;
-  /** The broker ended the subscription, and it is about to begin again. */
+  /** Whether the subscription ended because its topic was deleted, and is about to be restarted. */
   #isEnded = false;
-  /** The position that had to wait, 0 for none, and whether it waits for the client's window. */
+  /**
+   * The position of the message at which delivery is blocked, or 0 if it is not blocked. `#awaitsWindow` is
+   * true if the cause is a full send window.
+   */
   #blockedAt = 0;
   #awaitsWindow = false;
-  /** The subscription was resumed after a wait, and has not brought its next message yet. */
+  /** Whether the subscription was resumed after being blocked, and has not delivered its next message yet. */
   #isResumed = false;
-  /** UNSUBSCRIBE gave up messages up to here. Until that is committed, another node could not tell them from sent ones and would send them. */
+  /**
+   * The position up to which undelivered messages were skipped, for example after UNSUBSCRIBE. Until progress
+   * is committed that far, another node could not distinguish them from sent messages, and would send them.
+   */
   #gaveUpThrough = 0;
-  /** For a session that is not kept: the start position of each filter that was added while the client was behind. */
+  /**
+   * The start position of each filter that was added while the client was behind. Only non-persistent
+   * sessions use it.
+   */
   #addedAt = NONE_ADDED;
-  /** For a kept session: the position of the last known change of filters. */
+  /** The stream position of the last known change of filters. Only persistent sessions use it. */
   #changedAt = 0;
 
   constructor(options: DeliveryOptions, sender: Sender, owner: LiveOwner) {
@@ -62,12 +75,15 @@ export class LiveSource implements SubscriberSink {
     this.#owner = owner;
   }
 
-  /** In force at the head. */
+  /** The filters that apply at the newest stream position. */
   get filters(): FilterSet {
     return this.#filters;
   }
 
-  /** The head, if there is no subscription. */
+  /**
+   * The position up to which all matching messages were handled. Without a subscription, it is the newest
+   * stream position.
+   */
   get cursor(): number {
     return this.#running?.cursor ?? (this.#isEnded ? this.#stoppedAt : this.#options.context.broker.head);
   }
@@ -84,12 +100,18 @@ export class LiveSource implements SubscriberSink {
     return this.#running?.behind ?? false;
   }
 
-  /** The message that had to wait is on its way from memory or the store. `moved` or `failed` follows. */
+  /**
+   * Whether a previously blocked message is being read from memory or the store. If so, `moved` or `failed`
+   * will be called.
+   */
   get isAboutToSend(): boolean {
     return this.#isResumed && this.isBehind;
   }
 
-  /** Whether a node that resumed the session now would come to this head by the same messages as this one did. */
+  /**
+   * Returns whether live delivery has reached the position `asOf`, and a node that resumed the session now
+   * would send the same messages up to that position.
+   */
   hasPassed(asOf: number): boolean {
     return this.cursor >= asOf && (this.#progress?.committed ?? 0) >= Math.min(asOf, this.#gaveUpThrough);
   }
@@ -108,7 +130,8 @@ export class LiveSource implements SubscriberSink {
     this.#isResumed = false;
     if (taken > 0) this.turns += 1;
     if (this.#progress !== null && taken > 0) this.#progress.sentThrough = messages[taken - 1]?.position ?? 0;
-    // Messages of QoS 0 go on while the window is full (MQTT 5.0, 4.9), so the cause of the wait matters.
+    // Record whether the send window caused the wait, because QoS 0 messages may still be sent while it is
+    // full (MQTT 5.0, 4.9).
     this.#awaitsWindow =
       next !== undefined && next.position <= ceiling && outbox.isWritable && outbox.room <= 0;
     outbox.flush();
@@ -137,12 +160,15 @@ export class LiveSource implements SubscriberSink {
 
   gap(after: number, resumedAt: number): void {
     reportGap(this.#options, after, resumedAt);
-    // Another node may still have these messages.
+    // Mark the missing messages as skipped, because another node may still store them and would send them.
     if (this.#sender.exchanges.hasInflightTable)
       this.#gaveUpThrough = Math.max(this.#gaveUpThrough, resumedAt);
   }
 
-  /** The filter stays, since a topic of that name may come: the subscription begins again, outside the broker's call. */
+  /**
+   * Restarts the subscription after its topic was deleted, because a topic with the same name may be created
+   * later. The restart is deferred until the broker's call has returned.
+   */
   topicDeleted(): void {
     this.#stop();
     this.#isEnded = true;
@@ -167,7 +193,7 @@ export class LiveSource implements SubscriberSink {
     this.#unblock();
   }
 
-  /** Continues a kept session from its committed state. */
+  /** Resumes live delivery for a persistent session from its committed state. */
   resume({ subscriptions, live: state, sentThrough, openedAt, closedAt }: Session): Progress {
     this.backlogThrough = openedAt;
     const sent = Math.max(state.through, sentThrough);
@@ -187,13 +213,13 @@ export class LiveSource implements SubscriberSink {
     this.#stoppedAt = Math.max(state.through, this.#gaveUpThrough);
     this.#noteChanges(subscriptions);
     const way = this.#wayFrom(state.through);
-    // Without a change on the way, the topic broker can have the same object.
+    // Share one `FilterSet` object with the topic broker if the filters do not change within the backlog.
     if (way.after >= this.#changedAt) this.#filters = way.filters;
     if (way.filters.asked.length > 0) this.#subscribe(way);
     return this.#progress;
   }
 
-  /** The replicated subscriptions of a kept session have changed. */
+  /** Applies a change in a persistent session's replicated subscriptions. */
   changed({ subscriptions, live, sentThrough }: Session): void {
     const first = this.#noteChanges(subscriptions);
     if (first === undefined) return;
@@ -212,8 +238,8 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Replaces the filters of a session that is not kept; new ones start at the present head. A client that is behind gets no backlog for a
-   * removed filter (MQTT 5.0, 3.10.4).
+   * Replaces the filters of a non-persistent session. New filters start at the newest stream position. A
+   * client that is behind receives no backlog for a removed filter (MQTT 5.0, 3.10.4).
    */
   set(filters: readonly Filter[]): void {
     const before = this.#filters;
@@ -253,7 +279,8 @@ export class LiveSource implements SubscriberSink {
     const committed = this.#progress?.committed ?? 0;
     if (committed >= this.#gaveUpThrough) return "canonical";
     if (this.#sender.exchanges.hasInflightTable) return "noncanonical";
-    // Without an in-flight table the part that was given up is committed by going through it, as far as no identifier comes twice.
+    // Without an in-flight table, a range with skipped messages can only be committed by advancing through
+    // it. Allow that as far as no packet identifier is used twice.
     return position <= Math.min(this.#gaveUpThrough, committed + this.#options.context.packetIds)
       ? "canonical"
       : "noncanonical";
@@ -298,7 +325,10 @@ export class LiveSource implements SubscriberSink {
     });
   }
 
-  /** The new value of `#addedAt`, after the filters `before` were replaced. */
+  /**
+   * Returns the start position of each current filter. Filters that are not in `before` start at the newest
+   * stream position.
+   */
   #addedSince(before: FilterSet): ReadonlyMap<string, number> {
     const { head } = this.#options.context.broker;
     const known = new Set(before.asked.map(({ filter }) => filter));
@@ -306,7 +336,10 @@ export class LiveSource implements SubscriberSink {
     return new Map(this.#filters.asked.map(({ filter }) => [filter, sinceOf(filter)]));
   }
 
-  /** Takes over the state's filters. Returns the lowest position above which they differ from those before; it may equal `#changedAt`. */
+  /**
+   * Updates the filters from the replicated subscriptions. Returns the lowest position above which they
+   * differ from the previous filters, which may equal `#changedAt`, or `undefined` if nothing changed.
+   */
   #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
     const above = (position: number): FilterSet =>
       filtersAbove(subscriptions, position, this.#options.session.number);

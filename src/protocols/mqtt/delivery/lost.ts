@@ -1,17 +1,20 @@
-/** Counts the messages that retention dropped before a session got them. */
+/** Counts the messages that retention removed before they were delivered to a session. */
 import type { Broker } from "../../../replica/broker.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryOptions } from "./context.js";
 
-/** Retention has overtaken a connected client. */
+/** Counts and logs the messages that retention removed before a connected client received them. */
 export function reportGap({ context, clientId }: DeliveryOptions, after: number, resumedAt: number): void {
-  // Positions count all topics: this many at most were for the client.
+  // This count is an upper bound, because positions also cover topics to which the client does not subscribe.
   context.metrics.dropped("trimmed", resumedAt - after);
   context.logger.warn({ clientId, after, resumedAt }, "a subscriber missed messages that retention dropped");
 }
 
-/** An upper bound on the lost messages of QoS 1 and 2, since positions count all topics; 0 for none. Must be called before the session is resumed. */
+/**
+ * Returns the number of QoS 1 and 2 messages that the session lost to retention, or 0 for none. This is an
+ * upper bound, because positions cover all topics. Must be called before the session is resumed.
+ */
 export function lostMessages(messages: Pick<Broker["messages"], "trimmedThrough">, session: Session): number {
   let lostAbove = Number.POSITIVE_INFINITY;
   let lostThrough = 0;
@@ -24,7 +27,10 @@ export function lostMessages(messages: Pick<Broker["messages"], "trimmedThrough"
   return Math.max(0, lostThrough - lostAbove);
 }
 
-/** Like `byStart`, for the stored messages that the client has begun to get. */
+/**
+ * Yields each history replay that the client has started to receive: the position above which its messages
+ * are undelivered, and its subscriptions.
+ */
 function* begunPasts({ passes }: Session): Iterable<[above: number, subscriptions: readonly Filter[]]> {
   for (const { pastAfter, through, inflightThrough, subscriptions } of passes) {
     if (pastAfter !== undefined && Math.max(through, inflightThrough) > pastAfter)
@@ -32,7 +38,10 @@ function* begunPasts({ passes }: Session): Iterable<[above: number, subscription
   }
 }
 
-/** The session's unshared subscriptions, grouped by the position above which their messages are undelivered. */
+/**
+ * Returns the session's non-shared QoS 1 and 2 subscriptions, grouped by the position above which their
+ * messages are undelivered.
+ */
 function byStart({ subscriptions, live }: Session): ReadonlyMap<number, readonly Filter[]> {
   const groups = new Map<number, Filter[]>();
   for (const subscription of subscriptions) {

@@ -1,6 +1,7 @@
 /**
- * Packets on their way to one client's socket, in the order in which they were added. A packet waits here only for a commit, or for room in
- * window and socket when it is a further copy of a message; all else waits in its source.
+ * Writes packets to one client's socket, in the order in which they were added. A packet is queued here only
+ * while it waits for a commit, or if it is an additional copy of a message and the send window or socket is
+ * full. All other messages wait in their source.
  */
 import { limits } from "../../../base/limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
@@ -15,35 +16,41 @@ import { type EncodedPublishes, endOfWrite, type PublishEncoder, packetsIn } fro
 import { type AliasUse, markDuplicate } from "./publish-packet.js";
 import { StreamWindow } from "./stream-window.js";
 
-/** PUBREL (MQTT 5.0, 3.6) with its required flags. */
+/** The first byte of PUBREL, including its required flags (MQTT 5.0, 3.6). */
 const PUBREL = 0x62;
 const PUBREL_BYTES = 4;
 
-/** Packets are gathered up to here before they are written. */
+/** The number of bytes at which batched packets are written to the socket. */
 const GATHERED_BYTES_MAX = 65_536;
 const NO_BYTES = new Uint8Array(0);
 
-/** The copies of a message share its payload until they are written. */
+/**
+ * An encoded PUBLISH packet. The payload is separate from the header, so that all copies of a message share
+ * it until they are written.
+ */
 export interface Packet {
   readonly head: Buffer;
   readonly payload: Uint8Array;
   readonly length: number;
-  /** That of the message, if the packet has to wait; otherwise 0. */
+  /** The message's expiry time if the packet has to be queued, and otherwise 0. */
   readonly expiresAtMs: number;
 }
 
 interface Queued {
   readonly packet: Packet;
-  /** 0 at QoS 0. */
+  /** The packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
-  /** The number of the report that has to be committed first. */
+  /** The sequence number of the progress report that must be committed before this packet is sent. */
   readonly report: number;
-  /** The packet has had to wait, so its payload counts in the buffer budget. */
+  /**
+   * Whether the payload counts towards the node's buffer limit, because the packet could not be sent
+   * immediately.
+   */
   isCounted: boolean;
 }
 
 export interface OutboxOwner extends Pump {
-  /** The message of this exchange has expired while its packet waited, and is not sent. */
+  /** Called when a queued QoS 1 or 2 message has expired and will not be sent. */
   expired(packetId: number): void;
 }
 
@@ -52,7 +59,7 @@ export class Outbox {
   readonly table: ExchangeTable;
   readonly #options: DeliveryOptions;
   readonly #delivery: OutboxOwner;
-  /** Made for the first message of QoS 1 or 2. */
+  /** The limit on unacknowledged bytes. It is created for the first QoS 1 or 2 message. */
   #congestion: CongestionWindow | null = null;
   readonly #stream: StreamWindow;
   readonly #aliases: TopicAliases | null;
@@ -60,7 +67,7 @@ export class Outbox {
   #queuedBytes = 0;
   #awaitedReport = 0;
   #committedReport = 0;
-  /** For the next write: head and payload of each packet. */
+  /** The buffers for the next write: a header and a payload for each packet. */
   #gathered: Uint8Array[] = [];
   #gatheredBytes = 0;
   #releases: number[] = [];
@@ -85,7 +92,10 @@ export class Outbox {
     return this.isOpen && this.#options.outlet.backlogBytes < bytesMax && this.#queuedBytes < bytesMax;
   }
 
-  /** How many more messages of QoS 1 and 2 fit; 0 or less when the client has to acknowledge first. */
+  /**
+   * The number of additional QoS 1 and 2 messages that fit in the send window. It is 0 or less if the client
+   * has to acknowledge messages first.
+   */
   get room(): number {
     return this.#window - this.#queued.length;
   }
@@ -94,28 +104,33 @@ export class Outbox {
     return Math.min(this.#options.receiveMax, limits.inflightMax) - this.table.free + this.#queued.length;
   }
 
-  /** Whether `writeShared` may be called. */
+  /** Whether packets that were encoded once for all subscribers may be written now with `writeShared`. */
   get takesSharedBytes(): boolean {
     return (
       this.#aliases === null && this.#queued.length === 0 && this.#awaitedReport <= this.#committedReport
     );
   }
 
-  /** The packet for this client, to be added next; `null`, and counted, when it is larger than the client takes (MQTT-3.1.2-24). */
+  /**
+   * Encodes a PUBLISH for this client, which must be the next packet passed to `add`. Returns `null` and
+   * counts a dropped message if it exceeds the client's Maximum Packet Size (MQTT-3.1.2-24).
+   */
   encode(message: StoredMessage, match: Match, isRetained: boolean, packetId: number): Packet | null {
     const { packetBytesMax, context } = this.#options;
     const retain = isRetained || (message.retain && match.retainAsPublished);
     const mayExpire =
       message.expiresAtMs !== 0 && (this.#queued.length > 0 || this.#mustWait(packetId, this.#awaitedReport));
     const expiresAtMs = mayExpire ? message.expiresAtMs : 0;
-    // Later packets would rely on the alias of one that is never sent.
+    // Use no topic alias if the packet may expire in the queue. Later packets could otherwise rely on an
+    // alias that the client never received.
     const alias = mayExpire ? null : (this.#aliases?.use(message.topic.name) ?? null);
     const { payload, topic } = message;
     const headBytesMax = packetBytesMax - payload.length;
     let head = this.encoder.head(message, match, retain, alias, packetId);
     if (alias !== null) {
       if (head.length <= headBytesMax) this.#aliases?.sent(topic.name, alias);
-      // Retry without the alias: its three bytes lengthen the first packet of a topic, and every packet of a very short name.
+      // Retry without the topic alias. Its three bytes lengthen the first packet for a topic, and every
+      // packet for a very short topic name.
       else head = this.encoder.head(message, match, retain, null, packetId);
     }
     if (head.length <= headBytesMax)
@@ -124,7 +139,10 @@ export class Outbox {
     return null;
   }
 
-  /** A PUBLISH whose exchange is in the table, or with `packetId` 0 one of QoS 0. */
+  /**
+   * Queues a PUBLISH for sending. `packetId` is 0 at QoS 0, and must otherwise be in the exchange table
+   * already. `again` sets the DUP flag.
+   */
   add(packet: Packet, packetId: number, again: boolean): void {
     if (again && packetId !== 0) markDuplicate(packet.head);
     const queued: Queued = { packet, packetId, report: this.#awaitedReport, isCounted: false };
@@ -135,7 +153,10 @@ export class Outbox {
     if (queued.isCounted) this.#options.outlet.retain(packet.payload);
   }
 
-  /** Packets that are added from now on wait until the report of this number is committed. */
+  /**
+   * Holds all packets added from now on until the progress report with the sequence number `report` is
+   * committed.
+   */
   holdFor(report: number): void {
     this.#awaitedReport = report;
   }
@@ -144,7 +165,10 @@ export class Outbox {
     this.#committedReport = report;
   }
 
-  /** Writes live messages as all subscribers get them, until a window is full or an identifier is taken. Returns how many went. */
+  /**
+   * Writes live messages that were encoded once for all subscribers, until flow control stops it or a packet
+   * identifier is in use. Returns the number of messages written.
+   */
   writeShared(encoded: EncodedPublishes): number {
     const { ends, indexes } = encoded;
     let taken = 0;
@@ -160,24 +184,24 @@ export class Outbox {
     return taken;
   }
 
-  /** PUBACK or PUBREC came. */
+  /** Reports a received PUBACK or PUBREC to the congestion window. */
   acknowledged(packetId: number): void {
     this.#congestion?.acknowledged(packetId);
   }
 
-  /** PUBREL goes out with the next `flush`. */
+  /** Queues a PUBREL for the next `flush`. */
   release(packetId: number): void {
     this.#releases.push(packetId);
   }
 
-  /** Answers a PUBREC with an unknown identifier (MQTT 5.0, 3.6.2.1). */
+  /** Sends PUBREL in response to a PUBREC with an unknown packet identifier (MQTT 5.0, 3.6.2.1). */
   releaseUnknown(packetId: number): void {
     const { outlet, level } = this.#options;
     if (this.isOpen)
       outlet.send(encodeAck(level, PacketType.Pubrel, packetId, Reason.PacketIdentifierNotFound));
   }
 
-  /** Writes all packets that may go. */
+  /** Writes all queued packets that may be sent now. */
   flush(): void {
     this.#stream.look(this.#options.outlet.backlogBytes);
     this.#sendQueued();
@@ -211,7 +235,7 @@ export class Outbox {
       this.#queued.shift();
       this.#queuedBytes -= packet.length;
       if (first.isCounted) this.#options.outlet.release(packet.payload);
-      // The wait for a commit may have lasted a whole election.
+      // Check the expiry again, because the packet may have waited for a commit throughout a leader election.
       if (packet.expiresAtMs !== 0 && packet.expiresAtMs <= this.#options.context.broker.nowMs()) {
         if (packetId !== 0) this.#delivery.expired(packetId);
         continue;
@@ -224,7 +248,10 @@ export class Outbox {
     }
   }
 
-  /** A large payload is written by itself and not copied, so that all its subscribers share one buffer. */
+  /**
+   * Adds a packet to the next write. A large payload is written separately instead of being copied, so that
+   * all its subscribers share one buffer.
+   */
   #gather({ head, payload, length }: Packet): void {
     const isShared = payload.length >= limits.sharedPayloadBytesMin;
     this.#gathered.push(head, isShared ? NO_BYTES : payload);
@@ -233,7 +260,11 @@ export class Outbox {
     if (isShared) this.#write(payload, 0);
   }
 
-  /** Opens exchanges from the `first` on, of messages before `end`; returns the first that is not opened. */
+  /**
+   * Reserves the packet identifiers of a batch's QoS 1 and 2 packets, starting at `ids[first]` and stopping
+   * before the message at index `end`. Returns the index in `ids` of the first identifier that was not
+   * reserved.
+   */
   #openShared({ ends, indexes, ids, positions, qos }: EncodedPublishes, first: number, end: number): number {
     if (first === indexes.length) return first;
     const { table } = this;
@@ -292,26 +323,26 @@ export class Outbox {
 }
 
 /**
- * Topic aliases towards one client (MQTT 5.0, 3.3.2.3.4): the first topics that are sent get one each and keep it as long as the
- * connection lasts. Clients that allow none have no object of this class.
+ * The outgoing topic aliases of one client (MQTT 5.0, 3.3.2.3.4). The first topics that are sent each get an
+ * alias for the rest of the connection. No instance is created for a client that allows no aliases.
  */
 class TopicAliases {
   readonly #aliasMax: number;
   readonly #known = new Map<string, AliasUse>();
 
-  /** `topicAliasMax` is the client's limit (MQTT-3.1.2-26). */
+  /** Creates an empty alias table. `topicAliasMax` is the client's Topic Alias Maximum (MQTT-3.1.2-26). */
   constructor(topicAliasMax: number) {
     this.#aliasMax = Math.min(topicAliasMax, limits.topicAliasesOutMax);
   }
 
-  /** How the next packet about a topic uses an alias; `null` when there is none left. */
+  /** Returns the existing or new alias for the next packet on `topic`, or `null` if no alias is available. */
   use(topic: string): AliasUse | null {
     const known = this.#known.get(topic);
     if (known !== undefined) return known;
     return this.#known.size < this.#aliasMax ? { alias: this.#known.size + 1, isKnown: false } : null;
   }
 
-  /** The packet was sent: the client knows the alias. */
+  /** Records that a packet with this alias was sent, so that later packets can omit the topic name. */
   sent(topic: string, { alias, isKnown }: AliasUse): void {
     if (!isKnown) this.#known.set(topic, { alias, isKnown: true });
   }

@@ -2,18 +2,24 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
 /**
- * The retained messages of one pass, in position order. The plan holds no payloads: only topic, position and whether the QoS was 2, which
- * matters if a message is gone when its turn comes.
+ * The list of retained messages to send for one SUBSCRIBE, in position order. It holds no payloads, only each
+ * message's topic, position and whether its QoS was 2. The QoS matters if the message is deleted before it is
+ * sent.
  */
 export class PassPlan {
   readonly #filters: FilterSet;
-  /** `null` for a message that was gone before the plan was made. */
+  /** The topic of each message, or `null` for a message that was deleted before the list was built. */
   readonly #topics: (string | null)[] = [];
   readonly #positions: Float64Array;
-  /** 1 for a message that was published at QoS 2, unless No Local rules that QoS out. */
+  /**
+   * A flag for each message: 1 if it was published at QoS 2, unless No Local prevents delivery at that QoS.
+   */
   readonly #mayBeAtTwo: Uint8Array;
 
-  /** `gone` has the positions of removed QoS 2 messages. Both lists are in position order. */
+  /**
+   * Merges `messages` with `gone`, the positions of deleted QoS 2 messages. Both lists must be in position
+   * order.
+   */
   constructor(filters: FilterSet, messages: readonly StoredMessage[], gone: readonly number[]) {
     const size = messages.length + gone.length;
     this.#filters = filters;
@@ -33,7 +39,7 @@ export class PassPlan {
     return this.#topics.length;
   }
 
-  /** Topic of the message; `null` for one that was gone when the plan was made. */
+  /** Returns the topic of the message at `index`, or `null` if it was deleted before the list was built. */
   topicAt(index: number): string | null {
     return this.#topics[index] ?? null;
   }
@@ -42,7 +48,10 @@ export class PassPlan {
     return this.#positions[index] ?? 0;
   }
 
-  /** Whether the message would have been sent at QoS 2. Computed only for a message that is gone, because there may be many filters. */
+  /**
+   * Returns whether the message at `index` would have been sent at QoS 2. This is computed only for deleted
+   * messages, because there may be many filters to match.
+   */
   wasForTwo(index: number): boolean {
     if (this.#mayBeAtTwo[index] !== 1) return false;
     const topic = this.topicAt(index);

@@ -1,6 +1,6 @@
 /**
- * Reads the stored messages of a pass that has a past. It is an ordinary subscriber that is behind, so it yields to live traffic, and a slow
- * client costs a cursor.
+ * Reads the stored messages for a SUBSCRIBE that requested history. The reader is an ordinary lagging
+ * subscriber, so live traffic has priority, and a slow client costs only a cursor.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
@@ -11,23 +11,29 @@ import type { Outbox } from "./outbox.js";
 
 export interface PastRange {
   readonly filters: FilterSet;
-  /** Below `through`. */
+  /** The position after which reading starts. It must be less than `through`. */
   readonly after: number;
   readonly through: number;
-  /** The client has begun to get this past. Messages that retention removed before that are no loss. */
+  /**
+   * Whether the client has already received part of this history. Messages that retention removed before the
+   * replay started are not reported as lost.
+   */
   readonly isBegun: boolean;
-  /** False when the message has to wait. */
+  /** Tries to send a message to the client. Returns false if the message has to wait. */
   readonly offer: (message: StoredMessage) => boolean;
-  /** The reader has had a turn. */
+  /** Called after each read step, when the reader's cursor may have advanced. */
   readonly moved: () => void;
 }
 
 const NO_FILTERS = new FilterSet([]);
-/** Each message is encoded for this client alone, so a whole page at once would make a long turn of the event loop. */
+/**
+ * The maximum number of history messages to send in one step. Each is encoded for this client alone, so
+ * sending a whole page at once would block the event loop.
+ */
 const MESSAGES_PER_STEP = 256;
 
 export class PastReader implements SubscriberSink {
-  /** The reader does nothing until `resume`. */
+  /** Whether reading is suspended until `resume` is called. */
   isBlocked = false;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
@@ -44,7 +50,7 @@ export class PastReader implements SubscriberSink {
     this.#running = options.context.broker.subscribe({ after, filters, changes, sink: this });
   }
 
-  /** Every stored message up to here was taken. */
+  /** The position up to which all stored messages were accepted for sending. */
   get cursor(): number {
     return this.#running.cursor;
   }
@@ -83,7 +89,10 @@ export class PastReader implements SubscriberSink {
     if (this.#range.isBegun || after > this.#range.after) reportGap(this.#options, after, resumedAt);
   }
 
-  /** Never called: the subscription goes on with its change of filters, which ends the range. */
+  /**
+   * Does nothing, and is never called. If the topic is deleted, the subscription instead applies its
+   * scheduled change to an empty filter set, which ends the replay.
+   */
   topicDeleted(): void {}
 
   failed(error: unknown): void {

@@ -1,7 +1,8 @@
 /**
- * Batches the progress reports of this node's clients into few commands. A report that a client waits for (PUBREL after PUBREC) goes at the
- * end of the turn, other reports after a short delay, and the cursors of idle sessions periodically. A client has one report in flight at
- * most.
+ * Batches the delivery progress reports of this node's clients into a few commands. A report that blocks a
+ * client, as between PUBREC and PUBREL, is submitted at the end of the event loop turn. Other reports are
+ * submitted after a short delay, and the cursors of idle sessions periodically. Each client has at most one
+ * report in flight.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -9,11 +10,14 @@ import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { Broker } from "../../../replica/broker.js";
 import type { SessionProgress } from "../../../state-machine/command.js";
 
-/** The source of one connection's reports. */
+/** Supplies the delivery progress reports of one connection. */
 export interface ProgressReporter {
-  /** All uncommitted progress. The gatherer asks again after a refusal; no `progressApplied` follows an empty result. */
+  /**
+   * Returns all uncommitted delivery progress. It is called again if the command fails. If the result is
+   * empty, `progressApplied` is not called.
+   */
   takeProgress(): readonly SessionProgress[];
-  /** The report is committed, and applied on this node. */
+  /** Called when the last progress report has been committed and applied on this node. */
   progressApplied(): void;
 }
 
@@ -22,17 +26,27 @@ export interface ProgressGathererOptions {
   readonly clock: Clock;
 }
 
-/** A refused command is not proposed again before this. */
+/** The minimum delay before a failed `progress` command is retried. */
 const RETRY_MS = 200;
 
-/** Commands in flight for all clients together; more would only make each smaller. */
+/**
+ * The maximum number of `progress` commands in flight for all clients together. Allowing more would only make
+ * each batch smaller.
+ */
 const UNDER_WAY_MAX = 4;
 
-/** Soft limits of one command, which is applied without a pause. One client's report may exceed them. */
+/**
+ * The soft limits on the entries and positions in one `progress` command, which is applied without yielding.
+ * A single client's report may exceed them.
+ */
 const ENTRIES_MAX = 1_024;
 const POSITIONS_MAX = 16_384;
 
-/** Idle sessions report a few at a time, 20,000 in about a minute: each step is a commit, and each report a record of a checkpoint. */
+/**
+ * The number of idle sessions that report their cursor in each step, which covers 20,000 sessions in about a
+ * minute. The rate is limited because each step costs a commit, and each report adds a record to a
+ * checkpoint.
+ */
 const SWEEP_STEP = 64;
 const SWEEP_STEP_MS = 200;
 
@@ -40,7 +54,10 @@ export class ProgressGatherer {
   readonly #options: ProgressGathererOptions;
   /** Reporters whose cursor is reported periodically. */
   readonly #members = new Set<ProgressReporter>();
-  /** Reporters with uncommitted progress; `#urgent` is the subset whose client waits. */
+  /**
+   * The reporters with uncommitted progress. `#urgent` is the subset whose client is blocked until the
+   * commit.
+   */
   #waiting = new Set<ProgressReporter>();
   #urgent = new Set<ProgressReporter>();
   /** Reporters with a report in flight. */
@@ -55,7 +72,7 @@ export class ProgressGatherer {
     this.#options = options;
   }
 
-  /** Includes the reporter in the periodic sweep. */
+  /** Registers a reporter, so that its cursor is reported periodically even if its session is idle. */
   join(reporter: ProgressReporter): void {
     this.#members.add(reporter);
     this.#cancelSweep ??= this.#options.clock.after(limits.cursorPeriodMs, () => this.#sweep());
@@ -68,21 +85,24 @@ export class ProgressGatherer {
     this.#waiting.delete(reporter);
     this.#urgent.delete(reporter);
     this.#reporting.delete(reporter);
-    // A failure is harmless: the next connection starts from the committed progress.
+    // Ignore a failure, because the next connection simply resumes from the last committed progress.
     if (entries.length > 0) this.#options.broker.submit({ kind: "progress", entries }, () => undefined);
     if (this.#members.size > 0) return;
     this.#cancelSweep?.();
     this.#cancelSweep = null;
   }
 
-  /** Reports at the end of the turn, because the client waits for the commit. */
+  /**
+   * Schedules a progress report for the end of the event loop turn. Used when the client is blocked until the
+   * commit.
+   */
   soon(reporter: ProgressReporter): void {
     this.#waiting.add(reporter);
     this.#urgent.add(reporter);
     if (!this.#reporting.has(reporter)) this.#askSoon();
   }
 
-  /** Reports after a short delay, together with other clients. */
+  /** Schedules a progress report after a short delay, to batch it with those of other clients. */
   later(reporter: ProgressReporter): void {
     this.#waiting.add(reporter);
     this.#askLater(limits.progressPeriodMs);
@@ -119,13 +139,14 @@ export class ProgressGatherer {
       return;
     }
     const command = new Gathered();
-    // New sets, because the tables that a long-lived one replaces as it changes all end in the old generation.
+    // Replace the sets instead of reusing them. A long-lived `Set` reallocates its hash table as it changes,
+    // and all the discarded tables end up in V8's old generation.
     const waiting = this.#waiting;
     this.#waiting = new Set();
     if (this.#reporting.size === 0) this.#reporting = new Set();
     for (const reporter of waiting) {
       if (this.#reporting.has(reporter) || this.#commands === UNDER_WAY_MAX) {
-        // The reporter stays queued until a command in flight is answered.
+        // Keep the reporter queued until one of the commands in flight completes.
         this.#waiting.add(reporter);
         continue;
       }
@@ -154,7 +175,7 @@ export class ProgressGatherer {
   }
 }
 
-/** A command that is being put together. */
+/** Accumulates the entries of one `progress` command. */
 class Gathered {
   reporters: ProgressReporter[] = [];
   entries: SessionProgress[] = [];
