@@ -16,25 +16,25 @@ import { logIn, nodeOptions } from "./remote/log-in.js";
 const options = {
   silent: {
     kind: printable("TIME"),
-    help: "set: raise an alarm for a topic without a message for so long, such as 2h",
+    help: "set: raise an alarm when a topic receives no message for this long, such as 2h",
   },
   when: {
     kind: printable("CONDITION"),
-    help: "set: raise an alarm while this holds, such as 'temperature > -15'",
+    help: "set: raise an alarm while this condition is true, such as 'temperature > -15'",
   },
   for: {
     kind: printable("TIME"),
-    help: "set: how long --when has to hold; mute: for how long, or 0 to end it",
+    help: "set: how long --when must be true before the alarm is raised; mute: how long to mute, or 0 to unmute",
   },
   until: {
     kind: printable("CONDITION"),
-    help: "set: clear the alarm only when this holds, such as 'temperature < -17'",
+    help: "set: clear the alarm only when this condition is true, such as 'temperature < -17'",
   },
   where: repeatable(
     printable("CONDITION"),
-    "set: only the messages that meet this, such as 'id = 7'; may be repeated",
+    "set: evaluate only the messages that meet this condition, such as 'id = 7'; may be repeated",
   ),
-  "dry-run": { kind: toggle(), help: "set: only tell which alarms would be raised now" },
+  "dry-run": { kind: toggle(), help: "set: change nothing, and show which alarms would be raised now" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -44,7 +44,7 @@ type AlarmOptions = Given<typeof options>;
 export const alarm: CliCommand = verbCommand({
   name: "alarm",
   usage: "alarm set|ls|rm|mute|forget [ALARM]",
-  summary: "be told of a silent topic or a wrong value",
+  summary: "manage alarms for silent topics and out-of-range values",
   options,
   verbs: {
     set: {
@@ -58,14 +58,14 @@ export const alarm: CliCommand = verbCommand({
     forget: { takes: ["ALARM", "TOPIC"], run: forget },
   },
   help: `Subcommands:
-  alarm set ALARM FILTER    add a rule for each topic of the filter, or replace it whole
-  alarm ls [ALARM]          list the rules, and the topics that are raised or cannot be read
+  alarm set ALARM FILTER    create or replace a rule that watches each topic matching FILTER
+  alarm ls [ALARM]          list the rules, and the topics with an alarm or an unreadable value
   alarm rm ALARM            remove a rule, and clear its alarms
-  alarm mute ALARM          raise nothing for the time of --for
+  alarm mute ALARM          suppress new alarms for the duration given by --for
   alarm forget ALARM TOPIC  stop watching a topic until its next message
 
-Raising and clearing each publish one message to $alarms/ALARM/TOPIC. Follow them with
-jangada sub '$alarms/#', or pass them on with a webhook: jangada consumer add --help.
+Raising or clearing an alarm publishes one message to $alarms/ALARM/TOPIC. Subscribe with
+jangada sub '$alarms/#', or forward them to a webhook (see jangada consumer add --help).
 
   jangada alarm set quiet 'zigbee2mqtt/+' --silent 2h
   jangada alarm set freezer 'shops/+/freezer' --when 'temperature > -15' --for 10m`,

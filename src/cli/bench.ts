@@ -23,7 +23,7 @@ import { clientTls } from "./tls/client-tls.js";
 const options = {
   clients: {
     kind: count(1, 1_000),
-    help: "the number of publishers; each waits for an answer before it sends again (default: 50)",
+    help: "the number of concurrent publishers; each waits for an acknowledgement before it sends again (default: 50)",
   },
   time: { kind: duration(100, 3_600_000), help: "how long to measure (default: 5s)" },
   size: {
@@ -48,7 +48,7 @@ const UNCHECKED = "not checked";
 export const bench: CliCommand = {
   name: "bench",
   usage: "bench [flags]",
-  summary: "measure how fast a node accepts messages",
+  summary: "measure a node's publish throughput and latency",
   options,
   details:
     () => `The command publishes over HTTP to a temporary topic, which it deletes afterwards. The result
@@ -58,7 +58,7 @@ runs.
 ${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
-    if (positionals.length > 0) throw new ConfigError("bench takes flags alone");
+    if (positionals.length > 0) throw new ConfigError("bench accepts only flags");
     const base = await logIn(given);
     const topic = `bench/${systemRandom.tag(TAG_LENGTH)}`;
     const path = topicPath(topic);

@@ -14,12 +14,15 @@ import { logIn, nodeOptions } from "./remote/log-in.js";
 import { clusterOf } from "./remote/node-facts.js";
 
 const options = {
-  learner: { kind: toggle(), help: "add: the new member serves clients but never votes" },
+  learner: {
+    kind: toggle(),
+    help: "add: add the member as a learner, which serves clients but does not vote",
+  },
   local: {
     kind: toggle(),
-    help: "status: use this node's own data, which works without a leader but may be out of date",
+    help: "status: read this node's local state, which works without a leader but may be stale",
   },
-  json: { kind: toggle(), help: "print the node's answer as one line of JSON" },
+  json: { kind: toggle(), help: "print the node's response as one line of JSON" },
   ...nodeOptions,
 };
 
@@ -38,7 +41,7 @@ export const cluster: CliCommand = verbCommand({
     transfer: { takes: ["[ID]"], run: transfer },
   },
   help: `Subcommands:
-  cluster status [--local]               show the members, the leader, the edges, and who is behind
+  cluster status [--local]               show the members, the leader, the edges, and their lag
   cluster add ID HOST:PORT [--learner]   add a member with this id and peer address
   cluster remove ID                      remove a member; its id can never be used again
   cluster promote ID                     make a learner a voter

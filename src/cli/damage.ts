@@ -14,7 +14,7 @@ import { logIn, nodeOptions } from "./remote/log-in.js";
 import { damageOf } from "./remote/node-facts.js";
 
 const options = {
-  yes: { kind: toggle(), help: "give-up: really do it; without this flag, the messages are only listed" },
+  yes: { kind: toggle(), help: "give-up: discard the messages; without this flag, they are only listed" },
   json: { kind: toggle(), help: "ls: print one line of JSON for each file" },
   ...nodeOptions,
 };
@@ -24,17 +24,17 @@ type DamageOptions = Given<typeof options>;
 export const damage: CliCommand = verbCommand({
   name: "damage",
   usage: "damage ls|give-up",
-  summary: "list a node's damaged messages, or go on without them",
+  summary: "list a node's corrupt messages, or discard those that cannot be recovered",
   options,
   verbs: {
     ls: { takes: [], flags: ["json"], run: list },
     "give-up": { takes: [], flags: ["yes"], run: giveUp },
   },
   help: `Subcommands:
-  damage ls        list the damaged files that the node has found, and the messages in them
-  damage give-up   drop the damaged messages of which there is no sound copy; readers get a gap
+  damage ls        list the corrupt files that the node has found, and the messages in them
+  damage give-up   discard the corrupt messages that have no intact copy; subscribers see a gap
 
-A member of a cluster repairs itself from the others. To make a node read all its files now, run
+A member of a cluster repairs itself from the others. To make a node verify all its files now, run
 jangada doctor --check-data.`,
   target: logIn,
 });

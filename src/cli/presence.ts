@@ -23,9 +23,9 @@ export const presence: CliCommand = verbCommand({
   verbs: {
     clients: { takes: ["[on|off]"], run: clients },
   },
-  help: `While this is on, the cluster keeps a retained message on $clients/ID for each MQTT client, and
-updates it when the client connects or disconnects. Without on or off, the command prints whether
-it is on. To follow the clients, run:
+  help: `While client presence is on, the cluster keeps a retained message on $clients/ID for each MQTT
+client, and updates it when the client connects or disconnects. Without on or off, the command
+prints whether it is on. To follow the clients, run:
 
   jangada sub '$clients/#' --retained`,
   check(_verb, args) {

@@ -22,15 +22,22 @@ const options = {
   },
   reply: {
     kind: text("TOPIC"),
-    help: "for a device without MQTT 5: take the next message of this topic or filter as the reply",
+    help: "for a device without MQTT 5: use the next message on this topic or filter as the reply",
   },
   match: {
     kind: printable("FIELD"),
     isGuard: true,
-    help: "with --reply, take only a message whose JSON has the same value in this field as the request",
+    help: "with --reply, accept only a message whose JSON has the same value in this field as the request",
   },
-  client: { kind: printable("ID"), isGuard: true, help: "fail at once unless this MQTT client is connected" },
-  qos: { kind: count(0, 2), help: "the highest QoS at which MQTT subscribers receive it (default: 1)" },
+  client: {
+    kind: printable("ID"),
+    isGuard: true,
+    help: "fail immediately unless this MQTT client is connected",
+  },
+  qos: {
+    kind: count(0, 2),
+    help: "the highest QoS at which MQTT subscribers receive the request (default: 1)",
+  },
   "content-type": {
     kind: printable("TYPE"),
     help: "the media type of the payload, such as application/json",
@@ -62,7 +69,7 @@ ${optionsHelp(options)}`,
     ]);
     const [topic, message] = topicAndMessage("request", positionals, given.file);
     if (given.match !== undefined && given.reply === undefined)
-      throw new ConfigError("flag --match: only with --reply, the topic on which the device answers");
+      throw new ConfigError("flag --match: only with --reply, the topic on which the device replies");
     const base = await logIn(given);
     const payload = await payloadOf("request", message, given.file);
     const reply = await replyTo(base, topic, payload, given).catch((failure: unknown) => {

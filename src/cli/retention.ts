@@ -42,15 +42,15 @@ const options = {
   age: { kind: printable("TIME|forever"), help: "set: how long messages are kept, such as 30d" },
   bytes: {
     kind: budget,
-    help: "set: the rule's own budget on disk, for all its topics together, such as 20GiB",
+    help: "set: the rule's disk budget, shared by all its topics, such as 20GiB",
   },
   last: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "set: keep the last N messages of each topic" },
   "when-full": {
     kind: oneOf(["drop", "refuse"]),
-    help: "set: whether a full budget drops its oldest messages (the default) or refuses new ones",
+    help: "set: whether to drop the oldest messages (the default) or reject new ones when the budget is full",
   },
-  "dry-run": { kind: toggle(), help: "set, rm, apply: only tell what would be removed" },
-  yes: { kind: toggle(), help: "set, rm, apply: do not ask in a terminal before many messages are removed" },
+  "dry-run": { kind: toggle(), help: "set, rm, apply: change nothing, and show what would be removed" },
+  yes: { kind: toggle(), help: "set, rm, apply: do not ask for confirmation before removing many messages" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -70,16 +70,16 @@ export const retention: CliCommand = verbCommand({
     apply: { takes: [], flags: ["dry-run", "yes"], run: apply },
   },
   help: `Subcommands:
-  retention set FILTER   add the rule of a filter, or replace it whole
-  retention ls           list the rules, with what each keeps and how far back it reaches
+  retention set FILTER   create or replace the rule for a topic filter
+  retention ls           list the rules, with their disk usage and how much history they hold
   retention rm RULE      remove a rule, which is named by its filter
-  retention why TOPIC    tell which retention holds for a topic, and where it comes from
-  retention apply        remove now what the members keep for a day after a change of their
-                         settings or of the clock
+  retention why TOPIC    show which limits apply to a topic, and where they are set
+  retention apply        end the 24-hour grace period that follows a change of settings or a clock
+                         jump, and remove the affected messages now
 
-A topic's own retention wins, then the most specific rule, then the node's limits. A limit that a
-rule leaves out does not apply. Both set and rm can remove messages for good. In a terminal they
-ask before they remove most of them; in a script, try --dry-run first.
+A topic's own retention takes precedence, then the most specific rule, then the node's limits. A
+limit that a rule leaves out does not apply. Both set and rm can remove messages permanently. In a
+terminal, they ask before removing most of the messages; in a script, try --dry-run first.
 
   jangada retention set 'dev/+/telemetry' --age 30d --bytes 20GiB`,
   advice: [
@@ -183,7 +183,7 @@ async function apply(base: URL, _args: readonly string[], given: RetentionOption
   await report(given, answer, lines.length > 0 ? lines : ["no removal is postponed"]);
   for (const node of answer.unanswered)
     note(
-      `warning: node ${oneLine(node)} did not answer; if it postpones a removal, run this again when it is back`,
+      `warning: node ${oneLine(node)} did not respond; if it postpones a removal, run this again when it is back`,
     );
 }
 

@@ -21,7 +21,7 @@ const options = {
   },
   local: {
     kind: toggle(),
-    help: "use this node's own data, which works without a leader but may be out of date",
+    help: "read this node's local state, which works without a leader but may be stale",
   },
   json: { kind: toggle(), help: "print one line of JSON for each session" },
   ...nodeOptions,
@@ -32,7 +32,7 @@ type SessionOptions = Given<typeof options>;
 export const sessions: CliCommand = verbCommand({
   name: "sessions",
   usage: "sessions ls|show|rm [CLIENT-ID]",
-  summary: "list, show and end MQTT sessions",
+  summary: "list, show and delete MQTT sessions",
   options,
   verbs: {
     ls: { takes: [], flags: ["sort", "local"], run: list },
@@ -42,7 +42,7 @@ export const sessions: CliCommand = verbCommand({
   help: `Subcommands:
   sessions ls               list the sessions
   sessions show CLIENT-ID   show one session with its subscriptions
-  sessions rm CLIENT-ID     end a session, and disconnect its client`,
+  sessions rm CLIENT-ID     delete a session, and disconnect its client`,
   target: logIn,
 });
 

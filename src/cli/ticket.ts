@@ -23,13 +23,13 @@ const options = {
 export const ticket: CliCommand = {
   name: "ticket",
   usage: "ticket FILTER... [flags]",
-  summary: "make a URL that streams these topics without a login",
+  summary: "create a signed URL that streams topics without other credentials",
   options,
   takes: ["FILTER..."],
   details:
-    () => `The command prints a URL that EventSource, curl or jangada sub --ticket can open. Keep it secret:
-it opens this stream for anyone who has it, though it allows nothing else. The ticket stops working
-when it expires, or when the user who made it loses the login or the right to these topics.
+    () => `The command prints a URL that EventSource, curl or jangada sub --ticket can open. Keep it secret: it
+opens this stream for anyone who has it, though it allows nothing else. The ticket stops working
+when it expires, or when its creator's credentials or permission to read these topics are revoked.
 
 ${optionsHelp(options)}`,
   async run(argv) {

@@ -21,7 +21,7 @@ const options = {
   prefix: {
     kind: text("PREFIX"),
     isGuard: true,
-    help: "ls, delete: only the topics whose names begin with this",
+    help: "ls, delete: only the topics whose names start with this prefix",
   },
   sort: {
     kind: { ...oneOf(["name", "messagesIn", "bytesIn", "messages", "bytes"]), placeholder: "FIGURE" },
@@ -31,7 +31,7 @@ const options = {
   erase: { kind: toggle(), help: "delete: also erase the payloads from all members' files now" },
   local: {
     kind: toggle(),
-    help: "ls, show: use this node's own data, which works without a leader but may be out of date",
+    help: "ls, show: read this node's local state, which works without a leader but may be stale",
   },
   "retention-age": { kind: duration(1), help: "create: how long the topic keeps its messages, such as 1h" },
   "retention-bytes": {

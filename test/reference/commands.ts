@@ -42,7 +42,7 @@ function paragraphOf(text: string): string {
 }
 
 export function commands(): string {
-  const shared = helpOf("topics").match(/^Connection and login:(\n .*)+/m)![0];
+  const shared = helpOf("topics").match(/^Connection and authentication:(\n .*)+/m)![0];
   const sectionOf = (name: string): string => {
     const [usage = "", ...paragraphs] = helpOf(name).replace(settingsHelp(), "").trimEnd().split("\n\n");
     return blocks(
@@ -50,10 +50,14 @@ export function commands(): string {
       fenced("text", usage),
       ...paragraphs.filter((text) => text !== shared).map(paragraphOf),
       paragraphs.includes(shared) &&
-        "It also takes the flags for [connection and login](#connection-and-login).",
+        "It also takes the flags for [connection and authentication](#connection-and-authentication).",
       name === "serve" && "[Configuration](configuration.md) lists its flags.",
     );
   };
   const names = helpOf().match(/(?<=^ {2}jangada )\w+/gm)!;
-  return blocks(...names.map(sectionOf), "## Connection and login", paragraphOf(shared.replace(/.*/, "")));
+  return blocks(
+    ...names.map(sectionOf),
+    "## Connection and authentication",
+    paragraphOf(shared.replace(/.*/, "")),
+  );
 }

@@ -27,7 +27,7 @@ const options = {
   "dry-run": { kind: toggle(), help: "apply, import: change nothing, and print what would change" },
   passwords: { kind: path("FILE"), help: "import: mosquitto's password_file" },
   acl: { kind: path("FILE"), help: "import: mosquitto's acl_file" },
-  anonymous: { kind: toggle(), help: "import: give this if mosquitto ran with allow_anonymous true" },
+  anonymous: { kind: toggle(), help: "import: set this if mosquitto ran with allow_anonymous true" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -46,15 +46,15 @@ export const access: CliCommand = verbCommand({
     import: { takes: [], flags: ["dry-run", "passwords", "acl", "anonymous"], run: fromMosquitto },
   },
   help: `Subcommands:
-  access why USER read|write TOPIC            explain why this is allowed or refused; give
-                                              @anonymous as USER for a client without a login
+  access why USER read|write TOPIC            explain why this is allowed or denied; use @anonymous
+                                              as USER for an unauthenticated client
   access export                               print all users, grants, limits and issuers as YAML
-  access apply FILE|-                         make the rules equal to this file; whatever the file
-                                              does not list is removed
-  access import --passwords FILE --acl FILE   add the users and rules of mosquitto's files
+  access apply FILE|-                         replace all rules with this file; anything that the
+                                              file does not list is removed
+  access import --passwords FILE --acl FILE   add the users and rules from mosquitto's files
 
-apply and import make either all of their changes or none. import lists the lines that work
-differently in Jangada than in mosquitto, such as rules that a deny line restricts.`,
+apply and import are atomic. import lists the lines that work differently in Jangada than in
+mosquitto, such as rules that a deny line restricts.`,
   target: logIn,
 });
 

@@ -26,18 +26,18 @@ function wordsOf(asked: NewGrant): string {
 export const grant: CliCommand = {
   name: "grant",
   usage: "grant WHO RIGHTS FILTER",
-  summary: "let a user or a group read or write topics",
+  summary: "give a user or a group permission to read or write topics",
   options,
   takes,
   details: () => `Arguments:
-  WHO      a user or a @group. The built-in groups are @everyone, @users (clients that logged in),
-           @anonymous (clients that did not) and @admins.
-  RIGHTS   read, write or read,write
+  WHO      a user or a @group. The built-in groups are @everyone, @users (authenticated clients),
+           @anonymous (unauthenticated clients) and @admins.
+  RIGHTS   the permissions: read (subscribe), write (publish) or read,write
   FILTER   a topic filter, in single quotes. Besides + and #, it may have %u for the user's name and
            %c for the client id.
 
-A client may do whatever any of its grants allows; no grant forbids anything. jangada access export
-lists all grants. This one lets each device use the topics under its own name:
+A client may do whatever any of its grants allows; there are no deny rules. jangada access export
+lists all grants. This example lets each device use the topics under its own name:
 
   jangada grant @devices read,write 'devices/%u/#'
 
@@ -60,8 +60,8 @@ export const revoke: CliCommand = {
   options,
   takes,
   details:
-    () => `Give the same arguments that you gave to jangada grant. The command warns you if another grant still
-allows the same thing.
+    () => `Use the same arguments as for jangada grant. The command warns you if another grant still allows the
+same access.
 
 ${optionsHelp(options)}`,
   async run(argv) {

@@ -28,7 +28,7 @@ const settings = {
   },
   "jwks-url": {
     kind: printable("URL"),
-    help: "the URL from which the nodes fetch the keys; they follow key rotations",
+    help: "the JWKS URL from which the nodes fetch the keys; key rotations are picked up automatically",
   },
   "user-claim": { kind: printable("CLAIM"), help: "the claim that holds the user's name (default: sub)" },
   "groups-claim": {
@@ -37,12 +37,12 @@ const settings = {
   },
   "user-prefix": {
     kind: printable("TEXT"),
-    help: "put this text before each user's name, so that users of different issuers cannot be confused",
+    help: "a prefix for user names, which keeps the users of different issuers apart",
   },
   "admin-group": {
     kind: printable("GROUP"),
     isGuard: true,
-    help: "tokens of this issuer that have this group in --groups-claim are administrators (default: none)",
+    help: "treat this issuer's tokens as administrators if --groups-claim contains this group (default: none)",
   },
 };
 const options = { ...settings, json: jsonOption, ...nodeOptions };
@@ -52,7 +52,7 @@ type IssuerOptions = Given<typeof options>;
 export const issuer: CliCommand = verbCommand({
   name: "issuer",
   usage: "issuer add|ls|rm [ISSUER]",
-  summary: "accept the tokens (JWT) of a login service",
+  summary: "accept JSON Web Tokens (JWT) from an identity provider",
   options,
   verbs: {
     add: { takes: ["ISSUER"], flags: flagsOf(settings), run: add },
@@ -65,7 +65,7 @@ export const issuer: CliCommand = verbCommand({
   issuer rm ISSUER    stop accepting its tokens
 
 ISSUER must equal the iss claim of the tokens. Adding an issuer again replaces its settings. Once
-the first issuer is added, clients must log in.`,
+the first issuer is added, clients must authenticate.`,
   target: logIn,
 });
 

@@ -20,7 +20,7 @@ export function rightsOf(text: string): readonly Right[] {
   const rights = (["read", "write"] as const).filter((right) => words.has(right));
   if (rights.length > 0 && rights.length === words.size) return rights;
   throw new ConfigError(
-    `${JSON.stringify(text)} is not a right: after the user or group comes read (to subscribe), write (to publish) or read,write`,
+    `${JSON.stringify(text)} is not a permission: after the user or group comes read (to subscribe), write (to publish) or read,write`,
   );
 }
 

@@ -27,21 +27,21 @@ const ceiling = count(0, Number.MAX_SAFE_INTEGER);
 const options = {
   ask: {
     kind: toggle(),
-    help: "add, passwd: ask for the password, or read it from a pipe, instead of generating one",
+    help: "add, passwd: prompt for the password, or read it from a pipe, instead of generating one",
   },
   "no-password": {
     kind: toggle(),
-    help: "add, passwd: give the user no password, for logins by token or certificate",
+    help: "add, passwd: set no password, for a user who authenticates with a token or a certificate",
   },
   groups: { kind: text("@A,@B"), help: "add: the user's groups" },
-  prefix: { kind: text("PREFIX"), help: "ls: only the users whose names begin with this" },
-  connections: { kind: ceiling, help: "limit: the most MQTT connections and event streams" },
-  subscriptions: { kind: ceiling, help: "limit: the most topic filters, on all connections together" },
+  prefix: { kind: text("PREFIX"), help: "ls: list only the users whose names start with this prefix" },
+  connections: { kind: ceiling, help: "limit: the maximum number of MQTT connections and event streams" },
+  subscriptions: { kind: ceiling, help: "limit: the maximum number of topic filters across all connections" },
   "publishes-per-second": {
     kind: ceiling,
-    help: "limit: the most messages that the user may publish in a second",
+    help: "limit: the maximum number of messages published per second",
   },
-  "bytes-per-second": { kind: bytes(0), help: "limit: the most bytes that the user may publish in a second" },
+  "bytes-per-second": { kind: bytes(0), help: "limit: the maximum number of bytes published per second" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -79,16 +79,17 @@ export const user: CliCommand = verbCommand({
   },
   help: `Subcommands:
   user add USER                 add a user, and print a generated password once; the first user
-                                joins @admins, and from then on clients must log in; with a
-                                login service, give --groups @admins for that
+                                joins @admins, and from then on clients must authenticate; with a
+                                login service, joining @admins needs --groups @admins
   user ls                       list the users
   user show USER                show a user with all grants and limits that apply
   user rm USER                  remove a user with the user's grants, limits and sessions
-  user passwd USER              set a new password, and end the logins that used the old one
-  user block|unblock USER       end and refuse all logins of a user, also by token, or allow them
+  user passwd USER              set a new password, and log out clients that used the old one
+  user block|unblock USER       disconnect a user and deny all access, even with a token, or allow
+                                access again
   user join|leave USER @GROUP   add a user to a group, or remove the user from it
-  user limit USER|@GROUP        set limits, or show them if no flag is given; a limit counts for
-                                each user on each node, and 0 removes it`,
+  user limit USER|@GROUP        set limits, or show them if no flag is given; a limit applies per
+                                user and per node, and 0 removes it`,
   advice: [[["P", "password"], PASSWORD_ADVICE]],
   check(_verb, _args, given) {
     if (given.ask === true && given["no-password"] === true)
@@ -209,7 +210,7 @@ async function join(base: URL, [name = "", word = ""]: readonly string[], given:
   await report(given, await change(base, name, { groups: [...groups, group] }), [`${name} is in ${group}`]);
   if (group === ADMINS && !hasPassword)
     await warn([
-      `${ADMINS} counts only for a login with a password; for tokens, see jangada issuer add --admin-group`,
+      `${ADMINS} applies only to password authentication; for tokens, see jangada issuer add --admin-group`,
     ]);
   await warn(ofGroupWithoutGrants(base, group));
 }

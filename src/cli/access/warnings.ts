@@ -48,7 +48,7 @@ export async function* ofStoppedDelays(base: URL): AsyncIterable<string> {
 export async function noteClosed(base: URL, answer: { readonly closed: boolean }): Promise<void> {
   if (!answer.closed) return;
   note(
-    "the cluster is closed now: from now on, clients need a login and grants, and this cannot be undone. Commands that can read a node's data directory need neither",
+    "the cluster is closed now: from now on, clients need credentials and grants, and this cannot be undone. Commands that can read a node's data directory need neither",
   );
   await warn(ofClosing(base));
 }
@@ -62,7 +62,7 @@ async function* ofClosing(base: URL): AsyncIterable<string> {
     yield* ofStoppedDelays(base);
   } catch (failure) {
     if (!isRefusal(failure)) throw failure;
-    yield "any schedules and delayed messages from before stop until you send them again with a login; jangada delayed ls --stopped lists them";
+    yield "any schedules and delayed messages from before stop until you send them again as an authenticated user; jangada delayed ls --stopped lists them";
   }
 }
 
@@ -74,7 +74,7 @@ export async function* ofUnknownName(base: URL, name: string): AsyncIterable<str
     for (const one of [user.name, ...user.groups]) known.add(one);
   }
   const missing = name.startsWith("@") ? `no user is in ${name}` : `there is no user ${name}`;
-  yield `${missing} yet; until you add one, this counts only for tokens, certificates and answers of a login service with that name${suggestion(name, [...known])}`;
+  yield `${missing} yet; until you add one, this counts only for tokens, certificates and responses of a login service with that name${suggestion(name, [...known])}`;
 }
 
 export function ofFilter({ to, rights, filter }: Wire.NewGrant): readonly string[] {
@@ -87,7 +87,7 @@ export function ofFilter({ to, rights, filter }: Wire.NewGrant): readonly string
     [filter.startsWith("$share/"), "a shared subscription needs a grant on its filter, without $share/NAME/"],
     [
       (to === EVERYONE || to === ANONYMOUS) && rights.includes("write") && !filter.includes("%u"),
-      `clients without a login may now publish there; ${USERS} are those with a login`,
+      `unauthenticated clients may now publish there; ${USERS} are the authenticated clients`,
     ],
   ];
   return mistakes.flatMap(([isMade, text]) => (isMade ? [text] : []));
@@ -102,7 +102,7 @@ export async function* ofRemainingGrants(
   { to, rights, filter }: Wire.NewGrant,
 ): AsyncIterable<string> {
   const subjects = subjectsOf(to, (await findUser(base, to))?.groups);
-  if (subjects.includes(ADMINS)) yield `${to} still may: ${ADMINS} have every right`;
+  if (subjects.includes(ADMINS)) yield `${to} still may: ${ADMINS} have every permission`;
   const expanded = (text: string): string | null => expand(text, to.startsWith("@") ? "%u" : to, "%c");
   const revoked = expanded(filter);
   for (const grant of await grantsTo(base, to === EVERYONE ? [to, ANONYMOUS] : subjects)) {

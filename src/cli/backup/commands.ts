@@ -22,7 +22,7 @@ const directoryOptions = {
 };
 
 const recoverOptions = {
-  "dry-run": { kind: toggle(), help: "change nothing, and show how new this node's log is" },
+  "dry-run": { kind: toggle(), help: "change nothing, and show the last entry of this node's log" },
   yes: { kind: toggle(), help: "do not ask for confirmation" },
   ...directoryOptions,
 };
@@ -30,11 +30,11 @@ const recoverOptions = {
 export const backup: CliCommand = {
   name: "backup",
   usage: "backup [verify] FILE",
-  summary: "save a running cluster in one file, or check such a file",
+  summary: "back up a running cluster to one file, or verify a backup",
   options: nodeOptions,
   takes: ["FILE", "FILE"],
   details: () => `Subcommands:
-  backup FILE          save all topics, messages, sessions and users; any node can be asked
+  backup FILE          save all topics, messages, sessions and users, from any node
   backup verify FILE   check every byte of a backup; this needs no node
 
 Give - as FILE to write to standard output, or to verify standard input.
@@ -52,7 +52,7 @@ ${optionsHelp(nodeOptions)}`,
 export const restore: CliCommand = {
   name: "restore",
   usage: "restore FILE",
-  summary: "fill a new data directory from a backup",
+  summary: "restore a backup into a new data directory",
   options: directoryOptions,
   takes: ["FILE"],
   details: () => `Run this once for a single node. For a cluster, restore the same file for every node of
@@ -71,12 +71,12 @@ ${optionsHelp(directoryOptions)}`,
 export const recover: CliCommand = {
   name: "recover",
   usage: "recover [--dry-run]",
-  summary: "make a new cluster from one surviving node, after a majority is lost for good",
+  summary: "create a new cluster from one surviving node after a permanent loss of quorum",
   options: recoverOptions,
   details:
-    () => `Stop all nodes that are left, and run recover --dry-run for each. Recover only the node whose log is
-the newest, and then start it as before. Writes that had reached only the lost nodes are gone.
-Read docs/backup.md first.
+    () => `Stop all remaining nodes, and run recover --dry-run for each. Recover only the node whose log is the
+newest, and then start it as before. Writes that had reached only the lost nodes are gone. Read
+docs/backup.md first.
 
 ${optionsHelp(recoverOptions)}`,
   async run(argv) {

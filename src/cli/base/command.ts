@@ -54,7 +54,7 @@ export interface Option<Value> {
 
 export const jsonOption: Option<boolean> = {
   kind: toggle(),
-  help: "print lines of JSON, for use in programs",
+  help: "print the output as JSON lines, for use in scripts",
 };
 
 /** Defines a flag that may be given several times, and whose values are collected in a list. */

@@ -39,7 +39,7 @@ const options = {
   groups: { kind: printable("A,B"), help: "the client's groups" },
   days: {
     kind: count(1, 36_500),
-    help: `for how many days the certificate is valid (default: ${DEFAULTS.days}; at most ${SERVER_DAYS_MAX} for the nodes' certificate)`,
+    help: `the certificate's validity in days (default: ${DEFAULTS.days}; at most ${SERVER_DAYS_MAX} for the nodes' certificate)`,
   },
   rsa: {
     kind: toggle(),
@@ -53,7 +53,7 @@ type CertsOptions = Given<typeof options>;
 export const certs: CliCommand = verbCommand({
   name: "certs",
   usage: "certs init|client|renew [CLIENT]",
-  summary: "make a private CA, and certificates for nodes and clients",
+  summary: "create a private CA, and TLS certificates for nodes and clients (mTLS)",
   options,
   verbs: {
     init: { takes: [], flags: ["names", "rsa", "days", "dir"], run: init },
@@ -63,7 +63,8 @@ export const certs: CliCommand = verbCommand({
   help: `Subcommands:
   certs init             create a CA (ca.pem, ca.key) and a certificate for the nodes (server.pem,
                          server.key)
-  certs client CLIENT    create clients/CLIENT.pem and its key, which log in as the user CLIENT
+  certs client CLIENT    create clients/CLIENT.pem and its key, which authenticate as the user
+                         CLIENT
   certs renew [CLIENT]   renew the nodes' certificate, or a client's, with the same CA and key
 
 A renewed certificate keeps its names or groups unless you give new ones. The command never

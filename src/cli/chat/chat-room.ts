@@ -115,7 +115,7 @@ export class ChatRoom {
     this.#client.off("close", this.#lost);
     await Promise.race([this.#goodbye(), pause(LEAVE_MS_MAX)]);
     if (this.#unacknowledged.size > 0) {
-      throw new ClientFailure("no_answer", "no node has answered: your last lines may be lost");
+      throw new ClientFailure("no_answer", "no node has responded: your last lines may be lost");
     }
   }
 
@@ -183,7 +183,7 @@ function connected(client: MqttClient, urls: readonly string[]): Promise<void> {
       tried += 1;
       if (tried < urls.length) return;
       client.end(true);
-      reject(new ClientFailure("unreachable", `no node answers at ${urls.join(", ")} (${reason})`));
+      reject(new ClientFailure("unreachable", `no node responds at ${urls.join(", ")} (${reason})`));
     };
     client.on("error", (error) => {
       reason = tlsCause(error) ?? error.message;

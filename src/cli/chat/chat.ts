@@ -23,7 +23,7 @@ const DEFAULT_MQTT = "mqtt://127.0.0.1:1883";
 const options = {
   name: {
     kind: text("NAME"),
-    help: "the name that others see (default: that of --user, or of your account on this machine)",
+    help: "the display name (default: the value of --user, or your account name on this machine)",
   },
   mqtt: {
     kind: text("URL,..."),
@@ -43,7 +43,7 @@ const OWN_PRESENCE_MS_MAX = 2_000;
 const HISTORY_PAGE = 1_000;
 /** The timeout for history requests. It is short because the chat also works without its history. */
 const HISTORY_SILENCE_MS_MAX = 5_000;
-const NO_LIST = "* the list needs the right to read chat/ROOM/here/+";
+const NO_LIST = "* the list needs permission to read chat/ROOM/here/+";
 const ID_LENGTH = 12;
 /** Matches a single topic level of up to 64 characters, without wildcards or control characters. */
 const ONE_LEVEL = /^[^/+#\p{Cc}]{1,64}$/u;
@@ -76,7 +76,7 @@ ${optionsHelp(options)}`,
     // Require both addresses or neither. Another program may be listening on the remaining default address,
     // and must not receive the password or token.
     if (identity.by !== "directory" && hasUrl !== (named !== undefined))
-      throw new ConfigError("with a login, chat needs both --mqtt and --url, or neither");
+      throw new ConfigError("with credentials, chat needs both --mqtt and --url, or neither");
     actAs(identity);
     const urls = mqttUrls(named ?? DEFAULT_MQTT);
     if ((given.ca ?? given.cert) !== undefined && urls.some((url) => url.startsWith("mqtt:")))
@@ -107,7 +107,7 @@ function mqttUrls(list: string): readonly string[] {
   const urls = list.split(",");
   for (const url of urls) {
     const isGood = /^mqtts?:\/\/[^/?#@]+$/.test(url) && URL.canParse(url);
-    if (!isGood) throw new ConfigError(`${JSON.stringify(url)} is no mqtt://host:port or mqtts://host:port`);
+    if (!isGood) throw new ConfigError(`${JSON.stringify(url)} is not mqtt://host:port or mqtts://host:port`);
   }
   return urls;
 }

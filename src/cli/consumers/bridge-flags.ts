@@ -63,29 +63,32 @@ function mapping(): Kind<object> {
 }
 
 export const bridgeSettings = {
-  prefix: { kind: printable("PREFIX"), help: "bridge: the prefix that the topics have at the other broker" },
+  prefix: { kind: printable("PREFIX"), help: "bridge: the topic prefix on the remote broker" },
   "local-prefix": {
     kind: printable("PREFIX"),
-    help: "bridge: the prefix that the topics have here, in place of --prefix",
+    help: "bridge: the topic prefix on this cluster, which replaces --prefix in local topic names",
   },
   in: repeatable(
     text("FILTER"),
-    "bridge: fetch these topics from the other broker; write the filter with the names that they have here; may be repeated",
+    "bridge: receive these topics from the remote broker; write the filter with local topic names; may be repeated",
   ),
   map: repeatable(
     mapping(),
-    "bridge: a rule with its own direction and prefixes, written 'PATTERN out|in|both LOCAL REMOTE'; with :drop after the direction, its messages do not wait during an outage, and with :keep the outgoing ones wait in spite of --clean-session; may be repeated",
+    "bridge: a topic mapping with its own direction and prefixes, written 'PATTERN out|in|both LOCAL REMOTE'; append :drop to the direction to drop its messages during an outage, or :keep to queue outgoing messages despite --clean-session; may be repeated",
   ),
   "client-id": {
     kind: printable("ID"),
-    help: "bridge: the client id at the other broker (default: jangada-CONSUMER- followed by 8 random digits)",
+    help: "bridge: the client id on the remote broker (default: jangada-CONSUMER- followed by 8 random digits)",
   },
-  "remote-user": { kind: printable("USER"), help: "bridge: log in to the other broker as this user" },
-  "remote-password-file": { kind: path("FILE"), help: "bridge: the file with that user's password" },
+  "remote-user": { kind: printable("USER"), help: "bridge: the user name for the remote broker" },
+  "remote-password-file": {
+    kind: path("FILE"),
+    help: "bridge: the file that contains the password of --remote-user",
+  },
   "remote-ca": { kind: path("FILE"), help: "bridge: trust this CA instead of the public ones" },
   "remote-cert": {
     kind: path("FILE"),
-    help: "bridge: log in to the other broker with this client certificate",
+    help: "bridge: authenticate to the remote broker with this client certificate (mTLS)",
   },
   "remote-key": {
     kind: path("FILE"),
@@ -95,10 +98,10 @@ export const bridgeSettings = {
     kind: toggle(),
     help: "bridge: accept a trusted certificate even if it is for another host name",
   },
-  alpn: { kind: printable("NAME"), help: "bridge: the ALPN protocol that the other broker asks for" },
+  alpn: { kind: printable("NAME"), help: "bridge: the ALPN protocol that the remote broker requires" },
   protocol: {
     kind: oneOf(["auto", "5.0", "3.1.1"], { "5": "5.0", mqttv50: "5.0", mqttv311: "3.1.1" }),
-    help: "bridge: the version of MQTT; auto tries 5.0, then 3.1.1 (default: auto)",
+    help: "bridge: the MQTT version; auto tries 5.0, then 3.1.1 (default: auto)",
   },
   "keep-alive": {
     kind: seconds(65_535),
@@ -106,12 +109,12 @@ export const bridgeSettings = {
   },
   "clean-session": {
     kind: toggle(),
-    help: "bridge: drop the messages of an outage in both directions, instead of delivering them later",
+    help: "bridge: drop messages in both directions during an outage, instead of delivering them later",
   },
   "no-outgoing-retain": { kind: toggle(), help: "bridge: send all messages without the retain flag" },
   notifications: {
     kind: oneOf(["off", "local", "both"]),
-    help: "bridge: keep a retained 1 or 0 for the state of the link, here or on both sides (default: off)",
+    help: "bridge: publish the connection state as a retained 1 or 0, locally or on both brokers (default: off)",
   },
   "notification-topic": {
     kind: printable("TOPIC"),
@@ -119,7 +122,7 @@ export const bridgeSettings = {
   },
   "no-round-robin": {
     kind: toggle(),
-    help: "bridge: return from a fallback to the first address as soon as that answers again",
+    help: "bridge: switch back from a fallback to the first address as soon as it is reachable again",
   },
 };
 

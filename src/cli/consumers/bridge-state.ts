@@ -54,7 +54,7 @@ export async function noteLink(bridge: Bridge, isJson: boolean): Promise<void> {
     note(`it keeps trying, and its messages wait; jangada consumer set ${name} changes its settings`);
   } else if (!connected)
     note(
-      `${name} has no answer from ${to} after ${WAIT_SECONDS} s; check the address and the firewall, and see ${show}`,
+      `${name} has no response from ${to} after ${WAIT_SECONDS} s; check the address and the firewall, and see ${show}`,
     );
   else {
     if (!isJson) await print(`connected over MQTT ${protocol}\n`);

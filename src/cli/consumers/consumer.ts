@@ -52,7 +52,7 @@ const options = {
   ),
   grace: {
     kind: time(),
-    help: "rotate: how long pushes are also signed with the old secret; 0 stops that at once (default: 1d)",
+    help: "rotate: how long webhook requests are also signed with the old secret; 0 revokes it immediately (default: 1d)",
   },
   all: { kind: toggle(), help: "discard: all dead letters, instead of the jobs with the given ids" },
   json: jsonOption,
@@ -79,12 +79,13 @@ const ADVICE: Advice = [
   [["exec"], "a worker is started with jangada sub --consumer NAME --exec COMMAND"],
 ];
 
-const USAGE = `A consumer hands each message that matches its filters to one worker, and retries it until it is
+const USAGE = `A consumer delivers each message that matches its filters to one worker, and retries it until it is
 acknowledged. Start a worker with jangada sub --consumer CONSUMER --exec COMMAND.
 
 With an HTTP address in --to, the cluster pushes the messages to that webhook. The secret that signs
-the pushes is printed only once, when it is made. With an MQTT address in --to, the consumer is a
-bridge: it sends the topics of its filters to that broker, and fetches those of --in from it.
+the requests is printed only once, when it is created. With an MQTT address in --to, the consumer is
+a bridge: it sends the topics that match its filters to that broker, and receives those that match
+--in.
 
 Subcommands:
   consumer add CONSUMER FILTER...             create a consumer; if it exists, replace its settings
@@ -92,20 +93,20 @@ Subcommands:
   consumer set CONSUMER [FILTER...]           change the given settings and keep the others
   consumer ls                                 list the consumers
   consumer show CONSUMER                      show its settings and its progress
-  consumer pause|resume CONSUMER              stop or continue delivery; messages wait meanwhile
-  consumer seek CONSUMER earliest|latest|ID   move its position, to repeat or to skip messages
-  consumer failing CONSUMER                   list the jobs that have failed and will be tried again
+  consumer pause|resume CONSUMER              pause or resume delivery; messages are kept meanwhile
+  consumer seek CONSUMER earliest|latest|ID   move its position, to replay or skip messages
+  consumer failing CONSUMER                   list the jobs that have failed and will be retried
   consumer dead CONSUMER                      list its dead letters
-  consumer job CONSUMER ID                    show one of these, with its message
-  consumer redrive CONSUMER [ID...]           deliver these jobs again now, or all dead letters
-  consumer discard CONSUMER ID...|--all       give up these jobs, or all dead letters, for good
-  consumer rotate CONSUMER [--grace TIME]     make a new secret for signing its pushes
+  consumer job CONSUMER ID                    show a failing job or a dead letter, with its message
+  consumer redrive CONSUMER [ID...]           redeliver these jobs now, or all dead letters
+  consumer discard CONSUMER ID...|--all       permanently discard these jobs, or all dead letters
+  consumer rotate CONSUMER [--grace TIME]     create a new webhook signing secret
   consumer rm CONSUMER                        remove it`;
 
 export const consumer: CliCommand = verbCommand({
   name: "consumer",
   usage: "consumer add|ls|show|rm|... [CONSUMER]",
-  summary: "manage consumers: queues for workers, webhooks, and bridges to other brokers",
+  summary: "manage consumers: work queues, webhooks and MQTT bridges",
   options,
   verbs: {
     add: { takes: ["CONSUMER", "[FILTER...]"], flags: [...flagsOf(settings), "from"], run: add },

@@ -20,11 +20,11 @@ const options = {
   of: {
     kind: printable("USER"),
     isGuard: true,
-    help: "ls, clear: only the messages that this user has delayed; @anonymous stands for clients without a login",
+    help: "ls, clear: only the messages published by this user; use @anonymous for unauthenticated clients",
   },
   stopped: {
     kind: toggle(),
-    help: "ls: only the messages that cannot be published, for lack of a right or a topic",
+    help: "ls: only the messages that cannot be published because a permission or the topic is missing",
   },
   yes: { kind: toggle(), help: "clear: really cancel the messages, instead of only counting them" },
   json: jsonOption,
@@ -45,8 +45,8 @@ export const delayed: CliCommand = verbCommand({
   },
   help: `Subcommands:
   delayed ls [FILTER]      list topic, key, next due time, size and any schedule, soonest first
-  delayed rm TOPIC KEY     cancel a waiting message, or end a schedule
-  delayed clear [FILTER]   count those of a filter or a user (--of); --yes cancels them`,
+  delayed rm TOPIC KEY     cancel a delayed message or a schedule
+  delayed clear [FILTER]   count the messages that match FILTER or --of; --yes cancels them`,
   advice: [[["key", "topic"], "topic and key are arguments: jangada delayed rm lamp/off hall"]],
   check(verb, args, given) {
     if (verb === "clear" && args.length === 0 && given.of === undefined)

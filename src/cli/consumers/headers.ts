@@ -11,11 +11,11 @@ import { type Given, repeatable } from "../base/command.js";
 export const headerSettings = {
   header: repeatable(
     text("'NAME: VALUE'"),
-    "webhook: send this header with every push; repeat the flag for several; the value is never shown again, and *** keeps the present one",
+    "webhook: send this header with every request; may be repeated; the value is never shown again, and *** keeps the current value",
   ),
   "header-file": {
     kind: path("FILE"),
-    help: "webhook: like --header, with one header a line, so that other accounts cannot see the values in the command line",
+    help: "webhook: read headers from this file, one per line, so that other accounts cannot see the values on the command line",
   },
 };
 

@@ -22,7 +22,7 @@ function jobPath(name: string, id: string, act = ""): string {
   // Reject "", "." and "..". URL normalization could turn the path into the route that acts on all dead
   // letters.
   if (/^\.{0,2}$/.test(id))
-    throw new ConfigError(`${JSON.stringify(id)} is no id; jangada consumer dead ${name} lists the ids`);
+    throw new ConfigError(`${JSON.stringify(id)} is not an id; jangada consumer dead ${name} lists the ids`);
   return consumerPath(name, `/jobs/${encodeURIComponent(id)}${act}`);
 }
 

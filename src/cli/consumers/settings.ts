@@ -46,7 +46,7 @@ export const settings = {
   ...headerSettings,
   "max-rate": {
     kind: rate(),
-    help: "the most messages a second that a webhook or a bridge sends (default: no limit)",
+    help: "the maximum number of messages per second that a webhook or a bridge sends (default: no limit)",
   },
   as: {
     kind: printable("USER"),
@@ -54,15 +54,15 @@ export const settings = {
   },
   worker: repeatable(
     printable("USER|@GROUP"),
-    "let only these pull, besides --as and administrators; repeat the flag for several (default: the logins that may read all filters)",
+    "allow only this user or group to pull, besides --as and administrators; may be repeated (default: everyone who may read all of the filters)",
   ),
   order: {
     kind: oneOf(["none", "topic"]),
-    help: "with topic, a message waits until the one before it in its topic is done (default: topic for a webhook, otherwise none)",
+    help: "the delivery order; with topic, each topic's messages are delivered one at a time, in order (default: topic for a webhook, otherwise none)",
   },
   "max-open": {
     kind: count(1, limits.consumerOpenMax),
-    help: "the most messages that may be delivered but not yet acknowledged (default: 1000; 16 for a webhook, 2000 for a bridge)",
+    help: "the maximum number of messages that are delivered but not yet acknowledged (default: 1000; 16 for a webhook, 2000 for a bridge)",
   },
   "ack-wait": {
     kind: seconds(WAIT_SECONDS_MAX),
@@ -70,11 +70,11 @@ export const settings = {
   },
   "max-attempts": {
     kind: count(1, Number.MAX_SAFE_INTEGER),
-    help: "how often a message is tried before it becomes a dead letter (default: 5)",
+    help: "the number of delivery attempts before a message becomes a dead letter (default: 5)",
   },
   backoff: {
     kind: times(),
-    help: "the waits before each retry; the last one is used for all further retries (default: 1s,5s,30s,2m)",
+    help: "the delays before each retry; the last one is used for all further retries (default: 1s,5s,30s,2m)",
   },
   "give-up": {
     kind: seconds(365 * 86_400),

@@ -29,7 +29,10 @@ const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", warn
 const PROBE_MS_MAX = 3_000;
 
 const dataOptions = {
-  "check-data": { kind: toggle(), help: "also read every file of the data directory, and report damage" },
+  "check-data": {
+    kind: toggle(),
+    help: "also verify every file in the data directory, and report corruption",
+  },
 };
 /** The flags that may be combined with `--url`. */
 const remoteOptions = { ...nodeOptions, ...dataOptions };
@@ -54,9 +57,9 @@ export const doctor: CliCommand = {
     () => `The command checks whether this machine can run a node: its ports, memory, limit of open files,
 disk space, disk speed and clock. It reads the same flags, variables and file as jangada serve.
 
-If a node answers at JANGADA_URL, or at the HTTP port of these settings, it also checks that node's
-leader, members, logins, disk, clients and load. With --tls-cert or an https address, it checks the
-certificate's names, chain and expiry as a client would.
+If a node responds at JANGADA_URL, or at the HTTP port of these settings, it also checks that node's
+leader, members, authentication, disk, clients and load. With --tls-cert or an https address, it
+checks the certificate's names, chain and expiry as a client would.
 
 Each line begins with ok, hm (a warning) or bad (a problem to fix). The exit code is 1 if any line
 is bad.
@@ -74,7 +77,7 @@ ${optionsHelp(options)}`,
 
 async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
   const { flags, positionals } = parseFlags(argv, shapesOf({ ...settingOptions, ...options }));
-  if (positionals.length > 0) throw new ConfigError("doctor takes flags alone");
+  if (positionals.length > 0) throw new ConfigError("doctor accepts only flags");
   const words = (isWanted: (name: string) => boolean): string[] =>
     flags.filter(({ name }) => isWanted(name)).map(({ name, value }) => `--${name}=${value}`);
   if (flags.some(({ name }) => name === "url") && flags.some(({ name }) => !(name in remoteOptions)))

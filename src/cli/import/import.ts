@@ -18,7 +18,7 @@ export const importCommand: CliCommand = verbCommand({
 jangada serve --config.
 
 If a node is running, the command also adds the users, the ACL and the bridges to it, and with
---from the retained messages. If you give --from and no node is running, it writes all of these into
+--from the retained messages. If you set --from and no node is running, it writes all of these into
 the data directory.
 
 Imported bridges stay paused while mosquitto runs. To start them, stop mosquitto and run the command

@@ -53,7 +53,7 @@ export async function moveIn(path: string, given: ImportOptions): Promise<number
   if (errorCount(plan) > 0)
     throw new ClientFailure(
       "input_failed",
-      `nothing was imported: mend the ${counted(errorCount(plan), "error")} above, and run this again`,
+      `nothing was imported: fix the ${counted(errorCount(plan), "error")} above, and run this again`,
     );
   const file = settingsFileOf(out, plan.settings);
   const move = {

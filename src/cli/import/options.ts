@@ -4,7 +4,10 @@ import type { Given } from "../base/command.js";
 import { nodeOptions } from "../remote/log-in.js";
 
 export const importOptions = {
-  "dry-run": { kind: toggle(), help: "change nothing, and print what would become of each line of the file" },
+  "dry-run": {
+    kind: toggle(),
+    help: "change nothing, and print how each line of the file would be imported",
+  },
   out: {
     kind: path("FILE"),
     help: "the settings file to write (default: the file of --config, or jangada.yaml)",
@@ -21,7 +24,7 @@ export const importOptions = {
     kind: path("FILE"),
     help: "for --from, trust this CA instead of mosquitto's cafile and the public CAs",
   },
-  "from-cert": { kind: path("FILE"), help: "for --from, log in with this client certificate" },
+  "from-cert": { kind: path("FILE"), help: "for --from, authenticate with this client certificate" },
   "from-key": {
     kind: path("FILE"),
     help: "the private key of --from-cert; not needed if the key is in the certificate's file or in NAME.key beside it",

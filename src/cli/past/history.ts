@@ -33,8 +33,8 @@ export const history: CliCommand = {
   options,
   takes,
   details:
-    () => `Unlike sub, the command ends after the stored messages. To page backwards, give --last N, and
-then add --before with the event id of the first message that was printed.
+    () => `Unlike sub, the command exits after printing the stored messages. To page backwards, give --last N,
+and then add --before with the event id of the first message that was printed.
 
 ${optionsHelp(options)}
 

@@ -21,24 +21,30 @@ import { rangeFlags } from "./range-flags.js";
 const options = {
   field: repeatable(
     printable("FIELD"),
-    "the JSON field that has the number, such as temperature or 'power.phases[0]'; may be repeated (default: the whole payload)",
+    "the JSON field that contains the value, such as temperature or 'power.phases[0]'; may be repeated (default: the whole payload)",
   ),
   kind: {
     kind: oneOf(KINDS),
-    help: "a counter adds its increase; a state holds each value until the next, and adds its integral (default: reading)",
+    help: "the type of value: counter also reports the increase per step; state treats each value as valid until the next, and also reports the integral (default: reading)",
   },
   step: {
     kind: printable("TIME"),
-    help: "the time of one row, such as 1h, 1d or 1mo (default: a round step that gives at most 500 rows)",
+    help: "the time interval of each row, such as 1h, 1d or 1mo (default: a round step that gives at most 500 rows)",
   },
-  zone: { kind: printable("ZONE"), help: "make days, weeks, months and years local, such as Europe/Lisbon" },
-  time: { kind: printable("FIELD"), help: "the field that has the device's own time" },
+  zone: {
+    kind: printable("ZONE"),
+    help: "the time zone in which days, weeks, months and years begin, such as Europe/Lisbon",
+  },
+  time: { kind: printable("FIELD"), help: "the JSON field that contains the device's own timestamp" },
   where: repeatable(
     printable("CONDITION"),
-    "only the messages that meet this, such as 'id = 7'; may be repeated",
+    "only the messages that meet this condition, such as 'id = 7'; may be repeated",
   ),
-  hold: { kind: printable("TIME"), help: "with --kind state, the longest time for which a value counts" },
-  sum: { kind: toggle(), help: "add the sum of plain readings" },
+  hold: {
+    kind: printable("TIME"),
+    help: "with --kind state, the maximum time for which a value remains valid",
+  },
+  sum: { kind: toggle(), help: "with --kind reading, also report the sum of each step" },
   expired: { kind: toggle(), help: "include the messages that have expired and are still stored" },
   ...rangeFlags,
   csv: { kind: toggle(), help: "print CSV" },
@@ -94,13 +100,13 @@ function ask(base: URL, topics: readonly string[], given: Flags): Promise<Series
 export const series: CliCommand = {
   name: "series",
   usage: "series TOPIC... [flags]",
-  summary: "sum up topics' numbers by steps of time",
+  summary: "aggregate the numeric values in topics into time series",
   options,
   takes,
   details:
-    () => `Each row has the start of a step, and the count, minimum, maximum, mean and last of its values.
-With a filter, or several topics or fields, it begins with its topic and field. Messages that give
-no reading are counted on standard error.
+    () => `Each row has the start of a step, and the count, minimum, maximum, mean and last of its values. With
+a filter, or several topics or fields, each row begins with its topic and field. Messages without a
+numeric value are counted on standard error.
 
 ${optionsHelp(options)}`,
   async run(argv) {

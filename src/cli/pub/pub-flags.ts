@@ -8,10 +8,13 @@ import { nodeOptions } from "../remote/log-in.js";
 import { type LineKind, PAYLOADS, RECORDS } from "./pub-lines.js";
 
 export const options = {
-  qos: { kind: count(0, 2), help: "the highest QoS at which MQTT subscribers receive it (default: 1)" },
+  qos: {
+    kind: count(0, 2),
+    help: "the highest QoS at which MQTT subscribers receive the message (default: 1)",
+  },
   retain: {
     kind: toggle(),
-    help: "keep it as the topic's retained message; an empty payload deletes the retained message",
+    help: "store the message as the topic's retained message; an empty payload deletes the retained message",
   },
   patch: {
     kind: toggle(),
@@ -24,7 +27,10 @@ export const options = {
   },
   "if-absent": { kind: toggle(), help: "publish only if the topic has no retained message" },
   "if-present": { kind: toggle(), help: "publish only if the topic has a retained message" },
-  expires: { kind: seconds(), help: "stop delivering the message after this time, such as 90s or 1h" },
+  expires: {
+    kind: seconds(),
+    help: "the message's time to live (TTL), after which it is no longer delivered, such as 90s or 1h",
+  },
   event: {
     kind: printable("NAME"),
     help: "give the message an event name, which an EventSource can listen for",
@@ -44,7 +50,7 @@ export const options = {
   },
   records: {
     kind: toggle(),
-    help: "publish the output of topics export; each message keeps its content type and properties, and for a series its time",
+    help: "publish the output of topics export; each message keeps its content type and properties, and time series use its original timestamp",
   },
   skip: {
     kind: count(0, Number.MAX_SAFE_INTEGER),
@@ -57,13 +63,13 @@ export const options = {
   zone: { kind: printable("ZONE"), help: "the time zone of --cron, such as Europe/Berlin (default: UTC)" },
   key: {
     kind: printable("KEY"),
-    help: "with --delay, --at, --every or --cron, name the waiting message, and replace an earlier one of that name; without them, this is short for --idempotency-key",
+    help: "with --delay, --at, --every or --cron, the key of the delayed message, which replaces an earlier one with that key; otherwise short for --idempotency-key",
   },
   "idempotency-key": {
     kind: printable("KEY"),
-    help: "makes the command safe to repeat: a second publish with the same key stores nothing (default: a new key each time)",
+    help: "the key for deduplication, which makes the command safe to repeat: a second publish with the same key stores nothing (default: a new key each time)",
   },
-  json: { kind: toggle(), help: "print the node's whole answer as JSON" },
+  json: { kind: toggle(), help: "print the node's complete response as JSON" },
   ...nodeOptions,
 };
 

@@ -123,7 +123,7 @@ export class RecordRequests {
     const headers = { "content-type": "application/x-ndjson" };
     const answer = await this.#publisher.post({ body, headers }, this.#nextKey(), "/records");
     const { topic, ids, firstOffset, timestamp } = shaped<Wire.PublishedRecords>(answer, { ids: "array" });
-    if (ids.length !== size) throw new ClientFailure("bad_answer", `the answer does not have ${size} ids`);
+    if (ids.length !== size) throw new ClientFailure("bad_answer", `the response does not have ${size} ids`);
     return ids.map((id, nth) => ({ topic, id, offset: firstOffset + nth, timestamp }));
   }
 }

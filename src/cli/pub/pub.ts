@@ -61,7 +61,7 @@ published, and the command fails with precondition_failed and the current versio
 With --delay, --at, --every or --cron, it prints the message's key and due time instead.
 jangada delayed lists and cancels such messages.
 
-With --ndjson or --records, it waits for a node that restarts, if that node has answered before.
+With --ndjson or --records, it waits for a node that restarts, if that node has responded before.
 
 ${optionsHelp(options)}`,
   async run(argv) {

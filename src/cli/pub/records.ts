@@ -117,7 +117,7 @@ function recordIn(line: string): InputRecord {
   try {
     return jsonOf(line);
   } catch {
-    throw notOne("it is no JSON object");
+    throw notOne("it is not a JSON object");
   }
 }
 

@@ -32,7 +32,7 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
   if (NEVER_ARRIVED.has(code) || syscall === "connect" || cause instanceof AggregateError) {
     return new ClientFailure(
       "unreachable",
-      `no node answers at ${url.origin} (${code}): it does not run there, or is still starting; --url names another`,
+      `no node responds at ${url.origin} (${code}): it does not run there, or is still starting; --url names another`,
     );
   }
   // Report a TLS error as unreachable and not retryable: the request was never sent, and a retry would fail
@@ -42,7 +42,7 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
     return new ClientFailure("unreachable", `TLS with ${url.origin} failed (${code}): ${ofTls}`);
   }
   if (NOT_HTTP.test(code))
-    return new ClientFailure("bad_answer", `what answers at ${url.origin} does not speak HTTP (${code})`);
+    return new ClientFailure("bad_answer", `the server at ${url.origin} does not speak HTTP (${code})`);
   const reason = code === "" ? cause.message : code;
   const hint = url.port === "8883" ? ": that is MQTT's port; HTTPS is on 8443 by default" : "";
   return new ClientFailure("connection_lost", `the connection to ${url.origin} broke (${reason})${hint}`, {
@@ -52,7 +52,7 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
 
 /** Returns the error for a node that does not respond in time. */
 export function silenceOf({ origin }: URL): ClientFailure {
-  const said = `${origin} accepts connections, but the node there does not answer; is it stopped, or overloaded?`;
+  const said = `${origin} accepts connections, but the node there does not respond; is it stopped, or overloaded?`;
   return new ClientFailure("no_answer", said, { retryable: true });
 }
 
@@ -67,8 +67,10 @@ export async function problemOf({ head, body }: HttpAnswer): Promise<ClientFailu
     return "";
   });
   const place = headers.location === undefined ? "" : `: it is at ${headers.location}`;
-  const { code = `http_${statusCode}`, detail = `the node answered ${statusCode} ${statusMessage}${place}` } =
-    problemIn(text);
+  const {
+    code = `http_${statusCode}`,
+    detail = `the node responded with ${statusCode} ${statusMessage}${place}`,
+  } = problemIn(text);
   const retryAfterMs = retryAfterMsIn(headers["retry-after"]);
   const retryable = RETRYABLE_STATUSES.has(statusCode);
   return withRemedy(

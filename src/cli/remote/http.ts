@@ -29,7 +29,7 @@ export const ATTEMPTS_MAX = 5;
 
 export const urlOption: Option<string> = {
   kind: httpUrl(),
-  heading: "Connection and login",
+  heading: "Connection and authentication",
   help: `the node's HTTP address (default: JANGADA_URL, or the address stored in the data directory, or ${DEFAULT_URL})`,
 };
 
@@ -133,8 +133,8 @@ export function jsonOf(answer: string): object {
   try {
     value = JSON.parse(answer);
   } catch {
-    throw new ClientFailure("bad_answer", "the answer is not JSON");
+    throw new ClientFailure("bad_answer", "the response is not JSON");
   }
   if (typeof value === "object" && value !== null && !Array.isArray(value)) return value;
-  throw new ClientFailure("bad_answer", "the answer is no object");
+  throw new ClientFailure("bad_answer", "the response is not a JSON object");
 }

@@ -91,7 +91,7 @@ export function withRemedy(failure: ClientFailure): ClientFailure {
 function remedyOf(code: string): string {
   if (identity?.by === "ticket") return "jangada ticket makes one";
   if (code === "not_authorized")
-    return "an administrator gives rights with jangada grant and jangada user join";
+    return "an administrator gives permissions with jangada grant and jangada user join";
   if (identity?.by === "password")
     return `check the password of ${identity.user}; an administrator sets a new one with jangada user passwd`;
   if (identity?.by === "token") return "check JANGADA_TOKEN, or get a new token";
@@ -127,6 +127,6 @@ export function mqttRefusal(
         `the node refuses ${of}`,
       ),
     );
-  if (codes.includes(BAD_PASSWORD)) return refusal("login_failed", "the login");
+  if (codes.includes(BAD_PASSWORD)) return refusal("login_failed", "the credentials");
   return codes.includes(NOT_AUTHORIZED) ? refusal("not_authorized", what) : undefined;
 }

@@ -15,15 +15,15 @@ export const nodeOptions = {
   url: urlOption,
   user: {
     kind: printable("USER"),
-    help: "log in as this user (or set JANGADA_USER); the password comes from JANGADA_PASSWORD or a prompt; to log in with a token instead, set JANGADA_TOKEN",
+    help: "authenticate as this user (or set JANGADA_USER); the password comes from JANGADA_PASSWORD or a prompt; to use a token instead, set JANGADA_TOKEN",
   },
   "data-dir": {
     kind: path(),
-    help: `without another login, act as administrator by using the secret in this data directory (default: JANGADA_DATA_DIR, or ./${DEFAULT_DIRECTORY})`,
+    help: `without other credentials, act as administrator by using the secret in this data directory (default: JANGADA_DATA_DIR, or ./${DEFAULT_DIRECTORY})`,
   },
   config: {
     kind: path("FILE"),
-    help: "find the data directory in this settings file of the node (or set JANGADA_CONFIG)",
+    help: "read the data directory's path from this settings file (or set JANGADA_CONFIG)",
   },
   ...tlsOptions,
 };

@@ -23,8 +23,8 @@ export const settingOptions: Options = {
 const checkOptions = {
   check: {
     kind: toggle(),
-    heading: "Before a start",
-    help: "start nothing and change nothing, but say what a start would refuse or remove; it works beside a running node, and exits with 0 if the node would start",
+    heading: "Checking before startup",
+    help: "report what startup would reject or delete, without starting or changing anything; this works while a node is running, and exits with 0 if the node would start",
   },
 };
 const options = { ...checkOptions, ...settingOptions };
@@ -35,7 +35,7 @@ export const serve: CliCommand = {
   summary: "run a node; Ctrl-C or SIGTERM stops it",
   options,
   details:
-    () => `Every flag can also be set as an environment variable or in the file of --config: --mqtt-port is
+    () => `Every flag can also be set as an environment variable or in the --config file: --mqtt-port is
 JANGADA_MQTT_PORT, and mqtt-port in the file. A flag overrides a variable, and a variable overrides
 the file.
 

@@ -76,7 +76,7 @@ export async function followSys(
         reject(
           new ClientFailure(
             "forbidden",
-            `the node refuses ${refused}: see its --deny-subscribe, and the grants of this login (jangada access why)`,
+            `the node refuses ${refused}: see its --deny-subscribe, and the grants of this user (jangada access why)`,
           ),
         );
     });

@@ -77,11 +77,11 @@ export function jobsOf(
 export async function answer(job: HeldJob, given: Answer): Promise<boolean> {
   try {
     if (!(await job.answer(given)) && given !== GIVE_BACK)
-      note(`${nameOf(job)}: its lease had ended before the answer, so it may come again`);
+      note(`${nameOf(job)}: its lease had expired before the acknowledgement, so it may come again`);
     return true;
   } catch (failure) {
     const reason = failure instanceof Error ? failure.message : String(failure);
-    note(`${nameOf(job)}: the answer was not confirmed, so it may come again: ${oneLine(reason)}`);
+    note(`${nameOf(job)}: the acknowledgement was not confirmed, so it may come again: ${oneLine(reason)}`);
     return false;
   }
 }

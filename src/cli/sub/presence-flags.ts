@@ -4,7 +4,7 @@ import { printable, text } from "../../config/kinds.js";
 export const presenceFlags = {
   presence: {
     kind: printable("TOPIC"),
-    help: "announce the reader as online: keep a retained message on this topic for as long as the stream is open",
+    help: "announce this subscriber as online: keep a retained message on this topic for as long as the stream is open",
   },
   info: {
     kind: text("TEXT"),

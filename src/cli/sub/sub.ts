@@ -48,16 +48,16 @@ const options = {
   ...presenceFlags,
   ticket: {
     kind: text("URL"),
-    help: "open this URL from jangada ticket; it needs no filters and no login",
+    help: "open this URL from jangada ticket; it needs no filters or credentials",
   },
   format: {
     kind: text("payload|json|TEXT"),
-    help: "how to print a message: payload prints its bytes and a line feed, json prints one JSON record a line, and any other text is a template with the placeholders below",
+    help: "how to print a message: payload prints its bytes and a line feed, json prints one JSON record per line, and any other text is a template with the placeholders below",
   },
   count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "exit after N messages" },
   consumer: {
     kind: text("CONSUMER"),
-    help: "work on this consumer's messages, instead of subscribing to filters",
+    help: "process this consumer's messages, instead of subscribing to filters",
   },
   exec: {
     kind: text("COMMAND"),
@@ -67,14 +67,14 @@ const options = {
     kind: count(1, CONCURRENCY_MAX),
     help: "with --exec, how many commands may run at a time (default: 1)",
   },
-  respond: { kind: toggle(), help: "with --exec, answer a request with what the command prints" },
+  respond: { kind: toggle(), help: "with --exec, publish the command's output as the reply to a request" },
   "reply-topics": {
     kind: topicFilters(),
-    help: "with --respond, where callers may ask for replies besides $reply/ and _response/",
+    help: "with --respond, the response topics that requests may use besides $reply/ and _response/",
   },
   "pass-login": {
     kind: toggle(),
-    help: "with --exec, pass JANGADA_PASSWORD, JANGADA_TOKEN and the other JANGADA_ variables on to the command",
+    help: "with --exec, pass the credentials in JANGADA_PASSWORD and JANGADA_TOKEN, and the other JANGADA_ variables, to the command",
   },
   ...nodeOptions,
 };
@@ -109,7 +109,7 @@ export const sub: CliCommand = {
 '$SYS/#', in single quotes, gives the node's statistics.
 
 If the connection breaks, the command reconnects and continues where it stopped. It reports broken
-connections and missed messages on standard error. It ends at Ctrl-C, with --count or --until-end,
+connections and missed messages on standard error. It exits on Ctrl-C, with --count or --until-end,
 or when the topic is deleted.
 
 On a terminal, a message that has an event name begins with [NAME]. A program gets the name with
@@ -117,7 +117,7 @@ On a terminal, a message that has an event name begins with [NAME]. A program ge
 
 With --consumer, the command is a worker, and acknowledges each message once it is printed. With
 --exec, it runs a command for each message instead: exit code 0 acknowledges the message, and any
-other has it retried. That command gets the payload on standard input, and the variables
+other causes a retry. That command gets the payload on standard input, and the variables
 JANGADA_TOPIC, JANGADA_ID and JANGADA_ATTEMPT, and TRACEPARENT if the message is part of a trace.
 
 ${optionsHelp(options)}

@@ -9,7 +9,10 @@ import type { Given } from "../base/command.js";
 
 export const tlsOptions = {
   ca: { kind: path("FILE"), help: "trust this CA instead of the public ones (or set JANGADA_CA)" },
-  cert: { kind: path("FILE"), help: "log in with this client certificate (or set JANGADA_CERT)" },
+  cert: {
+    kind: path("FILE"),
+    help: "authenticate with this client certificate for mTLS (or set JANGADA_CERT)",
+  },
   "cert-key": {
     kind: path("FILE"),
     help: "the private key of --cert (or set JANGADA_CERT_KEY); not needed if the key is in the certificate's file or in NAME.key beside it",

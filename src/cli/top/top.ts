@@ -41,7 +41,7 @@ export const top: CliCommand = {
 ${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
-    if (positionals.length > 0) throw new ConfigError("top takes flags alone");
+    if (positionals.length > 0) throw new ConfigError("top accepts only flags");
     const base = await logIn(given);
     let before = await metricsOf(base);
     for (let looks = given.count ?? Number.POSITIVE_INFINITY; looks > 0; looks -= 1) {

@@ -78,10 +78,10 @@ it.each([
   ["@device read a", /no user is in @device /, /^$/],
   ["joão read /#", /single quotes/, /^$/],
   ["joão read a/*", /wildcards/, /^$/],
-  ["@everyone write a", /without a login/, /^$/],
+  ["@everyone write a", /unauthenticated clients/, /^$/],
   ["joão read d/joão/x", /^$/, /it is still allowed by the grant @devices read 'd\/%u\/#'\n$/],
   ["joão WRITE d/#", /^$/, /a part is still allowed/],
-  ["alice read a", /^$/, /@admins have every right/],
+  ["alice read a", /^$/, /@admins have every permission/],
 ])("warns about %s with %s, and at its revocation with %s", async (words, granting, revoking) => {
   expect((await admin(`grant ${words}`)).notes).toMatch(granting);
   expect((await admin(`revoke ${words}`)).notes).toMatch(revoking);

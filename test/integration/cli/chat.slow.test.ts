@@ -129,19 +129,19 @@ describe("one can leave", () => {
     ana.stdin.write("anybody?\n/quit\n");
     const { code, stderr } = await outcomeOf(ana);
     expect(code).toBe(1);
-    expect(stderr).toContain("no_answer: no node has answered: your last lines may be lost");
+    expect(stderr).toContain("no_answer: no node has responded: your last lines may be lost");
   });
 });
 
 it.each([
   [["chat"], 2, "chat takes one ROOM"],
   [["chat", "a/b"], 2, "ROOM: at most 64 characters"],
-  [["chat", "a", "--mqtt", "http://x"], 2, '"http://x" is no mqtt://host:port'],
-  [["chat", "a", "--mqtt", "mqtt://x:99999"], 2, '"mqtt://x:99999" is no mqtt://host:port'],
+  [["chat", "a", "--mqtt", "http://x"], 2, '"http://x" is not mqtt://host:port'],
+  [["chat", "a", "--mqtt", "mqtt://x:99999"], 2, '"mqtt://x:99999" is not mqtt://host:port'],
   [
     ["chat", "a", "--mqtt", `${DOWN},${ALSO_DOWN}`],
     1,
-    `unreachable: no node answers at ${DOWN}, ${ALSO_DOWN} (connect ECONNREFUSED`,
+    `unreachable: no node responds at ${DOWN}, ${ALSO_DOWN} (connect ECONNREFUSED`,
   ],
   [["chat", "a", "--mqtt", `mqtt://[::1]:${closedPort}`], 1, "(connect E"],
 ])("%j ends with %i", async (args, code, said) => {

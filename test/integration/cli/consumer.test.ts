@@ -91,7 +91,7 @@ it("dead letters are listed, redriven and discarded by id, and all only with --a
   expect(await out(`consumer discard post ${b} ${c}`)).toBe(`discarded ${b}\ndiscarded ${c}\n`);
   await expect(say(`consumer discard post ${b}`)).rejects.toMatchObject({ code: "job_not_found" });
   await expect(say("consumer discard post")).rejects.toThrow("either ids, or --all");
-  await expect(say("consumer discard post ..")).rejects.toThrow("is no id");
+  await expect(say("consumer discard post ..")).rejects.toThrow("is not an id");
   expect(await out("consumer discard post --all")).toBe("discarded 1 dead letter\n");
   expect(await out("consumer dead post")).toBe("");
 });

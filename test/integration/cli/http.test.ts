@@ -27,7 +27,7 @@ describe("a node that is silent", () => {
     const url = await asking(() => undefined);
     await expect(askOnce(url, BRIEF)).rejects.toMatchObject({
       code: "no_answer",
-      message: `${url.origin} accepts connections, but the node there does not answer; is it stopped, or overloaded?`,
+      message: `${url.origin} accepts connections, but the node there does not respond; is it stopped, or overloaded?`,
       retryable: true,
     });
   });

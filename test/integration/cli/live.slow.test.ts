@@ -79,7 +79,7 @@ it("the chat works without the list for a user who may only talk", async () => {
   });
   onTestFinished(() => void chat.kill("SIGKILL"));
   chat.stdin.write("/who\nhello\n");
-  expect(await saying(chat.stdout, "eva: hello")).toContain("the list needs the right to read");
+  expect(await saying(chat.stdout, "eva: hello")).toContain("the list needs permission to read");
 });
 
 it.each([

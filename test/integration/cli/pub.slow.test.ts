@@ -105,7 +105,7 @@ describe("failures", () => {
     const { code, stderr } = await run(["pub", "t", "x", "--url", url]);
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: "jangada: http_403: the node answered 403 Forbidden\n",
+      stderr: "jangada: http_403: the node responded with 403 Forbidden\n",
     });
   });
 
@@ -222,7 +222,7 @@ describe("failures", () => {
     const { code, stderr } = await run(["pub", "t", "x", "--url", gone.url]);
     expect(code).toBe(1);
     expect(stderr).toBe(
-      `jangada: unreachable: no node answers at ${gone.url} (ECONNREFUSED): it does not run there, or is still starting; --url names another\n`,
+      `jangada: unreachable: no node responds at ${gone.url} (ECONNREFUSED): it does not run there, or is still starting; --url names another\n`,
     );
   });
 
@@ -326,7 +326,7 @@ describe("--ndjson", () => {
     child.stdin.write("2\n");
     await hasArrived;
     await first.close();
-    await saying(child.stderr, `waiting for the node: no node answers at ${first.url}`);
+    await saying(child.stderr, `waiting for the node: no node responds at ${first.url}`);
     const second = await node(
       (_request, response) => json(response, 201, stored),
       Number(new URL(first.url).port),

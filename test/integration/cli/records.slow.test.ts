@@ -111,8 +111,8 @@ describe("--records", () => {
   });
 
   it.each([
-    ["{", "it is no JSON object"],
-    ["[1]", "it is no JSON object"],
+    ["{", "it is not a JSON object"],
+    ["[1]", "it is not a JSON object"],
     ['{"payload":1}', "it has no payload"],
   ])("stops at %s", async (line, why) => {
     const { url, seen } = await node((_request, response) => json(response, 201, { id: "1" }));

@@ -44,7 +44,7 @@ it("the first user stops a schedule and a delay, and the command, the list and t
 it("a command that closes the cluster from afar cannot look, and says what stops", async () => {
   const { node } = await openNode();
   const { notes } = await jangada(`user add alice --url ${node.url}`, {});
-  expect(notes).toContain("from before stop until you send them again with a login");
+  expect(notes).toContain("from before stop until you send them again as an authenticated user");
 });
 
 it.each([

@@ -117,7 +117,7 @@ describe("help", () => {
 
   it("on pub promises to wait only for a node that was there", async () => {
     expect((await run(["help", "pub"])).stdout.toString()).toContain(
-      "With --ndjson or --records, it waits for a node that restarts, if that node has answered before.",
+      "With --ndjson or --records, it waits for a node that restarts, if that node has responded before.",
     );
   });
 

@@ -125,10 +125,10 @@ listener ${secure} 127.0.0.1\n${tls}\nlistener ${mutual} 127.0.0.1\n${tls}\nrequ
   const cases = [
     [[`mqtt://127.0.0.1:${closed}`], /nothing listens there; check the host and the port/],
     [[`127.0.0.1:${plain}`], /must be mqtt:\/\/HOST:PORT/],
-    [[`mqtt://127.0.0.1:${plain}`], /asks for a login; name a user/],
+    [[`mqtt://127.0.0.1:${plain}`], /requires authentication; name a user/],
     [
       [`mqtt://ann@127.0.0.1:${plain}`, "--from-password-file", site.path("password")],
-      /refuses the login of ann; check/,
+      /refuses the credentials of ann; check/,
     ],
     [[`mqtt://ann:s3cret@127.0.0.1:${secure}`], /a TLS port needs mqtts:\/\//],
     [[`mqtts://ann:s3cret@127.0.0.1:${plain}`], /check that the port is for mqtts|does not speak TLS/],

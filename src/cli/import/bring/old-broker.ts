@@ -140,10 +140,10 @@ export async function connectOld(dialling: Dialling): Promise<{ wire: Wire; pack
   throw username === undefined
     ? new ClientFailure(
         "login_required",
-        `${broker} asks for a login; name a user who may read everything, as in --from ${url.protocol}//USER@${url.host}`,
+        `${broker} requires authentication; name a user who may read everything, as in --from ${url.protocol}//USER@${url.host}`,
       )
     : new ClientFailure(
         "login_failed",
-        `${broker} refuses the login of ${oneLine(username)}; check the name, and type its password or give --from-password-file FILE`,
+        `${broker} refuses the credentials of ${oneLine(username)}; check the name, and type its password or give --from-password-file FILE`,
       );
 }

@@ -116,7 +116,7 @@ export class Wire {
       if (this.#failure !== undefined) throw this.#failure;
       const leftMs = Math.max(sinceMs, this.#heardAtMs) + quietMs - performance.now();
       if (leftMs <= 0 && performance.now() - this.#heardAtMs >= SILENCE_MS_MAX)
-        throw new Error(`no answer came for ${SILENCE_MS_MAX / 1000} s`);
+        throw new Error(`no response came for ${SILENCE_MS_MAX / 1000} s`);
       if (leftMs <= 0) return false;
       let timer: NodeJS.Timeout | undefined;
       await new Promise<void>((resolve) => {
