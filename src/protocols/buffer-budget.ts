@@ -1,19 +1,22 @@
 /**
- * Limits the buffers of all MQTT connections, WebSockets and event streams of a process together: unsent
- * output, and input that is incomplete or waits. Beyond the limit, connections are closed. Making them wait
- * instead would let a few stalled clients stop all others.
+ * Limits the total buffer memory of a process's MQTT connections, WebSockets and event streams. It counts
+ * unsent output, and input that is incomplete or not yet processed. Above the limit, connections are closed,
+ * because pausing them instead would let a few stalled clients block all others.
  */
 import type { Clock } from "../base/runtime/clock.js";
 
-/** Above this fraction of the limit, output is written in small pieces. See `SendQueue`. */
+/** The fraction of the buffer limit above which `SendQueue` writes output in small chunks. */
 const TIGHT_RATIO = 0.25;
-/** Connections are closed down to this fraction, so that the search for them is rare. */
+/**
+ * The fraction of the buffer limit at which eviction of connections stops. It is below 1 so that the search
+ * for connections to close runs rarely.
+ */
 const TARGET_RATIO = 0.9;
 /** A connection is stalled if it takes longer than this to transfer `PROGRESS_BYTES`. */
 const STALLED_MS = 30_000;
 const PROGRESS_BYTES = 16 * 1024;
 
-/** The reason that the log gives for a connection which the budget has closed. */
+/** The disconnect reason that is logged when a connection is closed for exceeding the shared buffer limit. */
 export const BUFFERS_FULL = {
   code: "overloaded",
   detail:
@@ -25,12 +28,12 @@ export interface BufferOwner {
   evict(): void;
 }
 
-/** One connection in the budget. Only the budget changes `usage` and `isClosed`. */
+/** One connection's entry in the `BufferBudget`. Only the budget changes `usage` and `isClosed`. */
 export class BufferAccount {
-  /** "" until the client has authenticated. */
+  /** The connection's user name, or "" until the client has authenticated. */
   user = "";
   readonly owner: BufferOwner;
-  /** `null` while the connection buffers nothing, as most do. */
+  /** The connection's buffer usage, or `null` while it buffers nothing, which is the common case. */
   usage: Usage | null = null;
   isClosed = false;
 
@@ -40,18 +43,18 @@ export class BufferAccount {
 }
 
 interface Usage {
-  /** Bytes that no other connection has. */
+  /** The number of buffered bytes that are not shared with another connection. */
   ownBytes: number;
-  /** The memory blocks that it keeps alive, each with its number of references. */
+  /** The memory blocks that the connection keeps alive, each with its reference count. */
   blocks: Map<ArrayBufferLike, number> | null;
   progressMs: number;
   bytesSinceProgress: number;
 }
 
-/** A connection that may be closed. */
+/** A connection that may be closed to free buffer memory. */
 interface Candidate {
   readonly account: BufferAccount;
-  /** Its own bytes, and its part of the blocks that it shares. */
+  /** The connection's unshared bytes, plus its proportional part of each shared memory block. */
   readonly bytes: number;
   readonly isStalled: boolean;
 }
@@ -59,7 +62,7 @@ interface Candidate {
 export class BufferBudget {
   readonly bytesMax: number;
   readonly #clock: Pick<Clock, "monotonicMs">;
-  /** In the order in which they began to buffer. */
+  /** The connections that currently buffer data, in the order in which they started buffering. */
   readonly #active = new Map<BufferAccount, Usage>();
   /** The number of accounts that hold each block. A block counts once, however many share it. */
   readonly #holders = new Map<ArrayBufferLike, number>();
@@ -87,7 +90,10 @@ export class BufferBudget {
     this.#forgetIfEmpty(account, usage);
   }
 
-  /** Counts the whole block of a view until `release`, because a view keeps all of it in memory. */
+  /**
+   * Charges the view's entire underlying `ArrayBuffer` to the connection until `release`, because a view
+   * keeps the whole buffer in memory.
+   */
   retain(account: BufferAccount, { buffer }: Uint8Array): void {
     if (account.isClosed) return;
     const usage = this.#usageOf(account);
@@ -103,7 +109,7 @@ export class BufferBudget {
     this.#forgetIfEmpty(account, usage);
   }
 
-  /** Notes that the connection has sent or received so many bytes. */
+  /** Records that the connection has sent or received `bytes` bytes, which is used to detect stalls. */
   transferred({ usage }: BufferAccount, bytes: number): void {
     if (usage === null) return;
     usage.bytesSinceProgress += bytes;
@@ -123,7 +129,8 @@ export class BufferBudget {
   }
 
   /**
-   * Closes connections if the limit is exceeded, perhaps the caller's. To be called after buffers have grown.
+   * Closes connections, possibly including the caller's, if the buffer limit is exceeded. Call it after
+   * buffers have grown.
    */
   enforce(): void {
     if (this.#bytes <= this.bytesMax) return;
@@ -138,18 +145,19 @@ export class BufferBudget {
   }
 
   /**
-   * Stalled connections go first, then those of the user that holds most, then those that began to buffer
-   * last. Transfers under way can therefore finish, even if the closed clients return at once.
+   * Returns the connections in the order in which to close them: stalled connections first, then those of the
+   * user that buffers the most, then those that started buffering last. Transfers in progress can therefore
+   * finish, even if the closed clients reconnect immediately.
    */
   #evictionOrder(): readonly BufferAccount[] {
-    // Closing a connection that holds far less than the average would free nothing.
+    // Skip connections that buffer less than half the average, because closing them would free very little.
     const leastBytes = this.#bytes / this.#active.size / 2;
     const bytesByUser = new Map<string, number>();
     const ranked: (Candidate & { readonly olderBytes: number })[] = [];
     for (const candidate of this.#candidates()) {
       const { account, bytes } = candidate;
-      // Only the user's older connections count, so that a nearly complete upload does not count against
-      // itself.
+      // Rank a connection by the bytes of its user's older connections only, so that a nearly complete upload
+      // is not penalized for its own size.
       const olderBytes = bytesByUser.get(account.user) ?? 0;
       bytesByUser.set(account.user, olderBytes + bytes);
       if (bytes >= leastBytes) ranked.push({ ...candidate, olderBytes });

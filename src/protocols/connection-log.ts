@@ -1,5 +1,6 @@
 /**
- * One log line and one event for each client that arrives or leaves, in every protocol. In a crowd the lines past a limit are only counted.
+ * Writes a log line and records an event for each client that connects or disconnects, in every protocol.
+ * During a connection storm, lines above a rate limit are counted instead of written.
  */
 
 import type { Cancel, Clock } from "../base/runtime/clock.js";
@@ -7,7 +8,10 @@ import type { Logger } from "../base/runtime/logger.js";
 import type { ClientEvents, Happening } from "../services/overview/clients/events.js";
 import type { ClientView } from "./protocol-server.js";
 
-/** Lines are written synchronously, so a fleet that reconnects must not get one for each of its devices. */
+/**
+ * The maximum number of connect and disconnect log lines per `PERIOD_MS`. Logging is synchronous, so a
+ * reconnecting fleet must not produce a line for every device.
+ */
 export const LINES_PER_PERIOD_MAX = 1_000;
 export const PERIOD_MS = 10_000;
 
@@ -23,7 +27,10 @@ export const DISCONNECTED = { code: "disconnected", detail: "the client ended th
 export const KICKED = { code: "kicked", detail: "disconnected by an operator" } as const;
 export const STOPPING = { code: "shutting_down", detail: "the node is stopping" } as const;
 
-/** `error` is that of the connection's stream; `null` if the other side has closed it in good order. */
+/**
+ * Returns the disconnect reason for a connection whose stream failed with `error`. Returns `otherwise` if
+ * `error` is `null`, which means that the peer closed the connection cleanly.
+ */
 export function connectionLost(error: NodeJS.ErrnoException | null, otherwise: Departure): Departure {
   if (error === null) return otherwise;
   return { code: "connection_lost", detail: `the connection broke (${error.code ?? error.message})` };
@@ -37,9 +44,9 @@ export class ConnectionLog {
   #periodEndsMs = Number.NEGATIVE_INFINITY;
   #lines = 0;
   #arrivalsLeftOut = 0;
-  /** By code. */
+  /** The number of suppressed disconnect log lines, by reason code. */
   #departuresLeftOut: Record<string, number> = {};
-  /** Set while there are lines that were left out and not yet reported. */
+  /** Cancels the timer that reports suppressed log lines. It is `null` while there are none to report. */
   #cancelReport: Cancel | null = null;
 
   constructor(logger: Logger, clock: Clock, edge: ClientView["edge"], events?: ClientEvents) {
@@ -49,7 +56,7 @@ export class ConnectionLog {
     this.#edge = edge;
   }
 
-  /** `facts` are those that only this protocol server knows. */
+  /** Logs that a client has connected. `facts` holds additional, protocol-specific log fields. */
   arrived(client: LoggedClient, facts: object): void {
     this.#note(client, { kind: "connected" });
     if (this.#takeLine()) this.#write(client, facts, "client connected");
@@ -62,7 +69,10 @@ export class ConnectionLog {
     else this.#departuresLeftOut[code] = (this.#departuresLeftOut[code] ?? 0) + 1;
   }
 
-  /** Logs the counts of the lines that were left out, if any. Runs by itself at the end of the period; a protocol server calls it when it stops. */
+  /**
+   * Logs how many lines the rate limit has suppressed, if any. A timer calls this at the end of the period,
+   * and a protocol server calls it when it stops.
+   */
   report(): void {
     if (this.#cancelReport === null) return;
     this.#cancelReport();

@@ -1,4 +1,6 @@
-/** The rules for a delay, its key and its schedule, which are the same in every protocol. */
+/**
+ * Parses and validates the delay, key and schedule of a delayed publish, in the same way for every protocol.
+ */
 
 import { invalid } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
@@ -7,7 +9,7 @@ import { DAY_MS, readDuration, type Warn } from "../config/units.js";
 import { nextOccurrence, warningOfCron } from "../services/schedules/cron.js";
 import type { DelayCommand, Schedule } from "../state-machine/command.js";
 
-/** Each rule completes a sentence that ends in "is". */
+/** Describes a valid delay for error messages. Like the other rules here, it completes "The value is ...". */
 export const DELAY_RULE = `a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to ${limits.delayDaysMax} days`;
 export const KEY_RULE = `1 to ${limits.delayKeyBytesMax} bytes without control characters`;
 export const EVERY_RULE = `${DELAY_RULE}, and at least 1s`;
@@ -16,7 +18,7 @@ const EVERY_MS_MIN = 1_000;
 
 export type Timing = Pick<DelayCommand, "delayMs" | "atMs" | "schedule">;
 
-/** `undefined` for a text that breaks `DELAY_RULE`. */
+/** Parses a delay into milliseconds. Returns `undefined` if the text violates `DELAY_RULE`. */
 export function delayMsOf(text: string, label: string, warn: Warn): number | undefined {
   const rule = { plain: "s", mostMs: limits.delayDaysMax * DAY_MS } as const;
   return readDuration(text, rule, (warning) => warn(`${label} ${warning}`));
@@ -27,8 +29,9 @@ export function isDelayKey(key: string): boolean {
 }
 
 /**
- * Reads the options `every`, `cron` and `zone`; `undefined` for a publish that does not repeat. `startMs` is its delay or its time,
- * and `label` spells an option as the publisher does. Throws `invalid_request`.
+ * Parses the options `every`, `cron` and `zone` into a schedule. Returns `undefined` if the publish does not
+ * repeat, and throws `invalid_request` for invalid options. `startMs` is the publish's delay or due time.
+ * `label` returns an option's name in the publisher's protocol, for error messages.
  */
 export function scheduleOf(
   option: (name: string) => string | undefined,
@@ -38,7 +41,7 @@ export function scheduleOf(
 ): Schedule | undefined {
   const every = option("every");
   const cron = option("cron");
-  // Earlier releases ignored a zone, so alone it is not refused.
+  // Accept a `zone` without `every` or `cron`, because earlier releases ignored that option.
   if (every === undefined && cron === undefined) return undefined;
   if (every !== undefined && cron !== undefined)
     throw invalid(`give either ${label("every")} or ${label("cron")}, not both`);
@@ -63,12 +66,14 @@ export function scheduleOf(
 }
 
 /**
- * The timing for the command, with the first occurrence of a cron expression. That search can take milliseconds, so it must come after the
- * publisher's login. `nowMs` is the date. Throws `invalid_request`.
+ * Returns the timing fields of a delay command, resolving a cron expression to its first occurrence. That
+ * search can take milliseconds, so call this only after authenticating the publisher. `nowMs` is wall-clock
+ * time. Throws `invalid_request`.
  */
 export function timingAt({ delayMs, atMs, schedule }: Timing, nowMs: number): Timing {
   if (schedule === undefined) return { delayMs, atMs };
-  // The machine refuses a time that is too far, and names that as the reason.
+  // Pass a time that is too far in the future through unchanged, so that the state machine rejects it with
+  // the accurate reason.
   if (!("cron" in schedule) || atMs - nowMs > 2 * limits.delayDaysMax * DAY_MS)
     return { delayMs, atMs, schedule };
   return { delayMs: 0, atMs: nextOccurrence(schedule, Math.max(nowMs + delayMs, atMs - 1)), schedule };

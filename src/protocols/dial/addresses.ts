@@ -1,4 +1,4 @@
-/** From a destination's host to the IP addresses that may be dialled. */
+/** Resolves the host of an outbound connection to the IP addresses that the node is allowed to connect to. */
 import { isIP } from "node:net";
 import { invalid } from "../../base/errors.js";
 import { type Clock, systemClock } from "../../base/runtime/clock.js";
@@ -11,25 +11,29 @@ export interface AddressParts {
   readonly clock: Clock;
 }
 
-/** With the system's resolver and clock. */
+/** Returns `AddressParts` that use the system's DNS resolver and clock, and allow the given networks. */
 export function systemAddresses(pushNetworks: readonly string[]): AddressParts {
   return { guard: createGuard(pushNetworks), resolve: systemResolve, clock: systemClock };
 }
 
-/** The guard allows none of a host's addresses. */
+/** Thrown when none of a host's IP addresses is allowed for outbound connections. */
 export class RefusedAddress extends Error {}
 
-/** How long the making of a consumer waits for a name server. */
+/** The timeout for the DNS lookup that checks a destination when a consumer is created. */
 const CHECK_MS_MAX = 2_000;
 
-/** The name or IP address. `URL` has rewritten every spelling of an address, such as 0x7f.1, as the usual one. */
+/**
+ * Returns the URL's host name or IP address, without IPv6 brackets. `URL` has already normalized unusual
+ * spellings of an address, such as 0x7f.1.
+ */
 export function hostOf(url: URL): string {
   return url.hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
 /**
- * At least one address. Refused ones are left out, because a name in a local network often has a link-local address beside its usual
- * one. Rejects with `RefusedAddress`, or with the error of the look-up.
+ * Resolves a host and returns its allowed IP addresses, of which there is at least one. Forbidden addresses
+ * are skipped, because a name in a local network often also has a link-local address. Rejects with
+ * `RefusedAddress` if none is allowed, or with the DNS error.
  */
 export async function allowedAddresses(
   host: string,
@@ -42,8 +46,9 @@ export async function allowedAddresses(
 }
 
 /**
- * Tells an administrator at once that a destination would be refused; each connection is checked again. A name that has no address
- * now is accepted, since its service may not be deployed yet.
+ * Throws `invalid_request` if the destination has only forbidden addresses, so that an administrator finds
+ * out when configuring it. Each connection is checked again later. A name that does not resolve is accepted,
+ * because its service may not be deployed yet.
  */
 export async function checkDestination(url: string, parts: AddressParts, field = "to"): Promise<void> {
   const host = hostOf(new URL(url));

@@ -1,4 +1,7 @@
-/** Opens a connection to an endpoint. Only an IP address that the guard has just allowed is dialled, never a name. */
+/**
+ * Opens outbound connections. It always connects to an IP address that has just passed the address check,
+ * never to a host name.
+ */
 import { once } from "node:events";
 import { connect as connectTcp, isIP, type Socket } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
@@ -10,16 +13,22 @@ export type Dial = (address: string, port: number) => Socket;
 
 export interface ConnectParts extends AddressParts {
   readonly dial: Dial;
-  /** Shared with the clients' connections, so that pushes cannot take the file descriptors that the log needs. */
+  /**
+   * The socket limit shared with client connections, so that outbound connections cannot use up the file
+   * descriptors that the Raft log needs.
+   */
   readonly sockets: SocketBudget;
 }
 
 export const systemDial: Dial = (host, port) => connectTcp({ host, port, noDelay: true });
 
-/** How long an address may be silent when the host has another one. */
+/** The connect timeout for one IP address when the host has more addresses to try. */
 const ADDRESS_MS_MAX = 2_000;
 
-/** Alternates between IPv6 and IPv4, so that a family without a route costs one try (RFC 8305, 4). */
+/**
+ * Reorders addresses to alternate between IPv6 and IPv4, so that an unreachable address family costs only one
+ * attempt (RFC 8305, 4).
+ */
 function interleaved(addresses: readonly string[]): readonly string[] {
   const family = isIP(addresses[0] ?? "");
   const first = addresses.filter((address) => isIP(address) === family);
@@ -27,13 +36,13 @@ function interleaved(addresses: readonly string[]): readonly string[] {
   return addresses.flatMap((_, at) => [first[at], second[at]]).filter((it) => it !== undefined);
 }
 
-/** One connection in the making. */
+/** A cancellable attempt to open one outbound connection: DNS lookup, TCP connect and TLS handshake. */
 export class Connecting {
   readonly #url: URL;
   readonly #parts: ConnectParts;
   readonly #patienceMs: number;
   #endMs = 0;
-  /** Fails the step that is under way. */
+  /** Rejects the current step (DNS lookup, TCP connect or TLS handshake) with the given error. */
   #interrupt: (error: Error) => void = () => undefined;
   #isCancelled = false;
 
@@ -43,7 +52,10 @@ export class Connecting {
     this.#patienceMs = patienceMs;
   }
 
-  /** Resolves after the TLS handshake, if there is one. So a rejection proves that nothing was sent. The defaults are those of HTTP. */
+  /**
+   * Opens the connection. Resolves only after the TLS handshake, if any, so a rejection guarantees that no
+   * request was sent. By default, `port` and `tls` are derived from an HTTP or HTTPS URL.
+   */
   async open(
     port = Number(this.#url.port || (this.#url.protocol === "https:" ? 443 : 80)),
     tls: ConnectionOptions | null = this.#url.protocol === "https:" ? {} : null,
@@ -54,7 +66,7 @@ export class Connecting {
     const addresses = await this.#step(found, this.#leftMs(), "the name server gave no answer");
     const socket = await this.#dialAny(interleaved(addresses), port);
     if (tls === null) return socket;
-    // The name for the server is no IP address, and has no final dot (RFC 6066, 3).
+    // The SNI server name must not be an IP address or end in a dot (RFC 6066, 3).
     const name = isIP(host) === 0 && { servername: host.replace(/\.$/, "") };
     const secure = connectTls({ ...tls, socket, host, ...name });
     return await this.#ready(secure, "secureConnect", this.#leftMs(), "the TLS handshake did not end");
@@ -78,7 +90,8 @@ export class Connecting {
       try {
         return await this.#ready(this.#dial(address, port), "connect", waitMs, "there was no connection");
       } catch (error) {
-        // A machine without IPv6 has no route to half of the addresses, which would hide the real cause.
+        // Do not let an "unreachable" error replace an earlier one. A host without IPv6 gets that error for
+        // every IPv6 address, which would hide the real cause.
         const { code } = error as NodeJS.ErrnoException;
         if (failure === undefined || (code !== "ENETUNREACH" && code !== "EADDRNOTAVAIL")) failure = error;
       }
@@ -93,7 +106,7 @@ export class Connecting {
   }
 
   async #ready(socket: Socket, event: string, waitMs: number, silence: string): Promise<Socket> {
-    // An error that comes before a request has taken the socket would otherwise end the process.
+    // Add an error listener, or an error emitted before a request uses the socket would crash the process.
     socket.on("error", () => undefined);
     try {
       await this.#step(once(socket, event), waitMs, silence);

@@ -1,12 +1,14 @@
-/** Decides which IP addresses a webhook or a bridge may connect to. Pure. */
+/** Decides which IP addresses a webhook or a bridge may connect to. This module does no I/O. */
 import { isIP } from "node:net";
 import { ADDRESS_CLASSES, type AddressClass, inNetworks } from "../../config/networks.js";
 
-/** Gives the reason, with the remedy, why an IP address must not be dialled; `null` if it may be. */
+/**
+ * Returns `null` if connecting to the IP address is allowed, or else a message with the reason and the fix.
+ */
 export type AddressCheck = (address: string) => string | null;
 
 const isLinkLocal = inNetworks(["169.254.0.0/16", "fe80::/10"]);
-/** Where clouds hand out a machine's credentials, besides link-local addresses. */
+/** Matches the cloud metadata services that are not link-local. They serve an instance's credentials. */
 const isMetadata = inNetworks([
   "100.100.100.200", // Alibaba Cloud
   "168.63.129.16", // Azure
@@ -17,9 +19,12 @@ const isMetadata = inNetworks([
   "fd00:42::42", // Scaleway
   "fd00:a9fe:a9fe::1", // Akamai
 ]);
-/** A connection to the unspecified address reaches this machine. */
+/** Matches loopback addresses, and the unspecified addresses, which also reach the local host. */
 const isLoopback = inNetworks(["127.0.0.0/8", "0.0.0.0", "::1", "::"]);
-/** Includes the ranges for carriers, benchmarks and documentation, which VPNs and container networks use. */
+/**
+ * Matches private addresses. This includes the carrier-grade NAT, benchmarking and documentation ranges,
+ * because VPNs and container networks use them.
+ */
 const isPrivate = inNetworks([
   ...["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "198.18.0.0/15"],
   ...["192.0.2.0/24", "198.51.100.0/24", "203.0.113.0/24"],
@@ -34,29 +39,35 @@ function classOf(address: string): AddressClass | "reserved" {
   return (isIP(address) === 4 ? !isReservedV4(address) : isGlobalV6(address)) ? "public" : "reserved";
 }
 
-/** The 16 bytes of an IPv6 address. */
+/** Returns the 16 bytes of an IPv6 address. */
 function bytesOf(address: string): Buffer {
-  // `URL` rewrites a dotted end as two groups.
+  // Normalize with `URL`, which converts a trailing dotted IPv4 part into two hexadecimal groups.
   const halves = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::");
   const [front = [], back = []] = halves.map((half) => (half === "" ? [] : half.split(":")));
   const groups = [...front, ...Array<string>(8 - front.length - back.length).fill("0"), ...back];
   return Buffer.from(groups.map((group) => group.padStart(4, "0")).join(""), "hex");
 }
 
-/** These are only another way to write their last four bytes: mapped (RFC 4291) and NAT64 (RFC 6052). */
+/**
+ * Matches IPv6 addresses that are aliases of the IPv4 address in their last four bytes: IPv4-mapped (RFC
+ * 4291) and NAT64 (RFC 6052).
+ */
 const isAlias = inNetworks(["::ffff:0:0/96", "64:ff9b::/96"]);
-/** Compatible (RFC 4291) and translated (RFC 2765). */
+/** Matches IPv4-compatible (RFC 4291) and IPv4-translated (RFC 2765) IPv6 addresses. */
 const endsInV4 = inNetworks(["::/96", "::ffff:0:0:0/96"]);
 const isLocalNat64 = inNetworks(["64:ff9b:1::/48"]);
 const is6to4 = inNetworks(["2002::/16"]);
 const isTeredo = inNetworks(["2001::/32"]);
 
-/** The IPv4 addresses to which a tunnel or a translator may take a connection to this IPv6 address. */
+/**
+ * Returns the IPv4 addresses embedded in an IPv6 address, to which a tunnel or translator may route the
+ * connection.
+ */
 function embeddedIn(address: string): readonly string[] {
   const bytes = bytesOf(address);
   const at = (...places: number[]): string => places.map((place) => bytes[place]).join(".");
   const last = at(12, 13, 14, 15);
-  // The operator chooses the length of the prefix: 96, 64, 56 or 48 bits (RFC 6052, 2.2).
+  // Try every NAT64 prefix length that a network operator may choose: 96, 64, 56 or 48 bits (RFC 6052, 2.2).
   const translated = [last, at(9, 10, 11, 12), at(7, 9, 10, 11), at(6, 7, 9, 10)];
   const isIsatap = (bytes.readUInt32BE(8) & 0xfcff_ffff) === 0x5efe;
   const found = [
@@ -65,11 +76,14 @@ function embeddedIn(address: string): readonly string[] {
     ...(is6to4(address) ? [at(2, 3, 4, 5)] : []),
     ...(isTeredo(address) ? [[...bytes.subarray(12)].map((byte) => byte ^ 0xff).join(".")] : []),
   ];
-  // Unused bytes are zero, as in ::1, and stand for no address.
+  // Drop results that start with 0. They come from unused zero bytes, as in ::1, and are not real addresses.
   return found.filter((embedded) => !embedded.startsWith("0."));
 }
 
-/** `allowed` is the setting --push-networks: classes of addresses, and networks. */
+/**
+ * Creates the address check for outbound connections. `allowed` is the value of `--push-networks`: a list of
+ * networks and of address classes such as "private".
+ */
 export function createGuard(allowed: readonly string[]): AddressCheck {
   const isNamed = inNetworks(allowed);
   const classes = new Set<string>(ADDRESS_CLASSES.filter((name) => allowed.includes(name)));

@@ -1,21 +1,30 @@
-/** The HTTP agent that connects through the guard. Its caller bounds the connections in use, and this file the idle ones. */
+/**
+ * An HTTP agent whose connections pass the outbound address check. It limits the number of idle connections,
+ * and the caller limits the active ones.
+ */
 import { Agent, type ClientRequestArgs, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { type RoundTrip, roundTrip } from "../../base/runtime/http-request.js";
 import type { Connecting } from "./connect.js";
 
-/** Of all endpoints together. */
+/** The maximum number of idle connections, across all endpoints. */
 const IDLE_MAX = 256;
-/** Below the time after which balancers and NAT gateways forget a connection. A shorter `Keep-Alive` of the endpoint counts. */
+/**
+ * The idle timeout of a pooled connection. It is below the time after which load balancers and NAT gateways
+ * drop a connection. A shorter `Keep-Alive` timeout from the endpoint takes precedence.
+ */
 const IDLE_MS_MAX = 30_000;
 
-/** Node passes a request's options on to its agent. */
+/** Request options with the extra fields that `Pool` needs. Node passes a request's options to its agent. */
 interface Options extends ClientRequestArgs {
   readonly origin: string;
   readonly connecting: Connecting;
 }
 
-/** Serves https addresses too: it gets its connections with the handshake done. */
+/**
+ * A keep-alive pool of outbound HTTP connections. It also serves HTTPS URLs, because it receives each socket
+ * after the TLS handshake.
+ */
 export class Pool extends Agent {
   constructor() {
     super({ keepAlive: true, timeout: IDLE_MS_MAX, maxFreeSockets: IDLE_MAX });

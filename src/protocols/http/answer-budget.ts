@@ -1,17 +1,18 @@
 /**
- * Limits the memory of large responses that are being built or are still unread, over all connections. Without room a
- * request waits, and a response that has been unread for long is dropped.
+ * Limits the total memory of large responses that are being built or that clients have not yet read. At the
+ * limit, new requests wait, and responses that have been unread for too long are dropped.
  */
 import type { ServerResponse } from "node:http";
 import { JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
-/** Smaller responses are bounded by the connection limit alone. */
+/** Responses up to this size are exempt from the memory budget. The connection limit bounds their total. */
 const SMALL_ANSWER_BYTES = 64 * 1024;
 /**
- * How long a response may stay unread before it can be dropped, and how long a request waits for room. With equal times
- * the freed room goes to later requests, not to the burst that the unread response came with.
+ * How long a response may stay unread before it can be dropped, and how long a request waits for memory. The
+ * two are equal so that freed memory goes to later requests, not to the rest of the burst that included the
+ * unread response.
  */
 const PATIENCE_MS = 10_000;
 
@@ -35,11 +36,14 @@ function noRoom(): JangadaError {
 export class AnswerBudget {
   readonly #clock: Clock;
   readonly #bytesMax: number;
-  /** In order of arrival, like `#waiting`. */
+  /** The responses that clients have not finished reading, oldest first. */
   readonly #standing = new Map<ServerResponse, Standing>();
   readonly #waiting = new Set<Waiting>();
   #bytes = 0;
-  /** Cancels the timer for the oldest response, which runs while requests wait. */
+  /**
+   * Cancels the timer that fires when the oldest unread response may be dropped. The timer runs only while
+   * requests are waiting.
+   */
   #cancelLook: Cancel = () => undefined;
 
   constructor(clock: Clock, bytesMax: number = limits.httpAnswerBytesMax) {
@@ -47,14 +51,15 @@ export class AnswerBudget {
     this.#bytesMax = bytesMax;
   }
 
-  /** Unread bytes plus the reservations of responses that are being built. */
+  /** The total size of unread responses, plus the bytes reserved for responses that are being built. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Reserves `bytes` while `make` runs, even if the client leaves; `count` then accounts for the real size. Rejects
-   * with `overloaded` if there is no room in time.
+   * Reserves `bytes` of memory while `make` builds a response, even if the client disconnects. Call `count`
+   * afterwards with the actual size. Rejects with `overloaded` if the memory does not become available in
+   * time.
    */
   async make<T>(response: ServerResponse, bytes: number, make: () => Promise<T>): Promise<T> {
     if (bytes <= SMALL_ANSWER_BYTES) return make();
@@ -66,16 +71,22 @@ export class AnswerBudget {
     }
   }
 
-  /** Counts a response until it closes. Throws `overloaded` without room; a single response always fits. */
+  /**
+   * Charges a response to the memory budget until it closes. Throws `overloaded` if it does not fit. A
+   * response of any size fits while the budget is otherwise unused.
+   */
   count(response: ServerResponse, bytes: number): void {
-    // A destroyed response emits no further `close`.
+    // Skip a destroyed response too, because it would never emit the `close` event that releases its bytes.
     if (bytes <= SMALL_ANSWER_BYTES || response.destroyed) return;
     if (!this.#take(bytes)) throw noRoom();
     this.#standing.set(response, { bytes, sinceMs: this.#clock.monotonicMs() });
     response.once("close", () => this.#forget(response));
   }
 
-  /** Resolves once the bytes are reserved. */
+  /**
+   * Queues a request until `bytes` can be reserved for it. Rejects with `overloaded` on timeout, or if the
+   * client disconnects.
+   */
   #turn(response: ServerResponse, bytes: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
@@ -108,13 +119,16 @@ export class AnswerBudget {
     this.#lookAgain();
   }
 
-  /** Retries the waiting requests as soon as the oldest response may be dropped. */
+  /**
+   * Sets a timer to retry the waiting requests when the oldest unread response is old enough to be dropped.
+   */
   #lookAgain(): void {
     this.#cancelLook();
     const [oldest] = this.#standing.values();
     if (this.#waiting.size === 0 || oldest === undefined) return;
     const stoodMs = this.#clock.monotonicMs() - oldest.sinceMs;
-    // The age must exceed the patience, hence the extra millisecond.
+    // Add a millisecond, because a response is dropped only when its age is strictly greater than the
+    // timeout.
     this.#cancelLook = this.#clock.after(PATIENCE_MS + 1 - stoodMs, () => this.#admit());
   }
 
@@ -141,7 +155,7 @@ export class AnswerBudget {
 
   #free(bytes: number): void {
     this.#bytes -= bytes;
-    // Deferred, so that the response just built is counted before others are admitted.
+    // Admit waiting requests asynchronously, so that the response that was just built is counted first.
     if (this.#waiting.size > 0) this.#clock.soon(() => this.#admit());
   }
 }

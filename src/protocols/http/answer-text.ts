@@ -1,9 +1,13 @@
 /**
- * The text of an answer, gathered outside the heap. As one string it could take twelve times the size of its data, and that several
- * times over: JSON writes a control character as six, one wide character doubles the whole string, and joining copies it.
+ * Builds a large response body in buffers outside the JavaScript heap. A single string could take twelve
+ * times the size of its data: JSON escapes a control character as six characters, and one wide character
+ * doubles the whole string. Concatenation would also copy it several times.
  */
 
-/** Text up to this length stays a string, which is quicker to send. */
+/**
+ * The length above which accumulated text is moved into a buffer. Shorter text stays a string, which is
+ * faster to send.
+ */
 const PIECE_LENGTH = 64 * 1024;
 
 export class AnswerText {
@@ -11,7 +15,7 @@ export class AnswerText {
   #piecesBytes = 0;
   #rest = "";
 
-  /** About the bytes so far. */
+  /** The approximate number of bytes added so far. */
   get length(): number {
     return this.#piecesBytes + this.#rest.length;
   }
@@ -26,7 +30,10 @@ export class AnswerText {
     return this;
   }
 
-  /** Adds plain data as `JSON.stringify` writes it, one item of a list at a time. */
+  /**
+   * Appends plain data as JSON. The output equals that of `JSON.stringify`, but arrays are serialized one
+   * element at a time to avoid a large string.
+   */
   addJson(value: unknown): this {
     if (!hasList(value)) return this.add(JSON.stringify(value) ?? "null");
     let comma = "";

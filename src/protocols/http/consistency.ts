@@ -7,7 +7,9 @@ import * as z from "zod";
 import { JangadaError } from "../../base/errors.js";
 import type { HttpContext } from "./context.js";
 
-/** The event id of the newest message that this node has applied. */
+/**
+ * The name of the response header that carries the event id of the newest message that this node has applied.
+ */
 export const POSITION_HEADER = "Jangada-Position";
 
 /** The schema of the header that `positionHeader` makes. */
@@ -15,16 +17,22 @@ export const positionHeaderSchema = {
   [POSITION_HEADER]: z.string().describe("The newest message that this node has applied, as an event id."),
 };
 
-/** The parameter `?consistency=`. */
+/** The schema of the `?consistency=` query parameter. */
 export const consistency = z
   .enum(["linearizable", "local"], "?consistency= is either local or linearizable")
   .default("linearizable")
   .describe("`local`: what this node knows now, which may be a moment behind the cluster.");
 
-/** The queries of the requests that have waited. A request that takes turns waits before its turn, and need not do so again. */
+/**
+ * The query objects of requests that have already passed a read barrier. A queued request passes the barrier
+ * before it enters the queue, and need not repeat it.
+ */
 const AWAITED = new WeakSet<object>();
 
-/** Resolves when everything acknowledged before the request can be read here. Rejects with `no_leader`. */
+/**
+ * For a linearizable read, waits until this node has applied every write acknowledged before the request.
+ * Rejects with `no_leader`.
+ */
 export async function awaitConsistency(
   { cluster }: Pick<HttpContext, "cluster">,
   query: { readonly consistency?: z.output<typeof consistency> },
@@ -35,8 +43,8 @@ export async function awaitConsistency(
 }
 
 /**
- * Runs `attempt`, and once more after catching up if it finds an unknown event id or topic: a client that switches
- * nodes may be ahead of this one.
+ * Runs `attempt`. If it fails on an unknown event id or topic, catches up with the leader and retries once,
+ * because a client that comes from another node may be ahead of this one.
  */
 export async function caughtUp<Result>(
   { cluster }: Pick<HttpContext, "cluster">,
@@ -57,12 +65,17 @@ function mayBeDueToLag(error: unknown): boolean {
   );
 }
 
-/** The header that tells how far this node is. */
+/**
+ * Returns the `Jangada-Position` header, with the event id of the newest message that this node has applied.
+ */
 export function positionHeader({ broker }: Pick<HttpContext, "broker">): Readonly<Record<string, string>> {
   return { [POSITION_HEADER]: broker.eventId(broker.head) };
 }
 
-/** Whether an event id was resolved to an earlier position than its own: the reader has seen messages that a restore or a recovery lost. */
+/**
+ * Returns whether an event id resolved to a position before the one that it encodes. This means that the
+ * client has seen messages that were lost in a restore or recovery.
+ */
 export function isLost(eventId: string, position: number): boolean {
   return Number.parseInt(eventId, 10) > position;
 }

@@ -38,7 +38,7 @@ import type { RequestHead, WholeResponse } from "./request/request-head.js";
 import type { UnknownParameters } from "./request/unknown-parameters.js";
 import type { Warnings } from "./request/warnings.js";
 
-/** The answer of GET /node; routes/ops.ts describes the fields. */
+/** The response body of `GET /node`. Its fields are documented in routes/ops.ts. */
 export interface NodeFacts {
   readonly nodeId: string;
   readonly version: string;
@@ -51,56 +51,68 @@ export interface NodeFacts {
   readonly diskFull: boolean;
 }
 
-/** What only a member knows of the answers to GET /node and GET /readyz. */
+/**
+ * The fields of `GET /node` and `GET /readyz` that only a cluster member can supply, because edges and
+ * workers store no log.
+ */
 export interface MemberFacts extends Pick<NodeFacts, "durability"> {
   readonly disk: DiskNotice | null;
-  /** An older release leaves it out. */
+  /** The number of corrupt files on the member. Older releases omit this field. */
   readonly damagedFiles?: number;
 }
 
-/** What an edge needs to pass requests on. */
+/** The interface through which an edge or worker forwards HTTP requests to a cluster member. */
 export interface MemberAccess {
-  /** Rejects with the reason when no member can be reached. */
+  /** Opens a connection to a cluster member. Rejects with the reason if none is reachable. */
   connect(): Promise<Socket>;
-  /** A worker passes on what speaks for the whole node too. */
+  /**
+   * Whether this process is a worker. Unlike an edge, a worker also forwards requests about the node as a
+   * whole.
+   */
   readonly isWorker: boolean;
 }
 
-/** Where the requests for an upgrade to the protocol of edges go. */
+/** Handles the HTTP upgrade requests with which edge nodes connect to this member. */
 export interface EdgeGate {
-  /** Why the edge is turned away, with the remedy; `null` if `take` may have the request. */
+  /**
+   * Returns why the edge must be rejected and how to fix that, or `null` if the request may be passed to
+   * `take`.
+   */
   refusalOf(request: IncomingMessage): string | null;
   take(request: IncomingMessage): void;
-  /** Ends the connections that it has taken. */
+  /** Closes all accepted edge connections. */
   close(): void;
 }
 
-/** What operators and probes ask of a process. */
+/** The process's status, metrics and client lists, as used by the monitoring and health routes. */
 export interface Monitoring {
   readonly overview: Overview;
   readonly clientFinder: ClientFinder;
   readonly nodeClients: NodeClients;
-  /** This process's clients, of both protocols. */
+  /** Returns the MQTT and HTTP clients that are connected to this process. */
   clients(): readonly ConnectedClient[];
   kick(id: string): boolean;
   expose(): ReturnType<Metrics["expose"]>;
   facts(): NodeFacts;
-  /** A member's own, or what an edge or a worker has last heard from its member; `null` before that. */
+  /**
+   * Returns the member's storage status. An edge or worker returns what its member last reported, or `null`
+   * before the first report.
+   */
   memberFacts(): Promise<MemberFacts | null>;
 }
 
-/** What needs a member's disk or its peers. */
+/** Services that only a cluster member provides, because they need its disk or its peer connections. */
 export interface MemberServices {
   readonly retention: RetentionControl;
   readonly damage: DamageControl;
   readonly eraser: Pick<Eraser, "askAll">;
-  /** The edges and workers of the whole cluster. */
+  /** Lists the edges and workers of the whole cluster. */
   allEdges(): Promise<readonly EdgeView[]>;
   /** Streams a backup of the applied state, whose newest message has `eventId`. The state is pinned before the first `send`. */
   backup(eventId: string, send: (bytes: Uint8Array) => Promise<void>): Promise<void>;
 }
 
-/** What the node gives to the HTTP server. */
+/** The dependencies that the node provides to the HTTP server. */
 export interface NodeServices {
   readonly broker: Broker;
   readonly cluster: ClusterControl;
@@ -109,7 +121,10 @@ export interface NodeServices {
   readonly presences: Pick<Presences, "hold">;
   readonly requests: Pick<Requests, "send" | "abandon">;
   readonly monitoring: Monitoring;
-  /** Throws at an edge or a worker, which passes the routes that need it on to its member. */
+  /**
+   * Returns the member-only services. Throws on an edge or worker, which forwards the routes that need them
+   * to its member.
+   */
   readonly ofMember: () => MemberServices;
 
   readonly metrics: ProtocolMetrics;
@@ -121,18 +136,21 @@ export interface NodeServices {
   readonly payloadBytesMax: number;
   readonly waitingRequestsMax: number;
   readonly autoCreate: boolean;
-  /** See `spareHeapBytesOf`. */
+  /** Returns how many bytes of the heap are still available. See `spareHeapBytesOf`. */
   readonly spareHeapBytes?: () => number;
-  /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
+  /**
+   * Validates a webhook or bridge URL. Rejects with `invalid_request` if it is malformed or its address is
+   * forbidden. A host name that does not currently resolve is accepted.
+   */
   readonly checkDestination: (url: string, field: string) => Promise<void>;
 
-  /** Only an edge or a worker has it. */
+  /** Connects to a cluster member in order to forward requests. It is set only on an edge or worker. */
   readonly member?: MemberAccess;
-  /** Takes the connections of edges. An edge has none. */
+  /** Accepts connections from edge nodes. It is absent on a node that is itself an edge. */
   readonly edgeGate?: EdgeGate;
 }
 
-/** The node's services, and what the server makes for its routes. */
+/** The context that routes receive: the node's services, plus helpers that the HTTP server creates. */
 export interface HttpContext extends NodeServices {
   readonly cors: Cors;
   readonly hostNames: HostNames;
@@ -140,12 +158,15 @@ export interface HttpContext extends NodeServices {
   readonly audit: Audit;
   readonly unknownParameters: UnknownParameters;
   readonly warnings: Warnings;
-  /** A node that proves knowledge of this secret may join without a login. */
+  /**
+   * The cluster secret, if any. A node that proves that it knows the secret may join without other
+   * credentials.
+   */
   readonly clusterSecret: Uint8Array | null;
   readonly listensBeyondLoopback: boolean;
-  /** Bodies of all routes. */
+  /** Reads request bodies for all routes. */
   readonly bodies: BodyReader;
-  /** Large responses that clients have not read yet. */
+  /** The memory budget for large responses that clients have not yet read. */
   readonly answers: AnswerBudget;
   /** True once the server is stopping; responses then close their connections. */
   readonly isStopping: () => boolean;
@@ -162,14 +183,20 @@ const FORBIDDEN_LOGIN = problemOf(
 );
 const READING: ReadonlySet<string | undefined> = new Set(["GET", "HEAD", "OPTIONS"]);
 
-/** What the member would not see by itself of a request that an edge has passed on. */
+/**
+ * Information about the original request that an edge adds when forwarding it, because the member cannot
+ * observe it.
+ */
 export interface PassedOn extends Pick<HttpContext, "listensBeyondLoopback"> {
   readonly hasOrigin: boolean;
 }
 
 export const PASSED_ON = new WeakMap<IncomingMessage, PassedOn>();
 
-/** Whether the request came in at a port that other machines can reach, which may be an edge's. */
+/**
+ * Returns whether the request arrived on a port that other hosts can reach, either on this node or on the
+ * edge that forwarded it.
+ */
 export function isExposed(context: HttpContext, request: IncomingMessage): boolean {
   return context.listensBeyondLoopback || PASSED_ON.get(request)?.listensBeyondLoopback === true;
 }
@@ -178,14 +205,14 @@ export function isFromPage(request: IncomingMessage): boolean {
   return request.headers.origin !== undefined || PASSED_ON.get(request)?.hasOrigin === true;
 }
 
-/** Whether requests of a method change nothing. */
+/** Returns whether the HTTP method is read-only. */
 export function isReading(method: string | undefined): boolean {
   return READING.has(method);
 }
 
 /**
- * The problem of a request with an unknown `Host`, or of a change from a foreign web page; otherwise `null`. `isChange`
- * overrides the method, as for a WebSocket.
+ * Returns the error response for a request with an unknown `Host`, or for a write from an untrusted web
+ * origin. Otherwise returns `null`. Pass `isChange` to treat a GET, such as a WebSocket upgrade, as a write.
  */
 export function originProblem(
   { cors, hostNames }: Pick<HttpContext, "cors" | "hostNames">,
@@ -197,25 +224,31 @@ export function originProblem(
   return url === "/login" || url === "/tickets" ? FORBIDDEN_LOGIN : FORBIDDEN;
 }
 
-/** The headers of a refusal that depend on the client. */
+/**
+ * Returns the client-specific headers of an error response: the CORS headers, and `WWW-Authenticate` for a
+ * 401.
+ */
 export function refusalHeaders(cors: Cors, request: RequestHead, { status }: Problem): CorsHeaders {
   const extra = cors.headersOf(request);
   return status === 401 ? { ...extra, "WWW-Authenticate": challengeFor(request.headers) } : extra;
 }
 
-/** Refuses a request: counts it and sends the problem. */
+/** Rejects a request: records the error in the metrics and client events, and sends the error response. */
 export function refuse(context: HttpContext, response: WholeResponse, problem: Problem): void {
   context.metrics.refused(problem.code);
   noteDenial(context, response.req, problem);
   sendProblem(response, problem, refusalHeaders(context.cors, response.req, problem));
 }
 
-/** The login of a request that has met its route's requirement. */
+/** Returns the identity of a request that has already passed its route's access check. */
 export function loginOf({ guard }: HttpContext, request: IncomingMessage): Login | Promise<Login> {
   return guard.givenLogin(request) ?? guard.knownLogin(request) ?? guard.admit(request, (login) => login);
 }
 
-/** Gives the request's present rights at each call, since they may change while an answer is put together. */
+/**
+ * Authenticates the request, and returns a function that gives its current permissions. They may change while
+ * a response is being built.
+ */
 export function rightsOf({ gate, guard }: HttpContext, request: IncomingMessage): Promise<() => Rights> {
   return guard.admit(request, (login) => () => gate.rightsOf(login));
 }
@@ -234,7 +267,10 @@ export function submitted(context: HttpContext, command: Command, login?: Login)
   });
 }
 
-/** Submits an act of management. The right is checked again: the caller may have lost it while a password was hashed or a list was made. */
+/**
+ * Submits an administrative command. It checks the admin permission again, because the caller may have lost
+ * it during earlier work such as hashing a password or building a list.
+ */
 export function managed(context: HttpContext, request: IncomingMessage, command: Command): Promise<unknown> {
   return context.guard.admit(request, (login) => {
     assertMet(context.gate, login, "admin");

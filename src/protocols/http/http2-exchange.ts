@@ -1,7 +1,9 @@
 /**
- * One HTTP/2 stream as the request, the response and the socket that the routes know from HTTP/1.1. Node's compatibility
- * classes would not do: they end a body that was cut off like a whole one, report `finish` for a response that was reset,
- * and their socket changes with each request, so that it can carry neither a login nor a certificate.
+ * Adapts an HTTP/2 stream to the HTTP/1.1 request, response and socket interfaces that the routes use.
+ *
+ * Node's compatibility classes are unsuitable. They end a truncated body like a complete one, and emit
+ * `finish` for a response that was reset. Their socket object also changes with each request, so neither an
+ * identity nor a certificate can be cached on it.
  */
 import { EventEmitter } from "node:events";
 import { type IncomingHttpHeaders, type OutgoingHttpHeaders, validateHeaderValue } from "node:http";
@@ -10,15 +12,19 @@ import { Readable } from "node:stream";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import { certificateOf, noteCertificate } from "../../services/security/client-certificate.js";
 
-/** HTTP/2 forbids these (RFC 9113, 8.2.2). */
+/** The connection-specific headers that HTTP/2 forbids (RFC 9113, 8.2.2). */
 const CONNECTION_HEADERS = new Set(["connection", "keep-alive", "transfer-encoding", "upgrade"]);
-/** HTTP/1.1 ignores them, HTTP/2 forbids them (8.2.1), and the content type of a message from MQTT may have them. */
+/**
+ * Matches leading and trailing whitespace in a header value, which HTTP/1.1 ignores but HTTP/2 forbids (RFC
+ * 9113, 8.2.1). The content type of an MQTT message may contain it.
+ */
 const OUTER_SPACES = /^[ \t]+|(?<![ \t])[ \t]+$/g;
 const BROKEN_OFF = new Error("the node broke the stream off");
 
 /**
- * Stands for the socket of a request. It serves one stream at a time, and then the next, as a kept HTTP/1.1 connection
- * does: it keeps its login, and whatever waits on it or destroys it leaves the other streams alone.
+ * A substitute for `request.socket` on HTTP/2. Like a keep-alive HTTP/1.1 connection, it serves one stream
+ * after another and keeps its cached identity. Queueing on it or destroying it does not affect the
+ * connection's other streams.
  */
 export class StreamSocket {
   readonly encrypted = true;
@@ -44,19 +50,25 @@ export class StreamSocket {
     return this.#connection.getPeerCertificate() ?? {};
   }
 
-  /** With an error, because `close` would first end the body, and the client would take it for complete. */
+  /**
+   * Resets the current stream with an error. `stream.close()` would end the body first, so the client would
+   * consider it complete.
+   */
   destroy(): void {
     this.destroyed = true;
     this.stream?.destroy(BROKEN_OFF);
   }
 }
 
-/** Node has already joined the `cookie` fields (RFC 9113, 8.2.3). */
+/**
+ * Converts HTTP/2 header fields into HTTP/1.1 request headers. Node has already joined multiple `cookie`
+ * fields (RFC 9113, 8.2.3).
+ */
 function headersOf(fields: Http2Headers, hasBody: boolean): IncomingHttpHeaders {
   const headers: IncomingHttpHeaders = {};
   for (const name in fields) if (!name.startsWith(":")) headers[name] = fields[name];
   headers.host = fields[":authority"] ?? fields.host;
-  // In HTTP/1.1 this header alone announces a body of unknown length.
+  // Mark a body of unknown length as chunked, because that is how HTTP/1.1 code recognizes one.
   if (hasBody && headers["content-length"] === undefined) headers["transfer-encoding"] = "chunked";
   return headers;
 }
@@ -70,10 +82,10 @@ export class Http2Request extends Readable {
   readonly rawHeaders: readonly string[];
   readonly socket: StreamSocket;
   url: string;
-  /** The whole body has come. */
+  /** Whether the entire request body has been received. */
   complete = false;
   aborted = false;
-  /** Of the body. */
+  /** The number of body bytes received so far. */
   bytesRead = 0;
   readonly #stream: ServerHttp2Stream;
 
@@ -95,7 +107,7 @@ export class Http2Request extends Readable {
       if (!this.push(chunk)) stream.pause();
     });
     stream.on("end", () => {
-      // Node also ends the body of a stream that was reset.
+      // Check for a reset, because Node emits `end` for a reset stream too.
       if (!stream.aborted && !stream.rstCode) this.#ended();
     });
   }
@@ -122,7 +134,10 @@ export class Http2Request extends Readable {
 
 type HeaderValue = OutgoingHttpHeaders[string];
 
-/** Emits `finish` if it was sent whole, and then `close` in any case. */
+/**
+ * A `ServerResponse` substitute for an HTTP/2 stream. It emits `finish` only if the response was sent
+ * completely, and then always `close`.
+ */
 export class Http2Response extends EventEmitter {
   readonly req: Http2Request;
   readonly stream: ServerHttp2Stream;
@@ -131,7 +146,10 @@ export class Http2Response extends EventEmitter {
   headersSent = false;
   writableEnded = false;
   writableFinished = false;
-  /** False asks the client to take its next request to a new connection. */
+  /**
+   * Whether the connection stays in use. Setting it to false asks the client to open a new connection for its
+   * next request.
+   */
   shouldKeepAlive = true;
   readonly #headers: OutgoingHttpHeaders = Object.create(null);
 
@@ -140,7 +158,7 @@ export class Http2Response extends EventEmitter {
     this.req = request;
     this.stream = stream;
     this.socket = request.socket;
-    // fastify sends a large answer in pieces.
+    // Forward `drain`, which Fastify waits for when it streams a large response.
     stream.on("drain", () => this.emit("drain"));
   }
 
@@ -192,7 +210,7 @@ export class Http2Response extends EventEmitter {
   write(bytes: Uint8Array | string, done?: (error?: Error | null) => void): boolean {
     this.flushHeaders();
     if (this.stream.writable) return this.stream.write(bytes, done);
-    // Node has ended the stream of a response that has no body, as for HEAD.
+    // Discard the bytes. Node has already ended the stream if the response has no body, as for HEAD.
     if (done !== undefined) process.nextTick(done, this.#isOpen() ? null : BROKEN_OFF);
     return false;
   }
@@ -211,7 +229,10 @@ export class Http2Response extends EventEmitter {
     this.socket.destroy();
   }
 
-  /** To be called when the stream has closed. */
+  /**
+   * Emits the response's final events, and aborts the request if it is incomplete. Call it when the HTTP/2
+   * stream has closed.
+   */
   closed(isConnected: boolean): void {
     const { req, socket, stream } = this;
     const isReset = stream.aborted || stream.rstCode !== constants.NGHTTP2_NO_ERROR;

@@ -1,7 +1,7 @@
 /**
- * Refuses a request while its body or later requests are still arriving. Closing a socket with unread bytes sends a
- * reset, which can discard responses. So the response is sent, input is discarded for a moment, and then the connection
- * closes.
+ * Rejects a request whose body, or later pipelined requests, are still arriving. Closing a socket with unread
+ * input sends a TCP reset, which can make the client lose responses. So this module sends the response,
+ * briefly discards input, and only then closes the connection.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { limits } from "../../base/limits/limits.js";
@@ -14,7 +14,10 @@ import { EVENT_STREAM_TYPE, isEventSource, retryField } from "./stream/stream-fo
 
 export const LINGER_MS = 1_000;
 
-/** Whether the refusal is temporary and the client accepts only event streams, so that it could not read a problem. */
+/**
+ * Returns whether to make the client reconnect instead of sending an error response. That applies when the
+ * error is temporary and the client accepts only event streams, so it could not read the error.
+ */
 function shouldReconnect({ headers }: IncomingMessage, { status }: Problem): boolean {
   if (status === 429) return isEventSource(headers);
   return (status === 503 || status === 504) && headers.accept === EVENT_STREAM_TYPE;
@@ -37,15 +40,19 @@ function makeReconnect(
   response.writeHead(200, { ...extra, ...headers }).end(`${retryField(limits.sseRetryMs)}\n`);
 }
 
-/** Whether the body is small enough to drain, which keeps the connection and its pipelined requests usable. */
+/**
+ * Returns whether the request body is small enough to read and discard, which keeps the connection and its
+ * pipelined requests usable.
+ */
 function isSmall(request: IncomingMessage): boolean {
   if (request.headers["transfer-encoding"] !== undefined || expectsContinue(request)) return false;
   return (announcedLength(request) ?? 0) <= limits.managementBodyBytesMax;
 }
 
 /**
- * Refuses a request whose body may not have been read: counts it, and answers with the problem once the body is over. Where that may take long
- * it answers at once, and closes the connection when the client has stopped sending, or after a second.
+ * Rejects a request whose body may still be unread, and counts the error. A small body is drained before the
+ * response is sent. Otherwise the response is sent immediately, and the connection closes when the client
+ * stops sending, or after one second.
  */
 export function refuseUnread(
   context: Pick<HttpContext, "clock" | "cors" | "metrics"> & DenialContext,
@@ -59,7 +66,8 @@ export function refuseUnread(
   if (response.headersSent || response.destroyed) return;
   const extra = refusalHeaders(cors, request, problem);
   if (shouldReconnect(request, problem)) {
-    // An HTTP/2 client would else ask this node again over the same connection, past any balancer.
+    // Close the connection. Otherwise an HTTP/2 client would reuse it for the retry, and a load balancer
+    // could not choose another node.
     if (problem.status !== 429) response.shouldKeepAlive = false;
     makeReconnect(request, response, extra);
     return;

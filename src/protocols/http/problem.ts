@@ -12,7 +12,7 @@ export const STATUS_BY_CODE = Object.fromEntries(
 export const PROBLEM_TYPE = "application/problem+json";
 const RETRY_AFTER_SECONDS = 1;
 
-/** The body of a problem. */
+/** The schema of an error response body (RFC 9457). */
 export const problemSchema = z
   .object({
     type: z.string(),
@@ -29,7 +29,7 @@ export const problemSchema = z
   })
   .meta({ id: "Problem" });
 
-/** A problem ready to be sent. */
+/** A serialized HTTP error response (RFC 9457), ready to be sent. */
 export interface Problem {
   readonly code: ErrorCode;
   readonly status: number;
@@ -39,7 +39,10 @@ export interface Problem {
 
 type Unmet = Pick<z.output<typeof problemSchema>, "part" | "topic" | "version">;
 
-/** A 412, which tells its client how to go on. */
+/**
+ * The error for a failed write condition (HTTP 412). It identifies the condition and the current version, so
+ * that the client can retry.
+ */
 export class UnmetCondition extends JangadaError {
   readonly unmet: Unmet;
 
@@ -49,7 +52,10 @@ export class UnmetCondition extends JangadaError {
   }
 }
 
-/** `status` overrides the code's status where HTTP has a more precise one (408, 431). */
+/**
+ * Builds the error response for an error code. `options.status` overrides the code's default status where
+ * HTTP has a more precise one (408, 431).
+ */
 export function problemOf(
   code: ErrorCode,
   detail: string = ERROR_CODES[code],
@@ -73,7 +79,10 @@ export function problemOf(
   return { code, status, headers, body };
 }
 
-/** A `JangadaError` keeps its code and message; any other error becomes `internal`. */
+/**
+ * Converts a thrown error into an error response. A `JangadaError` keeps its code and message, and any other
+ * error becomes `internal`.
+ */
 export function problemOfError(error: unknown): Problem {
   if (!(error instanceof JangadaError)) return problemOf("internal");
   if (error instanceof UnmetCondition) return problemOf(error.code, error.message, { unmet: error.unmet });
@@ -82,7 +91,10 @@ export function problemOfError(error: unknown): Problem {
   return { ...problem, headers: { ...problem.headers, "Accept-Encoding": ACCEPTED_CODINGS } };
 }
 
-/** Sends a problem on a response of which nothing was sent yet; `extra` are headers such as CORS. */
+/**
+ * Sends an error response, unless the response has already started or was destroyed. `extra` holds additional
+ * headers, such as those for CORS.
+ */
 export function sendProblem(
   response: WholeResponse,
   problem: Problem,
@@ -93,7 +105,10 @@ export function sendProblem(
   response.end(problem.body);
 }
 
-/** A problem as a whole HTTP response that closes the connection, for a socket that has no response object (yet). */
+/**
+ * Serializes an error as a complete HTTP/1.1 response with `Connection: close`, for a socket that has no
+ * response object.
+ */
 export function problemBytes(problem: Problem): string {
   const status = `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status] ?? "Error"}`;
   const lines = Object.entries(problem.headers).map(([name, value]) => `${name}: ${value}`);

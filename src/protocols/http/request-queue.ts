@@ -1,5 +1,6 @@
 /**
- * Limits the requests whose work is in the heap at one time. A request that waits holds little more than its connection.
+ * Limits how many memory-intensive requests run concurrently. A queued request uses little memory beyond its
+ * connection.
  */
 
 import type { ServerResponse } from "node:http";
@@ -11,7 +12,10 @@ import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { isReading } from "./context.js";
 
-/** A commit takes several turns of the event loop. So that each does not wait for a costly request, a pause follows such a one. */
+/**
+ * The default pause after an expensive request, as a fraction of its duration. A commit takes several event
+ * loop turns, and without the pause each turn could be delayed by another expensive request.
+ */
 const REST_SHARE = 0.25;
 const REST_MS_MIN = 5;
 const REST_MS_MAX = 100;
@@ -29,9 +33,12 @@ function tooBusy(): JangadaError {
 }
 
 interface QueueOptions {
-  /** The pause after a request, as a share of its time. */
+  /** The pause after each request, as a fraction of the request's duration. */
   readonly restShare?: number;
-  /** For work that may take long, where one user must not have all turns at once. */
+  /**
+   * The maximum number of concurrent requests per user. Set it for long-running work, so that one user cannot
+   * occupy every slot.
+   */
   readonly ofOneUser?: number;
 }
 
@@ -46,12 +53,15 @@ export class RequestQueue {
     this.#restShare = restShare;
   }
 
-  /** Rejects with `overloaded`, without calling `work`, if the client leaves or its turn does not come in time. */
+  /**
+   * Queues `work` and returns its result. Rejects with `overloaded`, without running it, if the client
+   * disconnects or `waitMs` passes first.
+   */
   run<Result>(
     user: string,
     response: ServerResponse,
     work: () => Promise<Result>,
-    // A change that its sender has given up must not be made long afterwards.
+    // Writes use the submit timeout, so that a change is not made long after its client has given up.
     waitMs: number = isReading(response.req.method) ? limits.httpTurnWaitMs : limits.submitPatienceMs,
   ): Promise<Result> {
     return new Promise((resolve, reject) => {

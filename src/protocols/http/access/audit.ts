@@ -1,6 +1,6 @@
 /**
- * Audit lines: the user, the address and the act. Query and body are left out, except for a route's notes, so no secret
- * is logged.
+ * Writes the audit log: the user, remote address, method and path of a request. The query and body are
+ * omitted so that no secret is logged, but a route can add descriptions of its changes.
  */
 
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
@@ -12,7 +12,10 @@ import { withoutReplySecret } from "../../../base/topic-names/topic-name.js";
 import type { RequestHead } from "../request/request-head.js";
 import { pathOf } from "../request/topic-path.js";
 
-/** Collectors cut long lines (Docker at 16 KiB), so a large import takes several. */
+/**
+ * The maximum number of changes in one audit line. A large import is split over several lines, because log
+ * collectors cut long ones (Docker at 16 KiB).
+ */
 const CHANGES_PER_LINE = 100;
 const FORWARDED_LENGTH_MAX = 256;
 
@@ -25,7 +28,7 @@ function factsOf({ headers, method, socket, url = "" }: RequestHead, { user, by,
     by,
     issuer: issuer || undefined,
     from: socket.remoteAddress,
-    // Any client can send this header, so it never replaces `from`.
+    // Log `X-Forwarded-For` in addition to the socket's address, because any client can forge the header.
     forwardedFor: headers["x-forwarded-for"]?.slice(-FORWARDED_LENGTH_MAX),
   };
 }
@@ -40,12 +43,18 @@ export class Audit {
     this.#refusals = new RateLimitedLog(this.#logger, clock);
   }
 
-  /** The changes that a request asks for, where its method and path do not tell. */
+  /**
+   * Adds descriptions of the requested changes to a request's audit line, for routes whose method and path do
+   * not show them.
+   */
   note(request: RequestHead, changes: readonly string[]): void {
     this.#notes.set(request, changes);
   }
 
-  /** Gives the function that writes the line of an act. The address is taken now: the client may be gone by then. */
+  /**
+   * Returns a function that writes the request's audit line once the outcome is known. The remote address is
+   * read now, because the client may have disconnected by then.
+   */
   begin(request: RequestHead, actor: Actor): (outcome: "done" | ErrorCode) => void {
     const facts = factsOf(request, actor);
     return (outcome) => {
@@ -55,7 +64,7 @@ export class Audit {
     };
   }
 
-  /** One line a minute for each address, user and code. */
+  /** Writes an audit line for a rejected request, at most once a minute per address, user and error code. */
   refused(request: RequestHead, actor: Actor, outcome: ErrorCode): void {
     const kind = `${request.socket.remoteAddress} ${outcome} ${actor.user}`;
     this.#refusals.warn(kind, { ...factsOf(request, actor), outcome }, "audit");

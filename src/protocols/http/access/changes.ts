@@ -1,10 +1,13 @@
-/** Checks changes of access and puts them into words. */
+/** Validates changes to the access rules, and describes them in human-readable form. */
 
 import { problemOfChange } from "../../../base/access/check.js";
 import { type AccessChange, adminGroupOf, LIMIT_NAMES, type User } from "../../../base/access/model.js";
 import { invalid } from "../../../base/errors.js";
 
-/** Quoted where it could be misread. It searches, because matching all of a name of megabytes overflows the stack. */
+/**
+ * Quotes a name if it is empty or could be misread. The regular expression searches for one special
+ * character, because matching an entire name of several megabytes overflows the stack.
+ */
 function word(text: string): string {
   return text === "" || /[\s",\p{C}]/u.test(text) ? JSON.stringify(text) : text;
 }
@@ -18,7 +21,7 @@ function fieldsOf({ password, groups, blocked }: Partial<User>): string {
   return fields.join(", ");
 }
 
-/** One line for people, without a secret. */
+/** Returns a one-line, human-readable description of an access change. It contains no secrets. */
 export function wordsOf(change: AccessChange): string {
   switch (change.op) {
     case "add-user":
@@ -46,12 +49,15 @@ export function wordsOf(change: AccessChange): string {
   }
 }
 
-/** The form in which the state stores groups. */
+/** Sorts and deduplicates group names, which is the form in which the replicated state stores them. */
 export function sortedGroups(groups: readonly string[]): string[] {
   return [...new Set(groups)].sort();
 }
 
-/** A change that is not valid may be as long as the body. */
+/**
+ * The maximum length of a change's description in an error message. An invalid change can be as long as the
+ * request body.
+ */
 const WORDS_LENGTH_MAX = 1_000;
 
 /** Throws `invalid_request` for the first change that is not valid. */

@@ -1,13 +1,22 @@
-/** Keeps refused logins and missing rights for the search of clients. HTTP has no client ids, so they go by user and address. */
+/**
+ * Records authentication, permission and quota failures as client events, which operators can search. HTTP
+ * has no client ids, so the events are keyed by user and address.
+ */
 import type { ClientEvents } from "../../../services/overview/clients/events.js";
 import type { Problem } from "../problem.js";
 import type { RequestHead } from "../request/request-head.js";
 import type { Guard } from "./guard.js";
 
-/** `login_required` is not among them: browsers and many clients first ask without a login. */
+/**
+ * The error codes that are recorded as denials. `login_required` is excluded, because browsers and many
+ * clients send their first request without credentials.
+ */
 const DENIALS: ReadonlySet<string> = new Set(["login_failed", "not_authorized", "quota_exceeded"]);
 
-/** A node that is still starting has no guard, and denies nothing. */
+/**
+ * The dependencies for recording a denied request. They are optional, because a node that is still starting
+ * has no `Guard` and denies nothing.
+ */
 export interface DenialContext {
   readonly clientEvents?: ClientEvents;
   readonly guard?: Pick<Guard, "knownLogin">;
@@ -20,7 +29,7 @@ export function noteDenial(
 ): void {
   if (!DENIALS.has(code)) return;
   const user = guard?.knownLogin(request)?.user ?? "";
-  // The detail of a missing right names the topic, which not every monitor may see.
+  // Omit the detail of a permission error, because it names a topic that some monitoring users may not read.
   const detail: string = code === "not_authorized" ? "" : JSON.parse(body).detail;
   clientEvents?.noteNameless(
     { edge: "http", user, address: request.socket.remoteAddress ?? "?" },

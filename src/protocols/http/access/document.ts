@@ -1,4 +1,7 @@
-/** The rules of access as one JSON document: its schema, and the changes that lead from the rules to a document. */
+/**
+ * Represents all access rules as one JSON document. Defines the document's schema, and computes the changes
+ * that make the stored rules match a document.
+ */
 import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
 import {
@@ -16,7 +19,10 @@ import { checkIssuer, type IssuerSettings, withoutSecrets } from "../../../servi
 import { isPasswordHash } from "../../../services/security/passwords.js";
 import { sortedGroups } from "./changes.js";
 
-/** Templates and spreadsheets put numbers and switches in quotes, and people type words in any case. */
+/**
+ * Wraps a schema so that string input is first trimmed, lowercased and converted by `read`. Templates and
+ * spreadsheets quote numbers and booleans, and people type keywords in any case.
+ */
 function lenient<Value extends z.ZodType>(read: (text: string) => unknown, value: Value) {
   return z.preprocess((raw) => (typeof raw === "string" ? read(raw.trim().toLowerCase()) : raw), value);
 }
@@ -58,7 +64,10 @@ const issuerRow = z
   .looseObject({ name: z.string() })
   .meta({ id: "DocumentIssuer", description: "The fields of `Issuer`." });
 
-/** Names and filters are checked with the changes that they become. */
+/**
+ * The schema of the access document. Names and filters are validated later, once the document has been
+ * converted into access changes.
+ */
 export const documentSchema = z
   .strictObject({
     users: z.array(
@@ -79,14 +88,19 @@ export const documentSchema = z
 
 export type AccessDocument = z.output<typeof documentSchema>;
 
-/** The keys of all issuers are checked in one turn of the event loop. */
+/**
+ * The maximum number of token issuers in an access document. It is limited because all their keys are
+ * validated in one turn of the event loop.
+ */
 const ISSUERS_MAX = 10_000;
 
 const quoted = (name: string): string => JSON.stringify(name.slice(0, accessLimits.accessNameBytesMax));
 const nameOf = ({ name }: { readonly name: string }): string => name;
 const keyOfGrant = ({ to, filter, right }: AccessGrant): string => `${to}\0${filter}\0${right}`;
 
-/** By UTF-16 code units, so that the order is the same in every locale. */
+/**
+ * Returns the rows sorted by key. Compares UTF-16 code units, so that the order is the same in every locale.
+ */
 export function sortedBy<Row>(rows: Iterable<Row>, keyOf: (row: Row) => string): Row[] {
   const keyed = Array.from(rows, (row) => ({ key: keyOf(row), row }));
   return keyed.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ row }) => row);
@@ -117,7 +131,7 @@ export function documentOf(rules: AccessRules): AccessDocument {
   return { users, grants: grantRows(rules.grants()), limits: limitsRows(rules), issuers: issuerRows(rules) };
 }
 
-/** `base` with the limits that are given. */
+/** Returns a copy of `base` in which the limits set in `given` are overridden. */
 export function withLimits(
   base: UserLimits,
   given: Omit<AccessDocument["limits"][number], "to">,
@@ -127,7 +141,10 @@ export function withLimits(
   return limits;
 }
 
-/** The change that gives an issuer these settings, if it has others. Secrets that an export leaves out stay as they are stored. */
+/**
+ * Returns the change that applies the given settings to a token issuer, or no change if they are already
+ * stored. Secret keys, which an export omits, keep their stored values.
+ */
 export function issuerChanges(
   rules: AccessRules,
   name: string,
@@ -160,7 +177,10 @@ function userChanges(stored: User | undefined, row: AccessDocument["users"][numb
   return Object.keys(fields).length === 0 ? [] : [{ op: "set-user", name, ...fields }];
 }
 
-/** The stored names that a part of the document lacks. Throws for a name that it has twice. */
+/**
+ * Returns the names in `stored` that are missing from `wanted`, and throws if `wanted` has a duplicate.
+ * `part` names the document section for the error message.
+ */
 function dropped(part: string, stored: readonly string[], wanted: readonly string[]): string[] {
   const names = new Set<string>();
   for (const name of wanted) {
@@ -170,7 +190,11 @@ function dropped(part: string, stored: readonly string[], wanted: readonly strin
   return stored.filter((name) => !names.has(name));
 }
 
-/** Throws `invalid_request`. Users are removed first; that takes their grants and limits, so those that the document keeps are given again. */
+/**
+ * Returns the changes that make the access rules match the document. Removals of users come first and also
+ * delete their grants and limits, so any that the document still lists are added again. Throws
+ * `invalid_request`.
+ */
 export function changesTo(
   rules: AccessRules,
   { users, grants, limits, issuers }: AccessDocument,

@@ -1,4 +1,7 @@
-/** Finds the login of a request and judges it. A permitted request on a connection that has logged in before needs no promise and no hash. */
+/**
+ * Authenticates and authorizes HTTP requests. A permitted request on a previously authenticated connection
+ * can be checked synchronously, without hashing a password.
+ */
 
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -25,25 +28,40 @@ interface GuardOptions {
   readonly gate: Gate;
 }
 
-/** The latest login of a connection. A proxy sends the requests of many users over one, so the header is compared each time. */
+/**
+ * The cached result of a connection's most recent authentication. The header is compared on every request,
+ * because a proxy sends the requests of many users over one connection.
+ */
 interface Proved {
   readonly header: string;
   readonly isAuthorization: boolean;
   readonly login: Login;
-  /** By the monotonic clock, for the login of a service: a busy connection must not keep a password that the service has dropped. */
+  /**
+   * The monotonic time at which a cached result from the login service expires, or `null` for other methods.
+   * Without it, a busy connection could keep using a password that the service has revoked.
+   */
   readonly untilMs: number | null;
 }
 
-/** Stands for the header of a request that has only its certificate. No header has a line end. */
+/**
+ * The placeholder header value for a request whose only credential is a client certificate. It cannot collide
+ * with a real header, which never contains a newline.
+ */
 const CERTIFICATE_ONLY = "\n";
 
 export class Guard {
   readonly tickets: Tickets;
   readonly #context: GuardOptions;
-  /** The logins of tickets, and those that edges have proved. By request: the next one on a connection has no ticket. */
+  /**
+   * Identities that come from a ticket or were verified by an edge. They are stored per request, because they
+   * do not apply to the next request on the same connection.
+   */
   readonly #given = new WeakMap<Request, Login>();
   readonly #proved = new WeakMap<Socket, Proved>();
-  /** A request is judged again after its waits, and must not depend on the login service a second time. */
+  /**
+   * The identity that the login service returned for each request. A request is authorized again after
+   * waiting, and that must not need a second call to the service.
+   */
   readonly #answered = new WeakMap<Request, Login>();
 
   constructor(context: GuardOptions) {
@@ -51,13 +69,17 @@ export class Guard {
     this.tickets = new Tickets(() => context.broker.state.access, { nowMs: () => context.gate.nowMs() });
   }
 
-  /** The login of a request where nothing has to be verified. It may have ended since; then it has no rights. */
+  /**
+   * Returns the request's identity if it is known without verifying credentials, or else `undefined`. A
+   * cached identity may have expired or been revoked, in which case it has no permissions.
+   */
   knownLogin(request: Request): Login | undefined {
     if (this.#context.gate.isOpen) return OPEN_LOGIN;
     const header = this.#headerOf(request);
     if (header === "") return NO_LOGIN;
     const proved = this.#proved.get(request.socket);
-    // Otherwise a cookie sent as Authorization would pass for a proof, and could be traded for one that outlives its logout.
+    // Compare the kind of header as well as its value. Otherwise a cookie sent in `Authorization` would count
+    // as verified credentials, and could be exchanged for a new cookie that survives the logout.
     const isSame =
       proved?.header === header && proved.isAuthorization === Boolean(request.headers.authorization);
     if (isSame && proved.untilMs === null) return proved.login;
@@ -68,12 +90,18 @@ export class Guard {
     return proved.login;
   }
 
-  /** Logs the request in and returns `judge(login)`. `judge` throws to refuse, and may then be called again with newer rules. */
+  /**
+   * Authenticates the request and returns the result of calling `judge` with its identity. `judge` throws to
+   * deny access, and may then be called again with newer access rules.
+   */
   admit<Result>(request: Request, judge: (login: Login) => Result): Promise<Result> {
     return this.#withFreshRules(async () => judge(await this.#logIn(request)));
   }
 
-  /** Rejects as `Gate.logIn` does, and also where the proof is right but the login is not admitted. */
+  /**
+   * Verifies credentials and returns the identity. Rejects like `Gate.logIn`, and also if the credentials are
+   * valid but the identity may not use this node.
+   */
   async verify(credentials: Credentials, address: string): Promise<Login> {
     const { gate } = this.#context;
     const login = await gate.logIn(credentials, address);
@@ -81,7 +109,10 @@ export class Guard {
     return login;
   }
 
-  /** From here on `admit` judges the request by the ticket's login, whatever its headers say. Rejects with `login_failed`. */
+  /**
+   * Verifies a stream ticket. From then on, `admit` uses the ticket's identity for this request and ignores
+   * its headers. Rejects with `login_failed`.
+   */
   takeTicket(request: Request, value: string): Promise<Ticket> {
     const { gate } = this.#context;
     return this.#withFreshRules(async () => {
@@ -97,12 +128,18 @@ export class Guard {
     });
   }
 
-  /** From here on `admit` judges the request by the login that an edge has proved, also if this node is open and the edge is not. */
+  /**
+   * Makes `admit` authorize a forwarded request with the identity that the edge verified. This applies even
+   * if authentication is enabled only on the edge.
+   */
   takeLogin(request: Request, login: Login): void {
     this.#given.set(request, login);
   }
 
-  /** Whether the request has needed no login: at this node, or at the edge that has passed it on. */
+  /**
+   * Returns whether authentication is disabled, either on this node or on the edge that forwarded the
+   * request.
+   */
   isOpenTo(request: Request): boolean {
     return this.#context.gate.isOpen || this.#given.get(request)?.by === "open";
   }
@@ -111,7 +148,10 @@ export class Guard {
     return this.#given.get(request);
   }
 
-  /** Whether the request is the local administrator's. For an open node, whose gate looks at no credentials. */
+  /**
+   * Returns whether the request carries the local administrator's secret. This check is for a node with
+   * authentication disabled, where `Gate` ignores credentials.
+   */
   async hasLocalSecret({ headers, socket }: Request): Promise<boolean> {
     if (headers.authorization === undefined) return false;
     const { authenticator } = this.#context.gate;
@@ -127,7 +167,10 @@ export class Guard {
     }
   }
 
-  /** Repeats a refused attempt if this node was behind: a user or a grant that another node has just acknowledged counts here too. */
+  /**
+   * Runs an access check. If it is denied and this node's access rules were out of date, retries it once, so
+   * that a user or grant just acknowledged by another node also works here.
+   */
   async #withFreshRules<Result>(attempt: () => Result | Promise<Result>): Promise<Result> {
     const { broker } = this.#context;
     const { revision } = broker.state.access;
@@ -140,7 +183,10 @@ export class Guard {
     }
   }
 
-  /** Waits for the newest rules, but only briefly: a node that is cut off answers by the rules that it has. */
+  /**
+   * Waits until this node has applied the latest access rules. The timeout is short, so that a partitioned
+   * node responds using the rules that it has.
+   */
   async catchUp(): Promise<void> {
     const { broker, clock, cluster } = this.#context;
     if (!broker.readiness().ready) return;
@@ -156,7 +202,8 @@ export class Guard {
   #headerOf({ headers, socket }: Request): string {
     const { authorization = "", cookie } = headers;
     if (authorization !== "") return authorization;
-    // A browser sends both unasked, also for the pages of other sites.
+    // Accept a cookie or client certificate only from trusted origins, because a browser sends both
+    // automatically, even for pages of other sites.
     const unasked = cookie || (certificateOf(socket) === null ? "" : CERTIFICATE_ONLY);
     return unasked !== "" && this.#context.cors.takesCookies(headers) ? unasked : "";
   }
@@ -165,7 +212,8 @@ export class Guard {
     const { gate } = this.#context;
     const given = this.#given.get(request);
     if (given !== undefined) {
-      // An edge may have proved the login with a key that is newer than this node's set.
+      // Look up the token's signing key, because an edge may have verified it with a key that this node has
+      // not fetched yet.
       await gate.authenticator.withdrawals?.lookUpKey(given);
       return given;
     }
@@ -174,7 +222,8 @@ export class Guard {
     const { headers, socket } = request;
     const header = this.#headerOf(request);
     const address = socket.remoteAddress ?? "";
-    // Otherwise guesses through a proxy would be compared with the cached header and bypass the throttle.
+    // Clear the connection's cached identity. Otherwise password guesses sent through a proxy would be
+    // compared with the cached header, bypassing the rate limit.
     this.#proved.delete(socket);
     const isAuthorization = Boolean(headers.authorization);
     const login = await (isAuthorization
@@ -187,14 +236,20 @@ export class Guard {
     return login;
   }
 
-  /** A cookie stands for a password or a token, so it counts before the certificate. */
+  /**
+   * Authenticates with the credentials that a browser sends automatically. A cookie takes precedence over a
+   * client certificate, because it represents a password or token.
+   */
   async #logInUnasked(header: string, socket: Socket, address: string): Promise<Login> {
     const login = await this.#logInByCookie(header, address);
     const certificate = header === "" ? null : certificateOf(socket);
     return login === NO_LOGIN && certificate !== null ? this.verify(certificate, address) : login;
   }
 
-  /** The browser sends a stale cookie unasked, so it counts as none and public topics stay readable. */
+  /**
+   * Authenticates with the login cookie. A stale cookie is treated as absent, because browsers send it
+   * automatically and public topics must stay readable.
+   */
   async #logInByCookie(header: string, address: string): Promise<Login> {
     const { broker } = this.#context;
     const value = cookieValue(header, cookieName(broker.state.access.key));

@@ -1,16 +1,22 @@
-/** The headers of a login: `Authorization` (RFC 7617, RFC 6750), its challenge, and the browser's cookie (RFC 6265). */
+/**
+ * Parses and builds the authentication headers: `Authorization` (RFC 7617, RFC 6750), `WWW-Authenticate`, and
+ * the login cookie (RFC 6265).
+ */
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { JangadaError } from "../../../base/errors.js";
 import type { Credentials } from "../../../services/security/credentials.js";
 
-/** Throws `login_failed`, without repeating any of the header. */
+/**
+ * Parses a Basic or Bearer `Authorization` header. Throws `login_failed` if it is malformed, without quoting
+ * any part of it.
+ */
 export function credentialsOf(authorization: string): Credentials {
   const [, scheme = "", value = ""] = /^(basic|bearer)[ \t]+(\S+)$/i.exec(authorization) ?? [];
   if (scheme.toLowerCase() === "bearer") return { kind: "bearer", token: value };
   const bytes = Buffer.from(value, "base64");
-  // Python's requests and a page's btoa() send Latin-1.
+  // Fall back to Latin-1, which Python's `requests` and a browser's `btoa()` use.
   const text = bytes.toString(isUtf8(bytes) ? "utf8" : "latin1");
   const colon = text.indexOf(":");
   if (colon === -1) {
@@ -20,7 +26,11 @@ export function credentialsOf(authorization: string): Credentials {
   return { kind: "password", user: text.slice(0, colon), password: Buffer.from(text.slice(colon + 1)) };
 }
 
-/** Browsers send `Sec-Fetch-Site` only over TLS and to loopback. "Mozilla" tells nothing: PowerShell says it too, and waits for a challenge. */
+/**
+ * Returns whether a request comes from a browser. Browsers send `Sec-Fetch-Site` only over TLS and to
+ * loopback, so the engine name in `User-Agent` is checked too. "Mozilla" is not enough: PowerShell also sends
+ * it, and needs a Basic challenge.
+ */
 function isBrowser(headers: IncomingHttpHeaders): boolean {
   return (
     headers["sec-fetch-site"] !== undefined || /(?:Gecko|AppleWebKit)\//.test(headers["user-agent"] ?? "")
@@ -28,26 +38,35 @@ function isBrowser(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * The `WWW-Authenticate` of a 401. A browser is never asked for Basic: it would open its own dialog, and then add the password to requests
- * from the pages of any site.
+ * Returns the `WWW-Authenticate` header for a 401 response. A browser never gets a Basic challenge, because
+ * it would open its own dialog and then add the password to requests from any site's pages.
  */
 export function challengeFor(headers: IncomingHttpHeaders): string {
   if (/^bearer\b/i.test(headers.authorization ?? "")) return 'Bearer realm="jangada", error="invalid_token"';
   return isBrowser(headers) ? 'Bearer realm="jangada"' : 'Basic realm="jangada", charset="UTF-8"';
 }
 
-/** Browsers ignore the port (8.5), so each cluster has a name of its own, made from its key. */
+/**
+ * Returns the login cookie's name, derived from the cluster's signing key. Each cluster needs its own name,
+ * because cookies are shared by all ports of a host (RFC 6265, 8.5).
+ */
 export function cookieName(key: string): string {
   return `jangada-${createHash("sha256").update(`cookie name\n${key}`).digest("hex").slice(0, 8)}`;
 }
 
-/** Of several cookies with the name, the first has the longest path (5.4). */
+/**
+ * Returns the value of the named cookie in a `Cookie` header. If the name repeats, returns the first, which
+ * has the longest path (RFC 6265, 5.4).
+ */
 export function cookieValue(header: string, name: string): string | undefined {
   const pairs = header.split(";").map((pair) => pair.trim());
   return pairs.find((pair) => pair.startsWith(`${name}=`))?.slice(name.length + 1);
 }
 
-/** A client that lies here only restricts its own cookie. */
+/**
+ * Returns whether the client uses HTTPS, directly or through a proxy. Trusting the headers is safe, because
+ * forging them only marks the client's own cookie as `Secure`.
+ */
 function isHttps({ headers, socket }: IncomingMessage): boolean {
   return (
     "encrypted" in socket ||
@@ -57,7 +76,10 @@ function isHttps({ headers, socket }: IncomingMessage): boolean {
   );
 }
 
-/** Without `Path` the browser takes the folder in which it sees /login (5.1.4): the prefix of a proxy, also of one that does not tell it. */
+/**
+ * Returns a `Set-Cookie` header value. `Path` is omitted so that the browser uses the directory of the
+ * `/login` URL (RFC 6265, 5.1.4). That includes any proxy's path prefix, even one unknown to the node.
+ */
 export function setCookie(request: IncomingMessage, name: string, value: string, lifeMs: number): string {
   const seconds = Math.max(0, Math.ceil(lifeMs / 1_000));
   return `${name}=${value}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${isHttps(request) ? "; Secure" : ""}`;

@@ -1,10 +1,16 @@
-/** Notices a proxy in front of a node without users. Such a node takes every client for an administrator, and so every visitor of the proxy. */
+/**
+ * Detects a reverse proxy in front of a node that has no users. That node treats every client as an
+ * administrator, including everyone who can reach the proxy.
+ */
 import type { IncomingMessage } from "node:http";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import type { Gate } from "../../../services/security/gate.js";
 
-/** A host program without a logger gets this line, which its thread knows by the first words, as a warning of the process. */
+/**
+ * The warning that is logged when a proxy is detected. An embedded node recognizes it by its first words, and
+ * emits it as a process warning if the host program has no logger.
+ */
 const PROXIED =
   "a proxy seems to pass requests on to this node, which has no users, so each of its visitors is an administrator and reads every topic. " +
   "Stream from your app with jangada/streams instead (docs/frameworks.md), or add a user (docs/access.md)";
@@ -34,7 +40,10 @@ export class ProxyWatch {
     this.#context = context;
   }
 
-  /** What gave a proxy away within the last hour, while the node is still open. */
+  /**
+   * The evidence of a proxy seen within the last hour. It is `undefined` if there is none, or if
+   * authentication is now enabled.
+   */
   get sign(): string | undefined {
     const { gate, clock } = this.#context;
     const last = this.#last;
@@ -50,17 +59,21 @@ export class ProxyWatch {
   }
 }
 
-/** The proxies of frameworks add no header. They show only by a browser's headers that no longer fit together. */
+/**
+ * Describes the evidence that a request came through a proxy, or returns `undefined`. The proxies of web
+ * frameworks add no header, so they are detected by inconsistent browser headers.
+ */
 function signOfProxy({ headers, socket }: IncomingMessage, mayBeMapped: boolean): string | undefined {
   const added = PROXY_HEADERS.find((name) => headers[name] !== undefined);
   if (added !== undefined) return `it has the header ${added}`;
   if (!headers["user-agent"]?.startsWith("Mozilla/")) return undefined;
   const { host, referer, "sec-fetch-site": site, "sec-fetch-mode": mode } = headers;
-  // A browser sends both or neither (Fetch Metadata, 3), and the `fetch` of a server only the mode.
+  // A browser sends both `Sec-Fetch-Site` and `Sec-Fetch-Mode` or neither (Fetch Metadata, 3), whereas a
+  // server-side `fetch` sends only the mode.
   if (site === undefined && mode !== undefined) return "a program has sent it in the name of a browser";
   if (host === undefined) return undefined;
   const isOtherPage = site === "same-origin" && referer !== undefined && referer.split("/")[2] !== host;
-  // A container's port is often published under another number.
+  // Ignore a different port in `Host` if the port may be mapped, as is common for containers.
   const isOtherPort =
     !mayBeMapped && Number(/:(\d+)$/.exec(host)?.[1] ?? socket.localPort) !== socket.localPort;
   return isOtherPage || isOtherPort ? "a browser has sent it to another address" : undefined;

@@ -1,4 +1,7 @@
-/** Lists only the topics that a client may read. Full pages and their cursors tell nothing of the others. */
+/**
+ * Lists only the topics that a client may read. Pages are filled after filtering, so neither their size nor
+ * their cursors reveal other topics.
+ */
 import type { Rights } from "../../../base/access/rights.js";
 import { stemsOf } from "../../../base/topic-names/topic-name.js";
 import type { Broker, TopicView } from "../../../replica/broker.js";
@@ -6,12 +9,18 @@ import type { Broker, TopicView } from "../../../replica/broker.js";
 const TOPICS_PER_STEP = 256;
 const SHARE = /^\$share\/[^/]*\//;
 
-/** The rule of all routes that monitor: a topic, a filter or a share is named only to a login that may read all of it. */
+/**
+ * Returns whether a monitoring route may show a topic name, filter or shared subscription to a client. The
+ * client must have permission to read every topic that the name matches.
+ */
 export function mayName(rights: Rights, name: string): boolean {
   return rights.mayRead(name.replace(SHARE, ""));
 }
 
-/** As `Management.topics`. A device that may read its own topics does not pay for those of the fleet. */
+/**
+ * Returns one page of the topics that a client may read. It scans only the prefixes of the client's read
+ * permissions, so a device that reads its own topics does not scan those of the whole fleet.
+ */
 export function readableTopics(
   broker: Pick<Broker, "topics">,
   rights: Rights,

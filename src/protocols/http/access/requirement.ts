@@ -1,10 +1,16 @@
-/** The requirements that a route can declare, and the refusal of a login that does not meet one. */
+/**
+ * Defines the access requirements that a route can declare, and the errors for a client that does not meet
+ * them.
+ */
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError, LOGIN_ENDED } from "../../../base/errors.js";
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import type { Gate } from "../../../services/security/gate.js";
 
-/** Each requirement with its description in /openapi.json. */
+/**
+ * The access requirements of routes. Each description completes "When authentication is enabled, this
+ * requires ..." in /openapi.json, and some also appear in error messages.
+ */
 export const REQUIREMENTS = {
   nothing: "no login",
   admission: "a login, or a grant to @everyone; topics that the client may not read are left out",
@@ -22,7 +28,10 @@ const HOW_TO_LOG_IN = "send a name and password (curl -u NAME) or a bearer token
 const BY_TOKEN =
   ", or a token with the --admin-group of its issuer; GET /login shows the groups that this token has";
 
-/** 401 where a login may help, else 403. `deed` follows "may not". */
+/**
+ * Returns the error for a denied action: 401 for an unauthenticated client, otherwise 403. `deed` is the verb
+ * phrase that follows "may not" in the message.
+ */
 export function refusal(
   { user }: Login,
   deed: string,
@@ -33,7 +42,10 @@ export function refusal(
     : new JangadaError("not_authorized", `${JSON.stringify(user)} may not ${deed}: ${remedy}`);
 }
 
-/** Throws the refusal. `topic` counts for "read" and "write". */
+/**
+ * Throws a 401 or 403 error unless the identity meets the requirement. `topic` is used only for "read" and
+ * "write".
+ */
 export function assertMet(gate: Gate, login: Login, requirement: Requirement, topic = ""): void {
   if (!isMet(gate, login, requirement, topic)) throw refusalOf(gate, login, requirement, topic);
 }
@@ -66,7 +78,10 @@ function refusalOf(gate: Gate, login: Login, requirement: Requirement, topic: st
   return refusal(login, deed, `that needs ${REQUIREMENTS[requirement]}${hint}`);
 }
 
-/** Whether other rules of access could have let the request pass. */
+/**
+ * Returns whether the error is an authentication or permission failure, which different access rules could
+ * have avoided.
+ */
 export function isRefusal(error: unknown): error is JangadaError {
   return (
     error instanceof JangadaError && ["login_required", "login_failed", "not_authorized"].includes(error.code)

@@ -1,4 +1,7 @@
-/** The part of its filters that a stream may read, and its place within its user's limits. */
+/**
+ * Restricts an event stream's filters to the topics that its client may read, and enforces the user's
+ * connection and subscription quotas.
+ */
 import type { Login } from "../../../base/access/model.js";
 import { narrowedBytes, type Rights } from "../../../base/access/rights.js";
 import { JangadaError } from "../../../base/errors.js";
@@ -8,7 +11,10 @@ import type { Account } from "../../../services/security/usage.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { assertMet, refusal } from "./requirement.js";
 
-/** Returns `set` itself if its readable parts are unchanged. */
+/**
+ * Restricts each requested filter to the topics that the client may read. Returns the same `set` object if
+ * nothing changes.
+ */
 function narrowed(rights: Rights, set: FilterSet): FilterSet {
   const filters = set.asked.map((filter) => rights.narrow(filter));
   return filters.every((filter, at) => filter === set.asked[at]) ? set : new FilterSet(filters);
@@ -18,7 +24,10 @@ function isTooLarge({ asked }: FilterSet): boolean {
   return narrowedBytes(asked) > limits.narrowedBytesMax;
 }
 
-/** The filters of a new stream. Throws the refusal if one has no readable part: the client would wait for its messages for ever. */
+/**
+ * Returns a new stream's filters, restricted to the topics that the client may read. Throws a permission
+ * error if a filter matches no readable topic, because the client would wait for its messages forever.
+ */
 export function readableFilters(gate: Gate, login: Login, asked: FilterSet): FilterSet {
   assertMet(gate, login, "admission");
   const readable = narrowed(gate.rightsOf(login), asked);
@@ -32,17 +41,23 @@ export function readableFilters(gate: Gate, login: Login, asked: FilterSet): Fil
   return readable;
 }
 
-/** The filters of an open stream after a change of the rules; `null` when it has to end. */
+/**
+ * Recomputes an open stream's readable filters after the access rules have changed. Returns `null` if the
+ * stream must be closed.
+ */
 export function keptFilters(gate: Gate, login: Login, before: FilterSet): FilterSet | null {
   const rights = gate.rightsOf(login);
   if (!rights.mayReadAll(before.filters.map(({ filter }) => filter))) return null;
-  // The account of an idle user would else show its old limits.
+  // Refresh the limits in the user's usage account. Otherwise an idle user would still show the old limits.
   gate.usage.of(login.user, rights.limits);
   const readable = narrowed(rights, before);
   return isTooLarge(readable) ? null : readable;
 }
 
-/** Runs `open`, which calls `accountWithRoom`, as `Usage.withRoom` does. */
+/**
+ * Runs `open` through `Usage.withRoom`, requesting quota for one stream: one connection, plus a subscription
+ * per filter. `open` must check the quota by calling `accountWithRoom`.
+ */
 export function withRoomForStream<Result>(
   gate: Gate,
   login: Login,
@@ -53,7 +68,10 @@ export function withRoomForStream<Result>(
   return gate.usage.withRoom(login.user, gate.rightsOf(login).limits, wanted, open);
 }
 
-/** The user's account, if one more stream fits. Throws `quota_exceeded`. */
+/**
+ * Returns the user's usage account. Throws `quota_exceeded` if another stream would exceed the user's
+ * connection or subscription limit.
+ */
 export function accountWithRoom(gate: Gate, login: Login, { asked }: FilterSet): Account {
   const account = gate.usage.of(login.user, gate.rightsOf(login).limits);
   const assertRoom = (kind: "connections" | "subscriptions", more: number): void => {

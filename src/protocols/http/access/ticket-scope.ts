@@ -1,4 +1,7 @@
-/** Turns a request with a ticket into the request for the stream that the ticket stands for. */
+/**
+ * Rewrites a request that carries a stream ticket into an ordinary request for the stream that the ticket
+ * authorizes.
+ */
 import type { IncomingMessage } from "node:http";
 import { NO_LOGIN } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
@@ -13,7 +16,10 @@ function pairs(name: string, values: readonly string[]): string[] {
   return values.map((value) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`);
 }
 
-/** The ticket's parameters, then the holder's. Throws `not_authorized` where the holder gives one that the ticket fixes. */
+/**
+ * Builds a query string from the ticket's parameters, followed by the client's. Throws `not_authorized` if
+ * the client sets a parameter that the ticket determines.
+ */
 function queryWithin({ topics, presence, info, grace }: TicketScope, asked: Query): string {
   const fixed = new Map([
     ["topic", topics],
@@ -34,8 +40,9 @@ function queryWithin({ topics, presence, info, grace }: TicketScope, asked: Quer
 }
 
 /**
- * Gives the request the ticket's login and parameters, so that the route treats it like any other. The ticket itself
- * leaves the URL, where later code could log or quote it; its name stays, for CORS.
+ * Applies a ticket's identity and parameters to the request, so that the route can treat it like any other.
+ * The ticket's value is removed from the URL so that it cannot be logged or quoted. The parameter name
+ * remains, because CORS handling checks for it.
  */
 export async function redeemTicket(
   { audit, guard }: { readonly audit: Audit; readonly guard: Guard },

@@ -1,4 +1,7 @@
-/** Explains one decision. The answer comes from the rights that the protocol servers use; only the reason is worked out here. */
+/**
+ * Explains why a user may or may not access a topic. The decision comes from the same permission checks that
+ * the protocol servers use, and this module only derives the reason.
+ */
 import { expand, overlap } from "../../../base/access/filters.js";
 import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
@@ -8,24 +11,29 @@ import type { Gate } from "../../../services/security/gate.js";
 import { grantRows } from "./document.js";
 
 export interface Question {
-  /** "" for a client without a login. */
+  /** The user name, or "" for an unauthenticated client. */
   readonly user: string;
   readonly right: Right;
-  /** For reading also a filter. */
+  /** The topic name. A question about read permission may also give a topic filter. */
   readonly topic: string;
   readonly clientId: string;
-  /** As a token would confer them. */
+  /** Additional groups to assume for the user, as if a token had listed them. */
   readonly groups: readonly string[];
 }
 
 export interface Explanation {
   readonly allowed: boolean;
   readonly reason: string;
-  /** The grants that allow it; after a refusal, all that the user has of that right. */
+  /**
+   * The grants that allow the access. If it is denied, all of the user's grants for the requested permission.
+   */
   readonly grants: readonly AccessGrant[];
 }
 
-/** A user without a password is taken for a certificate's, whose rights are a token's and which needs no issuer. */
+/**
+ * Builds the identity to evaluate for the user in question. A user without a password is treated as
+ * authenticated by certificate, which gives the same permissions as a token but needs no issuer.
+ */
 function loginOf(rules: AccessRules, { user, groups }: Question): Login {
   if (user === "") return NO_LOGIN;
   const login = { ...NO_LOGIN, user, revision: rules.revision };

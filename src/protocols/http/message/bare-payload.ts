@@ -1,27 +1,37 @@
-/** The headers of an answer whose body is a payload: a publisher has chosen its bytes and its type, so no browser may run it. */
+/**
+ * Builds the headers of a response whose body is a raw message payload. A publisher controls the bytes and
+ * the content type, so the headers prevent browsers from executing it.
+ */
 
-/** MQTT takes any text as a content type, and HTTP only this (RFC 9110, 8.3.1). */
+/** Matches a valid HTTP media type (RFC 9110, 8.3.1). MQTT allows any text as a content type. */
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+(?: *;[ -~]*)?$/;
-/** Anywhere in the text, since of several types with commas between them a browser takes the last. */
+/**
+ * Matches script content types. It is not anchored, because a browser uses the last type of a comma-separated
+ * list.
+ */
 const SCRIPT_TYPE = /(?:java|ecma|j|live)script/i;
 
 export function payloadHeaders(given: string): Readonly<Record<string, string>> {
   const contentType = given.trim();
   return {
     "Content-Type": MEDIA_TYPE.test(contentType) ? contentType : "application/octet-stream",
-    // A link or a form can make a browser show the answer. HTML or SVG must not run with the node's origin.
+    // Sandbox the response. A link or form can make a browser display it, and HTML or SVG must not run
+    // scripts in the node's origin.
     "Content-Security-Policy": "sandbox; default-src 'none'",
     "X-Content-Type-Options": "nosniff",
     "Cache-Control": "no-store",
   };
 }
 
-/** For the answer to a GET, which a page can also load as a picture or a script. */
+/**
+ * Returns the headers for a raw payload served by GET. They are stricter than `payloadHeaders`, because a web
+ * page can also load the URL as an image or script.
+ */
 export function loadedPayloadHeaders(contentType: string): Readonly<Record<string, string>> {
   return {
-    // The node's own pages trust every script of their origin.
+    // Serve scripts as plain text, because the node's own pages trust every script from their origin.
     ...payloadHeaders(SCRIPT_TYPE.test(contentType) ? "text/plain" : contentType),
-    // Such a load needs no permission by CORS.
+    // Block other origins from embedding the payload, because CORS does not restrict image and script loads.
     "Cross-Origin-Resource-Policy": "same-origin",
   };
 }

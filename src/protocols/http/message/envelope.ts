@@ -1,6 +1,6 @@
 /**
- * The envelope: a message as a JSON record, for history, filter streams and NDJSON. `payload` is the payload as a
- * string; bytes that are not UTF-8 come as `payloadBase64`.
+ * Encodes a message as a JSON record, called its envelope, for history, filter streams and NDJSON. A UTF-8
+ * payload is written as the string `payload`, and any other as `payloadBase64`.
  */
 import { isUtf8 } from "node:buffer";
 import * as z from "zod";
@@ -12,7 +12,7 @@ export const eventId = z.string().describe("An event id: opaque, the place in th
 export const offset = z.int().min(0).describe("The place in the topic: contiguous from 0.");
 export const timestamp = z.int().describe("Milliseconds since 1970.");
 
-/** Describes the text of `envelopeJson`. */
+/** The schema of the JSON message record that `envelopeJson` produces. */
 export const envelopeSchema = z
   .object({
     id: eventId,
@@ -46,7 +46,7 @@ export const envelopeSchema = z
   })
   .meta({ id: "Envelope" });
 
-/** The same bytes as a Buffer, without a copy. */
+/** Returns a `Buffer` view of the bytes, without copying them. */
 export function asBuffer(bytes: Uint8Array): Buffer {
   return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
@@ -54,7 +54,10 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 let lastTopic: TopicRef | null = null;
 let lastTopicJson = "";
 
-/** The topic's name as JSON. Neighbours in a batch mostly share a topic, so the last one is remembered. */
+/**
+ * Returns the topic's name as a JSON string. The last result is cached, because consecutive messages usually
+ * have the same topic.
+ */
 function topicJson(topic: TopicRef): string {
   if (topic !== lastTopic) {
     lastTopicJson = JSON.stringify(topic.name);
@@ -64,8 +67,9 @@ function topicJson(topic: TopicRef): string {
 }
 
 /**
- * The envelope on one line. `timestamp` is milliseconds since 1970; content type, retain flag, expiry and properties appear
- * only if the publisher gave them. `id` must need no escaping. `more` is further fields, each after a comma.
+ * Serializes a message as one line of JSON. `timestamp` is in milliseconds since 1970. The content type,
+ * retain flag, expiry and properties appear only if the publisher set them. `id` must not need escaping.
+ * `more` holds extra JSON fields, each preceded by a comma.
  */
 export function envelopeJson(message: StoredMessage, id: string, dates: Dates, more = ""): string {
   const payload = asBuffer(message.payload);

@@ -1,6 +1,7 @@
 /**
- * The marks of a message: the name of its event, and whether it is the last of a stream. They are stored as MQTT 5 user
- * properties, so any publisher can write any text there, and a name is checked again when it is read. Pure.
+ * Reads and writes a message's `Marks`: its SSE event name, and whether it ends a stream. Both are stored as
+ * MQTT 5 user properties, which any publisher can set to any text, so the name is validated again when it is
+ * read.
  */
 
 import { invalid } from "../../../base/errors.js";
@@ -11,7 +12,10 @@ import { buildMessageProperties, readMessageProperties } from "../../../state-ma
 const EVENT_PROPERTY = "jangada-event";
 const END_PROPERTY = "jangada-end";
 
-/** The node's own events, and the two that an `EventSource` fires about its connection. */
+/**
+ * Event names that publishers may not use: the node's own events, and the `error` and `open` events of
+ * `EventSource`.
+ */
 const RESERVED: ReadonlySet<string> = new Set([
   "gap",
   "deleted",
@@ -21,11 +25,14 @@ const RESERVED: ReadonlySet<string> = new Set([
   "error",
   "open",
 ]);
-/** Some readers of lines, Python's among them, also break at these. */
+/**
+ * Matches the Unicode line and paragraph separators, which some line readers, including Python's, treat as
+ * line breaks.
+ */
 const SEPARATORS = /[\u2028\u2029]/;
 
 export interface Marks {
-  /** `null` for an unnamed message. */
+  /** The SSE event name, or `null` if the message has none. */
   readonly event: string | null;
   readonly end: boolean;
 }
@@ -34,14 +41,20 @@ type UserProperties = readonly (readonly [string, string])[];
 
 const NO_MARKS: Marks = Object.freeze({ event: null, end: false });
 
-/** Whether a text may follow `event:`. Parsers disagree about spaces around a name, so " gap" could pass for "gap". */
+/**
+ * Returns whether a name is allowed in an SSE `event:` field. Surrounding spaces are forbidden because some
+ * parsers trim them, so " gap" could imitate the reserved "gap" event.
+ */
 export function isEventName(name: string): boolean {
   const isWhole = name !== "" && name === name.trim() && name.isWellFormed();
   const isOneLine = isPrintable(name) && !SEPARATORS.test(name);
   return isWhole && isOneLine && utf8Bytes(name) <= limits.topicBytesMax && !RESERVED.has(name);
 }
 
-/** Returns a publisher's name for an event, or throws `invalid_request`. `field` is its place, as the publisher writes it. */
+/**
+ * Validates and returns an event name, or throws `invalid_request`. `field` names the parameter or JSON field
+ * for the error message.
+ */
 export function checkedEventName(name: unknown, field: string): string {
   if (typeof name === "string" && isEventName(name)) return name;
   const rule =
@@ -51,14 +64,17 @@ export function checkedEventName(name: unknown, field: string): string {
   throw invalid(`${field} ${rule}`);
 }
 
-/** The first property of each name counts. A message with a name that is not allowed is unnamed. */
+/**
+ * Reads the event name and end-of-stream flag from user properties. If a property repeats, the first is used.
+ * An invalid event name is ignored.
+ */
 export function marksIn(userProperties: UserProperties): Marks {
   const event = userProperties.find(([name]) => name === EVENT_PROPERTY)?.[1];
   const end = userProperties.find(([name]) => name === END_PROPERTY)?.[1];
   return { event: event !== undefined && isEventName(event) ? event : null, end: end === "true" };
 }
 
-/** Takes properties in wire form. */
+/** Reads the event name and end-of-stream flag from encoded MQTT 5 properties. */
 export function marksOf(properties: Uint8Array): Marks {
   return properties.length === 0 ? NO_MARKS : marksIn(readMessageProperties(properties).userProperties);
 }
@@ -67,7 +83,10 @@ function replaced(pairs: UserProperties, name: string, value: string): UserPrope
   return [...pairs.filter(([other]) => other !== name), [name, value]];
 }
 
-/** Adds marks to properties in wire form; those that are already so stay in their place. Throws `invalid_request`. */
+/**
+ * Sets the event name and end-of-stream flag in encoded MQTT 5 properties. A property that already has the
+ * right value is not moved. Throws `invalid_request` if the result exceeds the property limits.
+ */
 export function withMarks(properties: Uint8Array, { event, end }: Marks): Uint8Array {
   const values = readMessageProperties(properties);
   const present = marksIn(values.userProperties);

@@ -1,4 +1,6 @@
-/** Newline-delimited JSON, both ways. Pure: splitting takes views of the body and copies nothing. */
+/**
+ * Reads and writes newline-delimited JSON (NDJSON). Splitting a body returns views of it, without copying.
+ */
 
 const CR = 13;
 const LF = 10;
@@ -14,7 +16,7 @@ function isBlank(bytes: Uint8Array, start: number, end: number): boolean {
   return true;
 }
 
-/** The byte order mark that Windows programs write; not part of the first line. */
+/** The UTF-8 byte order mark that Windows programs write. It is stripped from the first line. */
 const UTF8_MARK = Buffer.from([0xef, 0xbb, 0xbf]);
 
 /** Whether a body is UTF-16, as PowerShell's `>` writes it: a byte order mark followed by an ASCII character. */
@@ -26,8 +28,8 @@ export function isUtf16(body: Buffer): boolean {
 }
 
 /**
- * The lines of a body, without their line ends (LF or CRLF); blank lines are skipped. Gives `null` when there are more than
- * `linesMax`.
+ * Splits a body into lines, removing the line endings (LF or CRLF) and skipping blank lines. Returns `null`
+ * if there are more than `linesMax` lines.
  */
 export function splitLines(body: Buffer, linesMax: number): Buffer[] | null {
   const lines: Buffer[] = [];
@@ -45,7 +47,10 @@ export function splitLines(body: Buffer, linesMax: number): Buffer[] | null {
   return lines;
 }
 
-/** Reports trimmed messages between two ids; messages of other topics in that range follow. */
+/**
+ * Returns the NDJSON line which reports that retention removed messages between two event ids. Messages of
+ * other topics in that range may still follow.
+ */
 export function gapLine(after: string, resumedAt: string, nothingLeft = false): string {
   return `{"gap":${gapJson(after, resumedAt, nothingLeft)}}\n`;
 }
@@ -54,12 +59,15 @@ export function gapJson(after: string, resumedAt: string, nothingLeft: boolean):
   return JSON.stringify({ after, resumedAt, ...(nothingLeft && { nothingLeft }) });
 }
 
-/** Follows the last message of a stream with `until=end`; `id` is the cursor for which a node answers 204. */
+/**
+ * Returns the NDJSON line that follows the last message of a stream with `until=end`. A client that
+ * reconnects with the cursor `id` gets a 204 response.
+ */
 export function endLine(topic: string, id: string): string {
   return `{"end":{"topic":${JSON.stringify(topic)},"id":"${id}"}}\n`;
 }
 
-/** The topic was deleted; the stream ends after this. */
+/** Returns the NDJSON line which reports that the topic was deleted. It is the stream's last line. */
 export function deletedLine(topic: string): string {
   return `{"deleted":{"topic":${JSON.stringify(topic)}}}\n`;
 }

@@ -1,6 +1,7 @@
 /**
- * The MQTT 5 properties of a message as HTTP has them: request headers of a publish, fields of a record, response headers. Names and values are
- * percent-encoded in headers, which hold ASCII only and may be joined by commas on their way (RFC 9110, 5.3). Pure.
+ * Converts MQTT 5 message properties to and from HTTP headers and JSON fields. Names and values in headers
+ * are percent-encoded, because headers hold only ASCII and intermediaries may join them with commas (RFC
+ * 9110, 5.3).
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -18,19 +19,21 @@ import { isTraceName } from "../../trace.js";
 import { isGuardName, ownNameOf } from "../../version-rules.js";
 import { marksIn } from "./marks.js";
 
-/** The spelling for responses; Node lower-cases request headers. */
+/** The headers that carry MQTT 5 properties, as capitalized in responses. Node lowercases request headers. */
 export const PropertyHeader = {
   User: "Jangada-User-Property",
   ResponseTopic: "Jangada-Response-Topic",
   CorrelationData: "Jangada-Correlation-Data",
 } as const;
 
-/** Counts the properties for which the headers of a response had no room. */
+/**
+ * The response header that gives the number of message properties omitted because of the header size limit.
+ */
 export const OMITTED_HEADER = "Jangada-Omitted-Properties";
 
 export const base64Text = z.string().meta({ format: "byte", contentEncoding: "base64" });
 
-/** Describes the headers, in a request and in a response. */
+/** The OpenAPI schemas of the message property headers, for both requests and responses. */
 export const propertyHeaderSchemas = {
   [PropertyHeader.User]: z
     .string()
@@ -43,7 +46,7 @@ export const propertyHeaderSchemas = {
   [PropertyHeader.CorrelationData]: base64Text.optional().describe("What an answer carries back."),
 };
 
-/** Describes `propertyHeaders`. */
+/** The OpenAPI schemas of the response headers that `propertyHeaders` returns. */
 export const answeredPropertySchemas = {
   ...propertyHeaderSchemas,
   [OMITTED_HEADER]: z
@@ -67,14 +70,20 @@ function unescaped(piece: string, header: string): string {
   }
 }
 
-/** Control characters would cost MQTT subscribers their connection: see `isPrintable`. */
+/**
+ * Percent-decodes part of a header value. Rejects control characters, because they would make MQTT
+ * subscribers disconnect (see `isPrintable`).
+ */
 function decoded(piece: string, header: string): string {
   const text = unescaped(piece, header);
   if (!isPrintable(text)) throw invalid(`${header} has a control character`);
   return text;
 }
 
-/** The only value of a header; `undefined` when it is not there. Node joins several. */
+/**
+ * Returns a header's single value, or `undefined` if it is absent. Throws if the value contains a comma,
+ * because Node joins repeated headers with commas.
+ */
 function single({ headers }: Request, name: string, header: string): string | undefined {
   const value = headers[name];
   if (typeof value !== "string") return undefined;
@@ -103,7 +112,8 @@ function responseTopicOf(request: Request): string {
   const value = single(request, RESPONSE_TOPIC, header);
   if (value === undefined) return "";
   const topic = decoded(value, header);
-  // MQTT-3.3.2-14. The right to publish there is checked when the responder publishes.
+  // A Response Topic must not contain wildcards (MQTT-3.3.2-14). Write permission for it is checked later,
+  // when the responder publishes.
   if (topic === "" || /[+#]/.test(topic)) throw invalid(`${header} is a topic name, percent-encoded`);
   return topic;
 }
@@ -114,7 +124,10 @@ function correlationDataOf(request: Request): Uint8Array | null {
   return value === undefined ? null : fromBase64(value, header);
 }
 
-/** Throws `invalid_request` where Node's decoder would skip characters. `name` is the header or field. */
+/**
+ * Decodes base64 strictly: throws `invalid_request` for characters that Node's decoder would skip. `name`
+ * identifies the header or field in the error message.
+ */
 export function fromBase64(value: string, name: string): Uint8Array {
   const bytes = Buffer.from(value, "base64");
   if (bytes.toString("base64").replaceAll("=", "") !== value.replace(/={1,2}$/, "")) {
@@ -123,7 +136,10 @@ export function fromBase64(value: string, name: string): Uint8Array {
   return bytes;
 }
 
-/** The properties in a publish's headers, in wire form (`OutgoingMessage.properties`). Throws `invalid_request`. */
+/**
+ * Converts the property headers of a publish request into encoded MQTT 5 properties, as in
+ * `OutgoingMessage.properties`. Throws `invalid_request`.
+ */
 export function propertiesOf(request: Request): Uint8Array {
   const { headers } = request;
   const isBare =
@@ -141,7 +157,10 @@ export function propertiesOf(request: Request): Uint8Array {
   });
 }
 
-/** Only over MQTT is a user property a condition. Throws `invalid_request`. */
+/**
+ * Throws `invalid_request` if a user property looks like a write condition. Only MQTT publishes can carry
+ * conditions that way, so over HTTP it would be silently ignored.
+ */
 export function assertNoCondition(userProperties: MessageProperties["userProperties"]): void {
   const [name] = userProperties.find(([key]) => isGuardName(ownNameOf(key) ?? "")) ?? [];
   if (name !== undefined)
@@ -159,7 +178,10 @@ function marksJson(userProperties: Parameters<typeof marksIn>[0]): string {
   return `${event === null ? "" : `,"event":${JSON.stringify(event)}`}${end ? ',"end":true' : ""}`;
 }
 
-/** `,"event":...,"end":true,"userProperties":[[name,value],...],"responseTopic":...,"correlationData":...`, each only if the message has it. */
+/**
+ * Returns a message's properties as JSON fields, each preceded by a comma: `event`, `end`, `userProperties`,
+ * `responseTopic` and `correlationData`. Absent properties are omitted.
+ */
 export function propertiesJson({ properties }: Pick<StoredMessage, "properties">): string {
   if (properties.length === 0) return "";
   const { userProperties, responseTopic, correlationData } = readMessageProperties(properties);
@@ -174,15 +196,21 @@ export function propertiesJson({ properties }: Pick<StoredMessage, "properties">
 
 const encoded = (text: string): string => encodeURIComponent(text).replaceAll("%2F", "/");
 
-/** By this user property a responder says that it has failed. Without it, the caller takes the reply for a success. */
+/**
+ * The user property with which a responder reports a failure in request-reply. The caller treats a reply
+ * without it as a success.
+ */
 const ERROR_PROPERTY = "jangada-error";
-/** Leaves a quarter of the headers to the other properties. */
+/**
+ * The length to which a long `jangada-error` property is truncated. It leaves a quarter of the header space
+ * for other properties.
+ */
 const ERROR_BYTES_MAX = (limits.propertyHeaderBytesMax * 3) / 4;
 
 interface HeaderLine {
   readonly header: string;
   readonly value: string;
-  /** Where there is not room for all, those of a lower rank come first. */
+  /** The header's priority. If not all headers fit, those with a lower rank are kept first. */
   readonly rank: number;
 }
 
@@ -193,7 +221,10 @@ function userLine([name, text]: readonly [string, string]): HeaderLine {
   return { header: PropertyHeader.User, value: `${encoded(name)}=${encoded(text)}`, rank };
 }
 
-/** Cuts between two characters: the bytes 0x80 to 0xBF continue one. */
+/**
+ * Truncates a percent-encoded header value to `ERROR_BYTES_MAX` without splitting a UTF-8 character, whose
+ * continuation bytes are 0x80 to 0xBF.
+ */
 function shortened(line: HeaderLine): HeaderLine {
   if (line.value.length <= ERROR_BYTES_MAX) return line;
   const start = line.value.slice(0, ERROR_BYTES_MAX).replace(/%.?$/, "");
@@ -201,8 +232,9 @@ function shortened(line: HeaderLine): HeaderLine {
 }
 
 /**
- * The headers that would publish the message with the same properties, unless an MQTT client gave them control characters. Clients take
- * only so many bytes (`limits.propertyHeaderBytesMax`), and one long property must not cost a message the others.
+ * Returns a message's properties as response headers. A publish accepts the same headers, unless an MQTT
+ * client put control characters in them. Clients limit header sizes, so properties beyond
+ * `limits.propertyHeaderBytesMax` are omitted individually: one long property does not displace the rest.
  */
 export function propertyHeaders({
   properties,
@@ -224,7 +256,9 @@ export function propertyHeaders({
   };
 }
 
-/** The lines that have room, in their order. */
+/**
+ * Selects by rank the header lines that fit within the size limit, and returns them in their original order.
+ */
 function fitting(all: readonly HeaderLine[]): readonly HeaderLine[] {
   let room: number = limits.propertyHeaderBytesMax;
   if (all.reduce((bytes, line) => bytes + bytesOf(line), 0) <= room) return all;

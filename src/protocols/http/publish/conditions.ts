@@ -1,4 +1,7 @@
-/** The headers `If-Match` and `If-None-Match` of a write (RFC 9110, 13.1), and the answer when one is not met. */
+/**
+ * Implements conditional writes: parses `If-Match` and `If-None-Match` (RFC 9110, 13.1), and builds the error
+ * for a failed condition.
+ */
 import * as z from "zod";
 import type { Login } from "../../../base/access/model.js";
 import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.js";
@@ -26,7 +29,10 @@ export const conditionHeaders = {
   "If-None-Match": z.string().optional().describe("With `*`, writes only if there is no retained message."),
 };
 
-/** Throws `invalid_request`. */
+/**
+ * Parses `If-Match` and `If-None-Match` into conditions on the topic's retained message. Throws
+ * `invalid_request`.
+ */
 export function conditionsOf({ headers }: RequestHead, topic: string): readonly VersionCondition[] {
   const { "if-match": match, "if-none-match": noneMatch } = headers;
   if (match === undefined && noneMatch === undefined) return NONE;
@@ -36,7 +42,10 @@ export function conditionsOf({ headers }: RequestHead, topic: string): readonly 
   return conditions;
 }
 
-/** The transaction of one publish. `expiresSeconds` is 0 for none; for the last parameter see `ImmediateWrite`. */
+/**
+ * Wraps a publish and its conditions in a transaction command. `expiresSeconds` is 0 for no expiry. See
+ * `ImmediateWrite` for `patchedBytesMax`.
+ */
 export function conditionalWrite(
   publish: PublishCommand,
   conditions: readonly VersionCondition[],
@@ -44,7 +53,7 @@ export function conditionalWrite(
   patchedBytesMax = 0,
 ): TransactionCommand {
   const { topic, messages, idempotency } = publish;
-  // The last message of a batch is the one that stays.
+  // Check only the last message of a batch, because that is the one that is retained.
   if (messages.at(-1)?.payload.length === 0 && expiresSeconds !== 0) throw invalid(EMPTY_LOCK);
   return {
     kind: "transaction",
@@ -57,8 +66,10 @@ export function conditionalWrite(
 }
 
 /**
- * The same for the writes of a transaction, but more lenient: `update` of the JavaScript client clears a value with the options that it
- * writes one with, and whether or not it is absent. Throws `invalid_request`.
+ * Checks a transaction for attempts to take a lock with an empty payload, which would delete the retained
+ * message instead. Throws `invalid_request` if the write requires the message to be absent. Other conditions
+ * only cause a warning, because the JavaScript client's `update` clears a value, present or not, with the
+ * options that it writes one with.
  */
 export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn: Warn): void {
   for (const [nth, write] of writes.entries()) {
@@ -71,7 +82,10 @@ export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn
   }
 }
 
-/** A lock that is renewed without `expires` never ends. That may be meant, so it is carried out. */
+/**
+ * Warns if a conditional write replaces an expiring retained message with one that never expires, as when a
+ * lock is renewed without `expires`. That may be intentional, so the write proceeds.
+ */
 export function warnOfLostExpiry(
   { broker, gate }: HttpContext,
   login: Login,
@@ -91,7 +105,10 @@ export function warnOfLostExpiry(
     );
 }
 
-/** `topic` and `part` are those of the unmet condition; a receipt has no topic. */
+/**
+ * Converts a failed command result into an error. `topic` and `part` identify the condition that failed, if
+ * any. `topic` is `undefined` if the condition was a job receipt.
+ */
 export function errorOf(
   broker: Pick<Broker, "eventId">,
   { code, detail, unmet }: Failed,

@@ -1,4 +1,7 @@
-/** The HTTP side of requests that wait for their replies: their rights, their places within the limits, and their answers. */
+/**
+ * Handles the HTTP side of request-reply: checks permissions, limits the number of waiting requests, and
+ * sends each reply as the response.
+ */
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Login } from "../../../base/access/model.js";
@@ -18,10 +21,16 @@ import { problemOf, problemOfError } from "../problem.js";
 import { replyHeaders } from "./reply-headers.js";
 import type { RequestTarget } from "./request-target.js";
 
-/** Some devices take Correlation Data of only this length. It is text, since many responders decode it for their logs. */
+/**
+ * The length of generated MQTT Correlation Data. Some devices accept only this length. The data is text,
+ * because many responders decode it for their logs.
+ */
 const CORRELATION_BYTES = 16;
 
-/** A request keeps its URL and headers while it waits, so it takes one more place for each so many bytes of them. */
+/**
+ * A waiting request counts once against the limit of waiting requests per this many bytes of URL and headers,
+ * because they stay in memory while it waits.
+ */
 const HEAD_BYTES_PER_PLACE = 4_096;
 const HEADER_OVERHEAD_BYTES = 64;
 
@@ -33,7 +42,10 @@ export interface AskedRequest {
   readonly target: RequestTarget;
 }
 
-/** 122 random bits. Node draws UUIDs in bulk, which makes them far cheaper than `randomBytes`. */
+/**
+ * Returns a hexadecimal string with 122 random bits. Node generates UUIDs in bulk, which makes them far
+ * cheaper than `randomBytes`.
+ */
 const secret = (): string => randomUUID().replaceAll("-", "");
 
 function placesOf({ url = "", headers }: IncomingMessage): number {
@@ -71,7 +83,10 @@ export class OpenRequests {
     this.#context = context;
   }
 
-  /** The checks that may have to wait, and so come before the body is read. `key` is the idempotency key as it is stored. */
+  /**
+   * Checks the permissions, the quota, and that the target client is connected. These checks may wait, so
+   * they run before the body is read. `key` is the idempotency key in its stored form.
+   */
   async admit(asked: AskedRequest, key: string | undefined): Promise<void> {
     const { broker, cluster, gate, guard } = this.#context;
     const { request, login, topic, target } = asked;
@@ -84,9 +99,10 @@ export class OpenRequests {
     );
     const { client } = target;
     if (client === null || broker.state.sessions.byClientId(client)?.owner) return;
-    // The client may have just connected to a node that is ahead of this one.
+    // Catch up with the leader, because the target client may have just connected to another node.
     await cluster.readBarrier();
-    // A retry is admitted although the client is away, because the first attempt may have made the device restart.
+    // Accept a retry with a known idempotency key even if the target client is offline, because the first
+    // attempt may have restarted the device.
     if (
       broker.state.sessions.byClientId(client)?.owner ||
       (key !== undefined && broker.state.knowsKey(topic, key))
@@ -95,7 +111,10 @@ export class OpenRequests {
     throw new JangadaError("client_not_connected");
   }
 
-  /** Publishes the request, and answers it in the end. Throws a refusal. */
+  /**
+   * Publishes the request message. The HTTP response is sent later, when the reply arrives or the request
+   * fails. Throws if the request cannot be sent.
+   */
   send(asked: AskedRequest, command: PublishCommand, body: Uint8Array): void {
     const { requests, isStopping } = this.#context;
     const { response, target } = asked;
@@ -140,11 +159,14 @@ export class OpenRequests {
     throw refusal(login, "ask whether that client is connected", remedy);
   }
 
-  /** Counts the request until its response closes. Throws if there is no room. */
+  /**
+   * Counts the request against the user's connection quota and the node's limit of waiting requests until its
+   * response closes. Throws if a limit is reached or memory is full.
+   */
   #takePlace({ login, request, response }: AskedRequest): void {
     const { broker, gate, waitingRequestsMax: max } = this.#context;
     const { user } = login;
-    // A destroyed response emits no further `close`.
+    // Skip a destroyed response, because it would never emit the `close` event that releases the quota.
     if (response.destroyed) return;
     const account = gate.usage.of(user, gate.rightsOf(login).limits);
     if (!account.hasRoom("connections", 1))
@@ -172,7 +194,10 @@ export class OpenRequests {
     response.once("close", () => count(-1));
   }
 
-  /** Runs while an entry is applied, so it must not throw. */
+  /**
+   * Sends the reply or the failure as the HTTP response. It runs while a log entry is being applied, so it
+   * must not throw.
+   */
   #answer(asked: AskedRequest, outcome: RequestOutcome): void {
     const context = this.#context;
     const { request, response } = asked;
@@ -183,11 +208,12 @@ export class OpenRequests {
     }
     try {
       const { reply, topic } = outcome;
-      // A right may have ended during the wait.
+      // Check the permissions again, because they may have been revoked during the wait.
       this.#assertRights(asked);
       this.#countAnswer(response, reply.payload.length);
       response.writeHead(200, { ...replyHeaders(reply, topic), ...context.cors.headersOf(request) });
-      // A view would keep its whole entry in memory until the caller has read it.
+      // Copy the payload. A view would keep the whole log entry in memory until the client has read the
+      // response.
       response.end(Buffer.from(reply.payload));
       context.metrics.messagesOut.inc(1);
       context.metrics.bytesOut.inc(reply.payload.length);
@@ -197,7 +223,10 @@ export class OpenRequests {
     }
   }
 
-  /** `overloaded` would tell the caller that nothing was done. */
+  /**
+   * Charges the reply to the response memory budget. If it does not fit, throws `outcome_unknown`, because
+   * `overloaded` would wrongly imply that the request was not published.
+   */
   #countAnswer(response: ServerResponse, bytes: number): void {
     try {
       this.#context.answers.count(response, bytes);

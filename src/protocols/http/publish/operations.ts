@@ -1,4 +1,7 @@
-/** The descriptions of the routes that publish, for /openapi.json and for unknown parameters. */
+/**
+ * Declares the publish routes. The declarations are used to generate /openapi.json and to detect unknown
+ * parameters.
+ */
 
 import * as z from "zod";
 import { traceHeaderSchemas } from "../../trace.js";
@@ -28,11 +31,14 @@ const publishedRecords = z
   .meta({ id: "PublishedRecords" });
 const QUEUED = { status: 202, description: "Queued." };
 
-/** The empty `allOf` allows any value. It makes openapi-python-client write a class, by which it tells JSON from bytes. */
+/**
+ * The schema of an arbitrary JSON payload. The empty `allOf` allows any value, but makes
+ * openapi-python-client generate a class, which it needs to distinguish JSON from bytes.
+ */
 const jsonPayload = z.unknown().meta({ id: "JsonPayload", description: "The payload.", allOf: [{}] });
 
 const payloadBody = {
-  // First, so that the page at /docs has a field to type in.
+  // List plain text first, so that the API page at /docs shows a text field.
   "text/plain": z.string().describe("The payload."),
   "application/json": jsonPayload,
   ...anyBytes("The payload, kept byte for byte with its content type."),

@@ -1,6 +1,7 @@
 /**
- * Admits a publish before its body is read. A publish that waits, for its login or for its user's rate, holds no body in memory, and the publishes
- * behind it on its connection keep their order.
+ * Authenticates, authorizes and rate-limits a publish before its body is read. A waiting publish therefore
+ * holds no body in memory. Later publishes on the same connection queue behind it, which preserves their
+ * order.
  */
 import type { Socket } from "node:net";
 import { type Login, NO_LOGIN } from "../../../base/access/model.js";
@@ -13,13 +14,22 @@ import type { RequestHead } from "../request/request-head.js";
 export interface AskedPublish {
   readonly request: RequestHead;
   readonly topic: string;
-  /** Charged in advance, with one message; `confirm` charges the rest. */
+  /**
+   * The bytes charged to the user's rate limit, along with one message, before the body is read. `confirm`
+   * charges any remainder.
+   */
   readonly expectedBytes: number;
-  /** The answer to a condition tells of the retained message, so it needs the right to read. */
+  /**
+   * The write conditions from the headers. A conditional publish also needs read permission, because its
+   * result reveals information about the retained message.
+   */
   readonly head: { readonly conditions: readonly unknown[] };
 }
 
-/** Charges a publish to its user's rate, and waits while the user is ahead of it. Rejects with `rate_limited`. */
+/**
+ * Charges a publish to the user's rate limit, and delays it if the user is over the limit. Rejects with
+ * `rate_limited` if the user is too far over.
+ */
 export async function withinRate(
   { clock, gate }: HttpContext,
   login: Login,
@@ -39,7 +49,10 @@ export async function withinRate(
   if (waitMs > 0) await new Promise<void>((resolve) => clock.after(waitMs, resolve));
 }
 
-/** Charges what a body has brought beyond the advance. The user's next publish waits for it. */
+/**
+ * Charges the user's rate limit for messages and bytes beyond those charged before the body was read. Any
+ * resulting delay applies to the user's next publish.
+ */
 export function chargeRate({ gate }: HttpContext, login: Login, messages: number, bytes: number): void {
   const { limits } = gate.rightsOf(login);
   if (hasRates(limits)) gate.usage.of(login.user, limits).publish(messages, bytes);
@@ -47,14 +60,19 @@ export function chargeRate({ gate }: HttpContext, login: Login, messages: number
 
 export class PublishGuard {
   readonly #context: HttpContext;
-  /** Settles when the last publish that waits on a connection is submitted or refused. */
+  /**
+   * For each connection, a promise that settles when its last queued publish has been submitted or rejected.
+   */
   readonly #queues = new WeakMap<Socket, Promise<void>>();
 
   constructor(context: HttpContext) {
     this.#context = context;
   }
 
-  /** The login of a publish that may go on at once. Any other goes to `admitLater`. */
+  /**
+   * Returns the publisher's identity if the publish can proceed immediately. Otherwise returns `undefined`,
+   * and the caller must use `admitLater`.
+   */
   admitNow({ request, topic, expectedBytes, head }: AskedPublish): Login | undefined {
     const { gate, guard } = this.#context;
     const login = guard.knownLogin(request);
@@ -69,8 +87,9 @@ export class PublishGuard {
   }
 
   /**
-   * Calls `goOn` once the publish is admitted, otherwise `refused`. `goOn` resolves when it has submitted or dropped
-   * the publish.
+   * Queues a publish behind earlier ones on its connection, then checks its permissions and rate limit. Calls
+   * `goOn` on success and `refused` on failure. `goOn` must resolve once it has submitted or dropped the
+   * publish.
    */
   admitLater(
     asked: AskedPublish,
@@ -87,7 +106,10 @@ export class PublishGuard {
     this.#queues.set(socket, turn);
   }
 
-  /** Just before the submit: a body may take an hour. Throws the refusal. */
+  /**
+   * Checks the permissions again just before a publish is submitted, because reading its body may have taken
+   * an hour. Throws if access is denied, and otherwise charges the rest of the body to the rate limit.
+   */
   confirm(asked: AskedPublish, login: Login, messages: number, bytes: number): void {
     const { expectedBytes } = asked;
     this.#assertRights(asked, login);

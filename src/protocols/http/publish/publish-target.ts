@@ -1,4 +1,4 @@
-/** The URL of a publish: its topic and options. */
+/** Parses the URL of a publish request into its topic and options. */
 
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
@@ -14,28 +14,30 @@ import { topicNameOf } from "../request/topic-path.js";
 export const EXPIRES_SECONDS_MAX = 4_294_967_295;
 const PUBLISH_URL = /^\/topics\/[^/?#]+\/messages(?:\?|$)/;
 const TARGETS_MAX = 4_096;
-/** Longer URLs are not cached, which bounds the cache's memory. */
+/** The maximum length of a cached publish URL, which bounds the cache's memory. */
 const TARGET_LENGTH_MAX = 512;
 
 export interface PublishTarget {
   readonly name: string;
-  /** The name as JSON. */
+  /** The topic name, encoded as a JSON string. */
   readonly json: string;
-  /** Whether `json` has as many bytes as characters. */
+  /** Whether `json` is pure ASCII, so that its length equals its size in bytes. */
   readonly isAscii: boolean;
-  /** See `isReplyTopic`. */
+  /** Whether the topic is a Response Topic that a node generated for request-reply. See `isReplyTopic`. */
   readonly isReply: boolean;
   readonly retain: boolean;
-  /** 0 for never. */
+  /** The message expiry interval in seconds, or 0 for no expiry. */
   readonly expiresSeconds: number;
   readonly qos: 0 | 1 | 2;
-  /** False for `?ack=none`: answered as soon as it is queued. */
+  /**
+   * Whether the response waits for the commit. With `?ack=none` it is sent as soon as the publish is queued.
+   */
   readonly acknowledged: boolean;
-  /** `null` for a publish that takes effect now. */
+  /** The delay or schedule, or `null` for an immediate publish. */
   readonly delay: Delay | null;
-  /** `null` without `?event=` and `?end=true`. */
+  /** The event name and end-of-stream flag from `?event=` and `?end=true`, or `null` if neither is given. */
   readonly marks: Marks | null;
-  /** Kept with the target, because every request of a cached URL gets them. */
+  /** The warnings from parsing the URL. They are cached so that every request with this URL receives them. */
   readonly warnings: readonly string[];
 }
 
@@ -60,7 +62,10 @@ function expiresSecondsOf(query: Query): number {
   );
 }
 
-/** Programs may send a `key` of their own, so it is not refused. */
+/**
+ * The warning for `?key=` without a delay. It is not an error, because existing programs may send an
+ * unrelated `key` parameter.
+ */
 const LONE_KEY =
   "?key= names a delayed message, and does nothing here; to repeat a publish safely, send the header Idempotency-Key";
 
@@ -77,7 +82,10 @@ function isAcknowledged(query: Query): boolean {
   return ack === undefined;
 }
 
-/** Describes the parameters that `publishTargetOf` reads by hand, since a fleet's URLs outnumber the cache. */
+/**
+ * The OpenAPI schemas of the publish query parameters. `publishTargetOf` parses them by hand for speed,
+ * because a large fleet uses more URLs than the cache holds.
+ */
 export const publishQuery = {
   retain: z.boolean().optional().describe("Becomes the topic's retained message; an empty body deletes it."),
   retained: flagAlias("retain"),
@@ -98,7 +106,7 @@ export const publishQuery = {
   ...delayQuery,
 };
 
-/** Works out a target. Throws `invalid_topic` or `invalid_request`. */
+/** Parses a publish URL into its topic and options. Throws `invalid_topic` or `invalid_request`. */
 export function publishTargetOf(url: string): PublishTarget {
   const name = topicNameOf(url);
   const query = new Query(url);
@@ -121,7 +129,7 @@ export function publishTargetOf(url: string): PublishTarget {
   };
 }
 
-/** Caches validated targets by URL, because publishers repeat them. */
+/** Caches parsed publish URLs, because publishers use the same URLs repeatedly. */
 export class PublishTargets {
   readonly #known = new Map<string, PublishTarget>();
 
@@ -129,7 +137,10 @@ export class PublishTargets {
     return this.#known.has(url);
   }
 
-  /** A fleet has more topics than the cache has room for, so a URL need not be known. */
+  /**
+   * Returns whether the URL is a valid publish URL. It parses uncached URLs too, because a large fleet has
+   * more topics than the cache holds.
+   */
   isValid(url: string): boolean {
     if (this.#known.has(url)) return true;
     if (!PUBLISH_URL.test(url)) return false;
@@ -141,12 +152,15 @@ export class PublishTargets {
     }
   }
 
-  /** The target of a request. Throws `invalid_topic` or `invalid_request`. */
+  /**
+   * Returns the topic and options of a publish URL, from the cache if possible. Throws `invalid_topic` or
+   * `invalid_request`.
+   */
   of(url: string): PublishTarget {
     const known = this.#known.get(url);
     if (known !== undefined) return known;
     const target = publishTargetOf(url);
-    // The URL of a reply comes once, and would displace those that come again.
+    // Do not cache the URL of a reply. It is used only once, and would evict URLs that are reused.
     if (url.length <= TARGET_LENGTH_MAX && !target.isReply) {
       if (this.#known.size >= TARGETS_MAX) this.#known.clear();
       this.#known.set(url, target);

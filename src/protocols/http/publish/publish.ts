@@ -1,8 +1,11 @@
 /**
- * POST /topics/:topic/messages, from Node's server or from the shortcut: the body is the payload as it came, the answer is one
- * hand-built string, and nothing in between is parsed, validated by schema or copied. fastify only routes a new URL.
- * POST /topics/:topic/records is a batch whose lines are parsed (records.ts).
- * POST /topics/:topic/requests is a publish that is answered by its reply (open-requests.ts).
+ * Serves the three publish routes.
+ *
+ * - `POST /topics/:topic/messages` is the hot path, called by Node's server or by shortcut.ts. The body
+ *   becomes the payload without parsing, schema validation or copying, and the response is a hand-built
+ *   string. Fastify is used at most for routing.
+ * - `POST /topics/:topic/records` publishes a batch of JSON records (records.ts).
+ * - `POST /topics/:topic/requests` publishes a request and responds with its reply (open-requests.ts).
  */
 
 import { isUtf8 } from "node:buffer";
@@ -41,9 +44,15 @@ import { contentOfRecord, type MessageContent } from "./records.js";
 import { type RequestTarget, requestTargetOf } from "./request-target.js";
 
 const NDJSON = /^application\/x-ndjson\s*(?:;|$)/i;
-/** Lines get no content type: checking for JSON would add half to the cost of publishing them. */
+/**
+ * The content type of messages in an NDJSON batch. It is empty, because verifying that each line is JSON
+ * would make publishing 50% more expensive.
+ */
 const LINE_TYPE = "";
-/** Stands for the content type of a batch of records, in the digest too. No header has a line feed. */
+/**
+ * The placeholder content type of a batch of records, which is also hashed into the idempotency digest. The
+ * line feed ensures that no real header equals it.
+ */
 const RECORDS_TYPE = "\nrecords";
 const ANSWER_TYPE = "application/json";
 
@@ -52,11 +61,11 @@ interface Head {
   readonly target: PublishTarget;
   readonly contentType: string;
   readonly key: string | undefined;
-  /** As in `OutgoingMessage`. */
+  /** The message's encoded MQTT 5 properties, as in `OutgoingMessage`. */
   readonly properties: Uint8Array;
   readonly conditions: readonly VersionCondition[];
   readonly isBatch: boolean;
-  /** `null` unless the publish waits for a reply. */
+  /** The request-reply options, or `null` for an ordinary publish. */
   readonly requested: RequestTarget | null;
 }
 
@@ -64,7 +73,7 @@ interface Head {
 interface Exchange extends AskedPublish {
   readonly response: WholeResponse;
   readonly head: Head;
-  /** Submits and answers a request that waits for a reply. */
+  /** Submits the command and responds with its reply. It is set only for request-reply. */
   readonly sendRequest?: (command: PublishCommand, body: Buffer) => void;
 }
 
@@ -85,7 +94,10 @@ function exchangeOf<Request extends RequestHead, Response extends WholeResponse>
 
 const BEYOND_ASCII = /[^\0-\x7f]/;
 
-/** Node decodes headers as Latin-1. Clients mostly mean UTF-8, and other text is rarely valid UTF-8 by chance. */
+/**
+ * Decodes a header value as UTF-8 if it is valid UTF-8. Node decodes headers as Latin-1, but most clients
+ * send UTF-8, and other text is rarely valid UTF-8 by chance.
+ */
 function decodedHeader(value: string): string {
   if (!BEYOND_ASCII.test(value)) return value;
   const bytes = Buffer.from(value, "latin1");
@@ -93,7 +105,8 @@ function decodedHeader(value: string): string {
 }
 
 function checkedContentType(header: string): string {
-  // A tab is as good as a space in HTTP (RFC 9110, 5.6.3), and a control character in MQTT.
+  // Replace tabs with spaces. HTTP treats both as whitespace (RFC 9110, 5.6.3), but in MQTT a tab is a
+  // control character.
   const contentType = decodedHeader(header).replaceAll("\t", " ");
   if (Buffer.byteLength(contentType) > limits.contentTypeBytesMax) {
     throw invalid(`Content-Type is longer than ${limits.contentTypeBytesMax} bytes`);
@@ -104,16 +117,19 @@ function checkedContentType(header: string): string {
   return contentType;
 }
 
-/** For the digest of an idempotency key. */
+/**
+ * Returns the publish options to hash into the idempotency digest, which detects the reuse of a key for a
+ * different request.
+ */
 function optionsOf({ target, contentType, properties, conditions, requested }: Head): unknown[] {
   const { name, retain, expiresSeconds, qos } = target;
   const parts: unknown[] = [name, contentType, retain, expiresSeconds, qos];
-  // Omitted when empty, so that digests stored by older releases still match.
+  // Add the following options only when they are set, so that digests stored by older releases still match.
   if (properties.length > 0) parts.push(Buffer.from(properties).toString("base64"));
   if (target.delay !== null) parts.push(target.delay);
   if (target.marks !== null) parts.push(target.marks);
   if (conditions.length > 0) parts.push(conditions);
-  // Without the timeout, so that a repeat can ask for the time that is left.
+  // Exclude the timeout, so that a retry can pass only its remaining time.
   if (requested !== null) parts.push([requested.reply, requested.match]);
   return parts;
 }
@@ -152,9 +168,12 @@ function commandOf(
     : delayed(publish, target.expiresSeconds, target.delay, broker.dateMs());
 }
 
-/** A message with a name of its own keeps it, and only the last one ends the stream. */
+/**
+ * Applies an event name and end-of-stream flag to a batch. A message that already has an event name keeps it,
+ * and only the last message gets the flag.
+ */
 function marked(messages: readonly OutgoingMessage[], { event, end }: Marks): OutgoingMessage[] {
-  // The lines of a batch share their properties, and go on doing so.
+  // Cache the results, so that messages that share one properties buffer still share one afterwards.
   const named = new Map<Uint8Array, Uint8Array>();
   return messages.map((message, nth) => {
     const own = message.properties;
@@ -212,17 +231,20 @@ export class PublishRoute {
     this.#requests = new OpenRequests(context);
   }
 
-  /** Whether this very URL was a publish a short time ago, and so is spelled as routes know it. */
+  /** Returns whether the request is a POST to a cached publish URL, which is therefore already normalized. */
   isKnown({ method, url = "" }: RequestHead): boolean {
     return method === "POST" && this.#targets.has(url);
   }
 
-  /** Whether a request whose URL is normalised is a valid POST /topics/:topic/messages, which needs no router. */
+  /**
+   * Returns whether the request is a valid `POST /topics/:topic/messages`, which can bypass the router. The
+   * URL must already be normalized.
+   */
   isPublish({ method, url = "" }: RequestHead): boolean {
     return method === "POST" && this.#targets.isValid(url);
   }
 
-  /** Serves one request to the end. Never throws. */
+  /** Handles one publish request, including reading its body and responding. Never throws. */
   handle(request: IncomingMessage, response: ServerResponse, operation: Operation = PUBLISH): void {
     try {
       const head = this.#headOf(request, operation);
@@ -239,7 +261,10 @@ export class PublishRoute {
     }
   }
 
-  /** Serves a publish that came with its body. Returns false, having done nothing, if it has to wait or has a bad header. */
+  /**
+   * Handles a publish whose body has already arrived. Returns false, without publishing or responding, if the
+   * request is invalid or would have to wait.
+   */
   take(response: WholeResponse, body: Buffer): boolean {
     const request = response.req;
     if (!this.isPublish(request) || body.length > this.#context.payloadBytesMax) return false;
@@ -279,7 +304,9 @@ export class PublishRoute {
     return { ...exchange, sendRequest: (command, body) => this.#requests.send(asked, command, body) };
   }
 
-  /** Calls `over` when the publish is submitted or refused. */
+  /**
+   * Reads the request body and publishes it. Calls `over` once the publish has been submitted or rejected.
+   */
   #read(exchange: UnreadExchange, login: Login, over?: () => void): void {
     const { request, response, head } = exchange;
     const bytesMax = head.isBatch ? limits.batchBytesMax : this.#context.payloadBytesMax;
@@ -356,7 +383,8 @@ export class PublishRoute {
         publisher: 0,
         receipt: null,
       };
-      // Counted now: the socket may have lost its address by the commit.
+      // Record the publisher's traffic now, because the socket may be closed and have no address by the time
+      // of the commit.
       const address = exchange.request.socket.remoteAddress ?? "?";
       this.#context.meters.ofHttpPublisher(login.user, address).received(messages.length, payloadBytes);
       if (exchange.sendRequest !== undefined) exchange.sendRequest(command, body);
@@ -424,7 +452,8 @@ export class PublishRoute {
     }
     if (!exchange.head.target.acknowledged) return;
     const text = answerText(this.#context, exchange.head, result);
-    // By then the log has begun to write the next batch, so the disk works while the answers are sent.
+    // Respond on the next tick. By then the log has started writing the next batch, so disk I/O overlaps with
+    // sending the responses.
     process.nextTick(() => this.#send(exchange, 201, text, result.replayed));
   }
 

@@ -1,4 +1,7 @@
-/** Reads a record (envelope.ts) to publish it again. The rules are those of a publish's headers; id, topic, offset and time are ignored. */
+/**
+ * Parses a JSON message record (see envelope.ts) so that it can be published again. Its fields are validated
+ * like the corresponding publish headers. Its id, topic, offset and timestamp are ignored.
+ */
 import { isUtf8 } from "node:buffer";
 import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -13,10 +16,11 @@ import { assertParsable } from "../request/json-body.js";
 export type MessageContent = Pick<OutgoingMessage, "payload" | "contentType" | "properties">;
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Throws `invalid_request`. */
+/** Parses one JSON record into a payload, content type and properties. Throws `invalid_request`. */
 export function contentOfRecord(line: Buffer): MessageContent {
   const record = fieldsIn(line);
-  // Other unknown fields pass, because the records of a pull and of later releases have more.
+  // Reject fields that look like write conditions. Other unknown fields are ignored, because records from
+  // consumer pulls and from later releases have extra fields.
   const guard = Object.keys(record).find(isGuardName);
   if (guard === undefined) return contentOfFields(record);
   throw invalid(
@@ -40,7 +44,10 @@ function marksOf({ event = null, end = null }: Fields): Marks | null {
   return { event: event === null ? null : checkedEventName(event, "event"), end: end === true };
 }
 
-/** A line of so many characters is harmless whatever it holds. */
+/**
+ * The maximum length of a line that is parsed without first estimating its memory use. Any JSON of this size
+ * is safe to parse.
+ */
 const UNMEASURED_MAX = 65_536;
 
 function fieldsIn(line: Buffer): Fields {
@@ -63,7 +70,7 @@ function payloadOf({ payload, payloadBase64 }: Fields): Uint8Array {
 
 function propertiesOf({ userProperties, responseTopic, correlationData = null }: Fields): Uint8Array {
   const topic = textOf(responseTopic ?? "", "responseTopic");
-  // MQTT-3.3.2-14.
+  // A Response Topic must not contain wildcards (MQTT-3.3.2-14).
   if (/[+#]/.test(topic)) throw invalid("responseTopic is a topic name, without + or #");
   const properties = buildMessageProperties({
     payloadFormat: 0,
@@ -83,7 +90,10 @@ function pairsOf(value: unknown): readonly (readonly [string, string])[] {
   return value.map(([name, text]) => [textOf(name, "a user property"), textOf(text, "a user property")]);
 }
 
-/** Control characters would cost MQTT subscribers their connection: see `isPrintable`. */
+/**
+ * Returns the value if it is a string without control characters, and throws otherwise. Control characters
+ * would make MQTT subscribers disconnect (see `isPrintable`).
+ */
 function textOf(value: unknown, name: string): string {
   if (typeof value === "string" && value.isWellFormed() && isPrintable(value)) return value;
   throw invalid(`${name} is a string without control characters`);

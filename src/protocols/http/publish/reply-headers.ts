@@ -1,14 +1,21 @@
-/** The headers of the answer that carries a reply, whose bytes and type a device has chosen. */
+/**
+ * Builds the response headers for request-reply. The reply's payload and content type come from a device, and
+ * are untrusted.
+ */
 import type { OutgoingHttpHeaders } from "node:http";
 import { REPLY_PREFIX } from "../../../base/topic-names/topic-name.js";
 import type { Reply } from "../../../state-machine/effects.js";
 import { payloadHeaders } from "../message/bare-payload.js";
 import { PropertyHeader, propertyHeaders } from "../message/properties.js";
 
-/** `answeredOn` is the topic of a reply that was found by `?reply=`. */
+/**
+ * Returns the HTTP headers for a reply. `answeredOn` is the topic on which the reply arrived, if the request
+ * used `?reply=`.
+ */
 export function replyHeaders(reply: Reply, answeredOn: string | undefined): OutgoingHttpHeaders {
   const { [PropertyHeader.ResponseTopic]: topic, ...properties } = propertyHeaders(reply);
-  // Many responders send the request's properties back as they came.
+  // Omit a Response Topic that the node generated itself. Many responders simply echo the request's
+  // properties.
   const isOwnTopic = typeof topic === "string" && !decodeURIComponent(topic).startsWith(REPLY_PREFIX);
   return {
     ...properties,

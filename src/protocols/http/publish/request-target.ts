@@ -1,4 +1,4 @@
-/** The URL of a request that waits for its reply, beyond what it has in common with a publish. */
+/** Parses the query parameters that request-reply has in addition to those of a publish. */
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { FIELD_RULE, type FieldPath, parseFieldPath } from "../../../base/fields/syntax.js";
@@ -15,13 +15,18 @@ const TIMEOUT_SECONDS_MAX = limits.requestTimeoutMsMax / 1_000;
 
 export interface RequestTarget {
   readonly timeoutMs: number;
-  /** A topic or a filter. */
+  /**
+   * The topic or filter on which the reply is expected (`?reply=`), or `null` for a generated Response Topic.
+   */
   readonly reply: string | null;
   readonly match: FieldPath | null;
   readonly client: string | null;
 }
 
-/** Describes the parameters that `requestTargetOf` and `publishTargetOf` read. */
+/**
+ * The OpenAPI schemas of the request-reply query parameters, which `requestTargetOf` and `publishTargetOf`
+ * parse.
+ */
 export const requestQuery = {
   timeout: z
     .number()
@@ -51,7 +56,10 @@ export const requestQuery = {
   event: publishQuery.event,
 };
 
-/** Refused, not ignored: a command that was meant for later must not go out now. */
+/**
+ * The publish parameters that request-reply does not support. They are rejected rather than ignored, so that
+ * a command with a delay is not sent immediately.
+ */
 const ONLY_OF_PUBLISHES = Object.keys(publishQuery).filter((name) => !(name in requestQuery));
 
 function timeoutMsOf(query: Query): number {

@@ -12,7 +12,9 @@ function parseRange(part: string): MediaRange {
   return { type, quality: Number.isFinite(quality) ? Math.min(1, Math.max(0, quality)) : 0 };
 }
 
-/** The weight that the most specific matching range gives to a type; 0 when none matches. */
+/**
+ * Returns the quality value (`q`) of the most specific media range that matches `type`, or 0 if none matches.
+ */
 function qualityOf(type: string, ranges: readonly MediaRange[]): number {
   const family = `${type.slice(0, type.indexOf("/"))}/*`;
   for (const candidate of [type, family, "*/*"]) {
@@ -23,8 +25,8 @@ function qualityOf(type: string, ranges: readonly MediaRange[]): number {
 }
 
 /**
- * The offered type with the highest weight, the earlier offer on a tie; the first offer when nothing is asked for; `null` when
- * none is acceptable. `offers` are lower-case media types without parameters.
+ * Returns the offered media type that the `Accept` header prefers, or `null` if none is acceptable. On a tie,
+ * or without the header, the earliest offer wins. `offers` must be lowercase and have no parameters.
  */
 export function preferredType<Offer extends string>(
   accept: string | undefined,
