@@ -1,6 +1,7 @@
 /**
- * From CONNECT to CONNACK (MQTT 3.1.1 and 5.0, 3.1 and 3.2): logs the client in, opens its session and hands the connection to a `Client`.
- * CONNACK, and all packets behind CONNECT, wait until the group has committed the session.
+ * Handles a connection from CONNECT to CONNACK (MQTT 3.1.1 and 5.0, 3.1 and 3.2). It authenticates the
+ * client, opens its session, and hands the connection to a `Client`. CONNACK, and all packets that follow
+ * CONNECT, wait until the cluster has committed the session.
  */
 import type { Duplex } from "node:stream";
 import type { Login } from "../../base/access/model.js";
@@ -43,13 +44,19 @@ import { presenceIn } from "./presence.js";
 import { refusalConnack } from "./refusal-notices.js";
 import { isSysFilter } from "./sys/sys-board.js";
 
-/** Random characters after "jangada-" in an assigned client id. */
+/** The number of random characters after "jangada-" in a server-assigned client id. */
 const ASSIGNED_ID_CHARACTERS = 20;
-/** User property of CONNACK: an upper bound on the messages that the session lost to retention. */
+/**
+ * The CONNACK user property that gives an upper bound on the number of messages that the session lost to
+ * retention.
+ */
 const LOST_PROPERTY = "jangada-lost";
-/** The largest keep-alive of CONNECT (3.1.2.10). As a setting it means no limit. */
+/**
+ * The largest Keep Alive that CONNECT can carry (MQTT 5.0, 3.1.2.10). As the server's configured maximum, it
+ * means no limit.
+ */
 const KEEP_ALIVE_SECONDS_MAX = 0xffff;
-/** The first topic level of Response Information. */
+/** The first level of the response topic prefix that CONNACK returns as Response Information. */
 const RESPONSE_PREFIX = "_response";
 
 export class Handshake implements PacketHandler {
@@ -60,7 +67,9 @@ export class Handshake implements PacketHandler {
   #level: ProtocolLevel | null = null;
   #connect: ConnectPacket | null = null;
   #clientId = "";
-  /** As the client sent it, for the log; `null` while nothing shows that the other side speaks MQTT. */
+  /**
+   * The client id as the client sent it, for logging. It is `null` until the peer starts to send a CONNECT.
+   */
   #sentClientId: string | null = null;
   #provedUser = "";
   /** The size of the current packet's length field, which is checked once the protocol level is known. */
@@ -83,14 +92,15 @@ export class Handshake implements PacketHandler {
   }
 
   header(first: number, remainingLength: number, lengthBytes: number): number {
-    // Only the first packet comes here: CONNECT ends the connection or pauses it until a `Client` takes over.
+    // Require CONNECT, because only the first packet reaches this method. After it, the connection is closed,
+    // or paused until a `Client` takes over.
     if (packetType(first) !== PacketType.Connect) {
       const detail = "the first packet is not CONNECT (MQTT-3.1.0-1)";
       throw new PacketRefused("protocol_violation", detail, null);
     }
     const { payloadBytesMax } = this.#context;
     if (first === PacketType.Connect << 4) this.#sentClientId ??= "";
-    // The flags of CONNECT are checked once the version is known.
+    // Ignore the header flags for now. They are checked once the protocol version is known.
     checkHeader(LEVEL_5, firstByteOf31(first), remainingLength, payloadBytesMax);
     this.#lengthBytes = lengthBytes;
     return remainingLength;
@@ -110,12 +120,18 @@ export class Handshake implements PacketHandler {
     this.#noteRefusal(departure);
   }
 
-  /** An unknown name is left out: it may be a password in the wrong field. */
+  /**
+   * Returns the user name to log. An unknown name is omitted, because it may be a password in the wrong
+   * field.
+   */
   #knownUser(): string | undefined {
     return this.#provedUser || this.#context.broker.state.access.user(this.#connect?.userName ?? "")?.name;
   }
 
-  /** Keeps the reason for the client's page. Port scanners and health checks get none. */
+  /**
+   * Records why the connection attempt failed in the client's event history. Nothing is recorded for peers
+   * that never started a CONNECT, such as port scanners and health checks.
+   */
   #noteRefusal({ code, detail }: Departure): void {
     const { clientEvents } = this.#context;
     const id = this.#sentClientId;
@@ -131,7 +147,7 @@ export class Handshake implements PacketHandler {
     else clientEvents?.note({ id, edge: "mqtt", user, address: connection.address }, happening);
   }
 
-  /** Throws `PacketRefused` for a malformed or unsupported CONNECT. */
+  /** Handles the CONNECT packet. Throws `PacketRefused` if it is malformed or unsupported. */
   frame(first: number, bytes: Buffer, start: number, end: number): void {
     const context = this.#context;
     const connection = this.#connection;
@@ -163,9 +179,10 @@ export class Handshake implements PacketHandler {
     this.#presence = presenceIn(connect);
     assertUnconditionalWill(connect);
     const arrivedMs = context.broker.arrivalMs();
-    // A login service has its own timeout. That of CONNECT would be too short when many clients reconnect at once.
+    // Cancel the CONNECT timeout, because the external authentication service has its own. The CONNECT
+    // timeout would be too short when many clients reconnect at once.
     if (context.gate.hasLoginService) this.#deadline.cancel();
-    // The fields of CONNECT are views, which hold the whole chunk.
+    // Count the whole received chunk, because views of it keep it in memory while authentication is pending.
     const heldBytes = context.gate.hasLoginService ? bytes.length : 0;
     const onWait = (check: Promise<unknown>): void => this.#pending.reserveUntil(check, heldBytes);
     logIn(context, connection, connect, onWait, (login) =>
@@ -196,7 +213,8 @@ export class Handshake implements PacketHandler {
     const { cleanStart } = connect;
     const will = allowedWill(connect, this.#clientId, access);
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
-    // Before behaviour 4 there are no users, and only the local administrator has a login.
+    // Omit the identity before cluster version 4, which has no users. Only the local administrator can
+    // authenticate then.
     const proved = login.by === "open" || context.broker.state.behaviour < ACCESS_SINCE ? {} : { login };
     const arrival = context.broker.state.behaviour < DEADLINES_SINCE ? {} : { arrivedMs };
     context.broker.submit(
@@ -230,10 +248,11 @@ export class Handshake implements PacketHandler {
       if (this.#presence !== null && connection.isOpen)
         access.hold(context.presences, this.#presence, clientId);
     } else if (isPresent) {
-      // The client left before CONNACK.
+      // Close the session, because the client disconnected before CONNACK.
       closer.closeUnused(session);
     } else {
-      // Displaced within the log entry that opened the session. No reason is sent: DISCONNECT may not precede CONNACK.
+      // Another connection took over the session in the same log entry that opened it. Close without a reason
+      // code, because DISCONNECT must not precede CONNACK.
       connection.refuse("session_displaced", "another connection came with the same client id", null);
     }
   }
@@ -254,22 +273,25 @@ interface Accepted {
   readonly context: ClientContext;
   readonly connection: Connection;
   readonly connect: ConnectPacket;
-  /** From CONNECT, or assigned by the server. */
+  /** The client id from CONNECT, or the id that the server assigned. */
   readonly clientId: string;
-  /** After the server's limit was applied. */
+  /** The Session Expiry Interval, after the server's maximum was applied. */
   readonly expirySeconds: number;
   readonly opened: Opened;
   readonly session: Session;
   readonly access: ClientAccess;
 }
 
-/** Sends CONNACK and starts the delivery. Must run before the entry after the one that opened the session is applied. */
+/**
+ * Sends CONNACK and starts message delivery. Must run after the log entry that opened the session, and before
+ * the next entry is applied.
+ */
 function accept(accepted: Accepted): void {
   const { context, connection, connect, clientId: id, session, access } = accepted;
   const known = lastingFields(connect, wantsVersions(connect));
   const keepAliveSeconds = grantedKeepAlive(connect.keepAliveSeconds, context.keepAliveSecondsMax);
   const connack = encodeConnack(connect.level, connackOf(accepted, keepAliveSeconds), connect.packetBytesMax);
-  // The rules may have changed while the session was opened.
+  // Recompute the permissions, because the access rules may have changed while the session was being opened.
   access.rights = context.gate.rightsOf(access.login, id);
   const client = new Client({ context, connection, connect: known, id, keepAliveSeconds, session, access });
   context.clients.add(client);
@@ -289,7 +311,10 @@ function accept(accepted: Accepted): void {
   connection.idle();
 }
 
-/** 0 means no keep-alive. */
+/**
+ * Returns the requested keep-alive in seconds, capped at the server's maximum `most`. A result of 0 disables
+ * the keep-alive.
+ */
 function grantedKeepAlive(asked: number, most: number): number {
   if (asked === 0) return most === KEEP_ALIVE_SECONDS_MAX ? 0 : most;
   return Math.min(asked, most);
@@ -299,12 +324,12 @@ function connackOf(
   { context, connect, clientId, expirySeconds, opened, session }: Accepted,
   keepAliveSeconds: number,
 ): Connack {
-  // In 3.1 the byte with Session Present is reserved.
+  // Never set Session Present in MQTT 3.1, where that byte is reserved.
   const answer = { sessionPresent: opened.present && !connect.isMqtt31, reason: Reason.Success };
   if (connect.level !== LEVEL_5) return answer;
   const lost = opened.present ? lostMessages(context.broker.messages, session) : 0;
   const userProperties: [string, string][] = lost === 0 ? [] : [[LOST_PROPERTY, String(lost)]];
-  // An older node ignores conditions without a sign.
+  // Confirm support for versions, because a node on an older release silently ignores publish conditions.
   if (wantsVersions(connect)) userProperties.push(["jangada-applied", "versions"]);
   return {
     expirySeconds: ifChanged(connect.expirySeconds, expirySeconds),
@@ -319,17 +344,23 @@ function connackOf(
   };
 }
 
-/** CONNACK carries only the values that differ from the client's. */
+/**
+ * Returns `granted` if it differs from what the client requested, because CONNACK carries only changed
+ * values.
+ */
 function ifChanged<Value>(asked: Value, granted: Value): Value | undefined {
   return asked === granted ? undefined : granted;
 }
 
-/** A prefix unique to the client (3.2.2.3.15). The id is escaped, so that it is one topic level. */
+/**
+ * Returns a response topic prefix that is unique to the client (MQTT 5.0, 3.2.2.3.15). The client id is
+ * escaped so that it forms one topic level.
+ */
 function responseTopics(clientId: string): string {
   return `${RESPONSE_PREFIX}/${encodeURIComponent(clientId)}`;
 }
 
-/** Counts the connections of an MQTT server that have not logged in yet. */
+/** Counts the connections of an MQTT server that have not authenticated yet. */
 export class PendingConnects {
   readonly clock: Clock;
   waiting = 0;
@@ -339,7 +370,10 @@ export class PendingConnects {
     this.clock = clock;
   }
 
-  /** A CONNECT stays in memory until its login is checked, even if its client has left. Throws `overloaded`. */
+  /**
+   * Reserves memory for a large CONNECT until its authentication `check` settles. The packet stays in memory
+   * that long even if the client disconnects. Throws `overloaded` if the limit is reached.
+   */
   reserveUntil(check: Promise<unknown>, bytes: number): void {
     if (bytes <= limits.shortConnectBytesMax) return;
     const fits = this.#heldBytes + bytes <= limits.waitingConnectBytesMax;
@@ -354,9 +388,10 @@ export class PendingConnects {
 }
 
 /**
- * The time limit for CONNECT. A client on a bad network may need half a minute to start it, so the limit is generous and each chunk extends
- * it. While many connections are pending a short limit applies, so that silent ones cannot take all sockets. The limit runs from the
- * opening of the stream until `cancel`.
+ * The timeout for receiving CONNECT, which runs from the opening of the stream until `cancel`. A client on a
+ * bad network may need half a minute to start sending, so the timeout is long and each chunk extends it.
+ * While many connections are pending, a short timeout applies, so that silent connections cannot use up all
+ * sockets.
  */
 export class ConnectDeadline {
   readonly #pending: PendingConnects;
@@ -379,7 +414,7 @@ export class ConnectDeadline {
     stream.on("data", this.#progressed);
   }
 
-  /** May be called more than once. */
+  /** Cancels the timeout. It is safe to call this more than once. */
   cancel(): void {
     if (this.#isCancelled) return;
     this.#isCancelled = true;
@@ -395,7 +430,8 @@ export class ConnectDeadline {
   #check(): void {
     const { clock, waiting } = this.#pending;
     const restMs = this.#dueMs - clock.monotonicMs();
-    // Deferred by one turn: on a busy node the CONNECT may have arrived and be unread.
+    // Defer the timeout by one event loop turn, because a busy node may have received the CONNECT without
+    // reading it yet.
     if (restMs <= 0 || waiting > limits.handshakesMax) this.#cancelTimer = clock.soon(this.#onExpired);
     else this.#cancelTimer = clock.after(restMs, () => this.#check());
   }

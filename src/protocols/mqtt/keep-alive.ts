@@ -1,14 +1,15 @@
 /**
- * Disconnects a client that was silent for one and a half times its keep-alive (MQTT-3.1.2-24). One timer a connection, set
- * again only when it fires: a packet costs no more than noting the time.
+ * Disconnects a client that is silent for one and a half times its keep-alive interval (MQTT-3.1.2-24). Each
+ * connection has one timer, which is rescheduled only when it fires, so a packet only has to update a
+ * timestamp.
  */
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
-/** How much longer than its own keep-alive a client may be silent. */
+/** The multiple of its keep-alive interval for which a client may be silent. */
 const GRACE = 1.5;
 
 export interface Watched {
-  /** True while the server does not read the connection; that time does not count as silence. */
+  /** Returns whether the server has paused reading from the client. Paused time does not count as silence. */
   isPaused(): boolean;
   onSilent(): void;
 }
@@ -17,11 +18,14 @@ export class KeepAlive {
   readonly #clock: Clock;
   readonly #client: Watched;
   readonly #allowedMs: number;
-  /** A field that has never held anything but a number is changed in place. Otherwise each packet leaves garbage in V8's old generation. */
+  /**
+   * The monotonic time of the client's last activity. It is initialized with a number so that V8 updates it
+   * in place. Otherwise, each packet would leave garbage in the old generation.
+   */
   #heardMs = 0;
   #cancel: Cancel | null = null;
 
-  /** `keepAliveSeconds` must be above 0. */
+  /** Starts the keep-alive timer. `keepAliveSeconds` must be greater than 0. */
   constructor(clock: Clock, keepAliveSeconds: number, client: Watched) {
     this.#clock = clock;
     this.#client = client;
@@ -30,7 +34,7 @@ export class KeepAlive {
     this.#arm(this.#allowedMs);
   }
 
-  /** A packet came, or the server reads again. */
+  /** Restarts the keep-alive timeout. Called when a packet arrives or the server resumes reading. */
   heard(): void {
     this.#heardMs = this.#clock.monotonicMs();
   }

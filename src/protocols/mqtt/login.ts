@@ -1,4 +1,6 @@
-/** Checks the credentials of CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and the login's rights and quotas. */
+/**
+ * Checks the credentials in CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and the user's permissions and quotas.
+ */
 import type { Login } from "../../base/access/model.js";
 import type { Rights } from "../../base/access/rights.js";
 import { ERROR_CODES, JangadaError } from "../../base/errors.js";
@@ -19,7 +21,10 @@ import type { ConnectPacket } from "./packets/connect.js";
 import { PacketRefused } from "./packets/refusal.js";
 import { logRefused } from "./refusal-notices.js";
 
-/** Calls `onLogin`, at once or after a slow check during which the connection is not read; or refuses the connection. `onWait` may throw a refusal. */
+/**
+ * Authenticates a CONNECT, and then calls `onLogin` or rejects the connection. If the check is asynchronous,
+ * reading pauses, and `onWait` is called with the pending check. `onWait` may throw to reject the connection.
+ */
 export function logIn(
   context: ServerContext,
   connection: Connection,
@@ -52,9 +57,12 @@ export function logIn(
 }
 
 /**
- * Many devices send empty fields or their firmware's placeholders where nothing is configured. As in mosquitto, a password without a name is
- * ignored, and so are a name and a password beside a certificate, unless they could log in. A login service may know a password
- * without a name.
+ * Returns the credentials with which to authenticate a CONNECT, or `null` for an anonymous client.
+ *
+ * Many devices send empty fields or firmware placeholders when nothing is configured. As in mosquitto, a
+ * password without a user name is therefore ignored, as are a user name and password sent with a client
+ * certificate. They are used only if they could authenticate the client: for example, an external
+ * authentication service may accept a password without a name.
  */
 function credentialsOf(
   { broker, gate }: ServerContext,
@@ -70,7 +78,10 @@ function credentialsOf(
   return password.length > 0 && broker.state.access.user(user)?.password ? given : channel.certificate;
 }
 
-/** Why a login has failed, for the operator alone: the client must not learn which users exist. */
+/**
+ * Returns why authentication failed. The result is for operators only, because the client must not learn
+ * which users exist.
+ */
 export function causeOfFailedLogin(
   context: ServerContext,
   connect: ConnectPacket,
@@ -95,7 +106,10 @@ interface LoginContext extends ServerContext {
   readonly clients: { get(id: string): { readonly user: string } | undefined };
 }
 
-/** Calls `open`, which calls `admit`: at once, or when the node's other processes have said how much of the user's limits they use. */
+/**
+ * Calls `open` once the user's quota usage is known: immediately, or after the node's other processes have
+ * reported theirs. `open` must then enforce the quotas by calling `admit`.
+ */
 export function withRoom(
   context: LoginContext,
   connection: Connection,
@@ -116,7 +130,10 @@ export function withRoom(
   if (waiting instanceof Promise) connection.pause(Pause.Opening);
 }
 
-/** A device that comes back takes the place of its own dead connection, which may be at another worker. */
+/**
+ * Returns whether this connection replaces one with the same user and client id on this node, possibly in
+ * another worker process. A device that reconnects takes over the quota of its dead connection.
+ */
 function replacesOwn({ broker, gate, clients }: LoginContext, clientId: string, { user }: Login): boolean {
   if (clients.get(clientId)?.user === user) return true;
   const session = gate.usage.sharing === null ? undefined : broker.state.sessions.byClientId(clientId);
@@ -131,7 +148,10 @@ function keptSubscriptions(broker: Broker, clientId: string): number {
   return all.filter(({ until }) => until === Number.POSITIVE_INFINITY).length;
 }
 
-/** Throws `PacketRefused`. The state machine checks the login again, and the owner of the session. */
+/**
+ * Checks that an authenticated client may connect and is within its user's quotas. Throws `PacketRefused`
+ * otherwise. The state machine later checks the identity again, as well as the session's owner.
+ */
 export function admit(
   context: LoginContext,
   connection: Connection,
@@ -156,7 +176,10 @@ export function admit(
   return new ClientAccess(gate, connection, login, rights);
 }
 
-/** A kept session holds a client id and a backlog while its client is away, so a new one counts those as connections. */
+/**
+ * Throws if a new persistent session would exceed the user's connection quota. The user's offline sessions
+ * count as connections here, because each holds a client id and a backlog.
+ */
 function assertRoomToKeep(broker: Broker, account: Account, clientId: string): void {
   const { user, limits } = account;
   if (limits.connections === 0 || broker.state.sessions.byClientId(clientId)?.login.user === user) return;
@@ -168,7 +191,10 @@ function assertRoomToKeep(broker: Broker, account: Account, clientId: string): v
   );
 }
 
-/** A will that could not be published is dropped. The client is let in, as by mosquitto: much firmware always sets a will. */
+/**
+ * Returns the client's will message, or `null` if it has none or may not publish it. As in mosquitto, the
+ * client is still accepted, because a lot of firmware always sets a will.
+ */
 export function allowedWill({ will }: ConnectPacket, id: string, access: ClientAccess): Will | null {
   return will !== null && isTopicName(will.topic) && access.rights.mayWrite(will.topic, id) ? will : null;
 }
@@ -189,7 +215,7 @@ function assertRoom(account: Account, kind: "connections" | "subscriptions", mor
   throw new PacketRefused("quota_exceeded", `the user may have ${account.limits[kind]} ${kind} on this node`);
 }
 
-/** The login of one connection: its rights as they change, and its part of the user's limits. */
+/** The identity of one connection, its current permissions, and its usage of the user's quotas. */
 export class ClientAccess {
   readonly login: Login;
   rights: Rights;
@@ -197,10 +223,10 @@ export class ClientAccess {
   readonly #connection: Connection;
   readonly #cancelExpiry: Cancel;
   #presence: PresenceHold | null = null;
-  /** As counted in the account. */
+  /** The number of this connection's subscriptions that are counted towards the user's quota. */
   #subscriptions = 0;
 
-  /** Counts as a connection of the user until `end`. */
+  /** Counts the connection towards the user's quota until `end` is called. */
   constructor(gate: Gate, connection: Connection, login: Login, rights: Rights) {
     this.login = login;
     this.rights = rights;
@@ -221,7 +247,10 @@ export class ClientAccess {
     this.#subscriptions = count;
   }
 
-  /** Holds a presence until `end`. */
+  /**
+   * Holds the client's presence, a retained message that lasts as long as the connection, until `end` is
+   * called.
+   */
   hold(presences: ServerContext["presences"], request: PresenceRequest, clientId: string): void {
     const ended = (): void =>
       this.#connection.refuse("not_authorized", "the right to write the topic of its presence has ended");

@@ -1,6 +1,7 @@
 /**
- * Slows the publishes of one connection to its user's rates. They queue here while later pings and acknowledgements are still handled: a
- * client that is not read at all would time out and lose its QoS 0 messages.
+ * Throttles one connection's publishes to its user's rate limits. Publishes are queued here while later pings
+ * and acknowledgements are still handled. If reading stopped entirely, the client would time out and lose its
+ * QoS 0 messages.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -9,17 +10,17 @@ import type { ClientAccess } from "./login.js";
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
 import type { Publisher } from "./publisher.js";
 
-/** A PUBLISH, or the DISCONNECT behind it. */
+/** A queued PUBLISH, or a DISCONNECT that must wait for earlier publishes. */
 interface Packet {
   readonly first: number;
   readonly body: Buffer;
   readonly skipped: number;
 }
 
-/** Memory of a waiting packet beside its body. */
+/** The memory overhead of a queued packet, in addition to its body. */
 const OVERHEAD_BYTES = 128;
 
-/** The part of a `Client` that its pacer uses. */
+/** The part of `Client` that the publish rate limiter, `Pacer`, uses. */
 export interface PacedClient {
   readonly context: { readonly clock: Clock };
   readonly connection: Connection;
@@ -34,7 +35,10 @@ export class Pacer {
   readonly #client: PacedClient;
   readonly #waiting: Packet[] = [];
   #bytes = 0;
-  /** Set while the first packet waits; the account has been charged for it already. */
+  /**
+   * Cancels the timer for the first queued packet, or is `null` if no packet is waiting. That packet has
+   * already been counted towards the user's rate limit.
+   */
   #cancel: Cancel | null = null;
 
   constructor(client: PacedClient) {
@@ -45,7 +49,10 @@ export class Pacer {
     return this.#cancel !== null;
   }
 
-  /** Copies the body. Throws as the packet's handler does. */
+  /**
+   * Queues a copy of a packet, and handles it immediately if the rate limit allows. Errors from the packet's
+   * handler propagate.
+   */
   take(first: number, body: Buffer, skipped: number): void {
     const copy = Buffer.from(body);
     this.#waiting.push({ first, body: copy, skipped });
@@ -55,7 +62,7 @@ export class Pacer {
     if (this.#bytes > limits.pacedBytesMax) this.#client.connection.pause(Pause.Rate);
   }
 
-  /** Ends the present wait. */
+  /** Ends the current rate limit delay and continues to handle the queued packets. */
   resume(): void {
     if (!this.isWaiting) return;
     const { connection } = this.#client;
@@ -79,7 +86,8 @@ export class Pacer {
     for (let next = this.#waiting[0]; next !== undefined && connection.isOpen; next = this.#waiting[0]) {
       const { account } = access;
       const isPublish = packetType(next.first) === PacketType.Publish;
-      // 3.1.1 has no way to refuse, so its clients are only ever slowed down.
+      // Reject only MQTT 5 publishes. MQTT 3.1.1 has no negative acknowledgement, so its clients are only
+      // throttled.
       const isRefused = isPublish && level === LEVEL_5 && !account.mayPublish();
       const waitMs = isPublish && !isRefused ? account.publish(1, next.body.length) : 0;
       if (waitMs > 0) {

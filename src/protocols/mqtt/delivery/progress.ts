@@ -1,10 +1,11 @@
 /**
- * Carries acknowledgements into the replicated state. A `Reporter` serves one connection; a `Progress` knows how far the session is with
- * one source: the part that earlier connections dealt with, and the part that is still to be reported.
+ * Records a client's acknowledgements in the replicated state. A `Reporter` serves one connection. A
+ * `Progress` tracks one message source of the session: what earlier connections completed, and what remains
+ * to be reported. It uses three positions:
  *
- *     cursor        the source has offered every message up to here
- *     sentThrough   the client may have been sent messages up to here
- *     committed     the state knows the fate of every message up to here: done, or in the in-flight table
+ * - `cursor`: the source has offered every message up to this position for sending.
+ * - `sentThrough`: messages up to this position may have been sent to the client.
+ * - `committed`: the replicated state records every message up to this position as completed or in flight.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -16,36 +17,55 @@ import type { Outbox } from "./outbox.js";
 import type { ProgressReporter } from "./progress-gatherer.js";
 import { ShareWindows } from "./share-windows.js";
 
-/** A source that is read in position order: the live stream or a pass over retained messages, but not a share. */
+/**
+ * Describes a message source that is read in position order: the live stream, or the retained messages for
+ * one SUBSCRIBE. Shared subscriptions are not read in this way.
+ */
 export interface Reading {
-  /** As committed when the connection began. */
+  /** The delivery progress that was committed when the connection started. */
   readonly state: DeliveryState;
   readonly cursor: () => number;
-  /** The source's last position. */
+  /** The last position that this source covers. It is Infinity for the live stream. */
   readonly end: number;
-  /** The `sentThrough` of earlier connections. */
+  /** The position up to which earlier connections may have sent messages. */
   readonly resendsThrough: number;
-  /** Up to here messages of QoS 0 are not sent; those above `offlineAbove` were not sent before either. */
+  /**
+   * The position up to which QoS 0 messages are skipped. Skipped messages above `offlineAbove` were not sent
+   * on an earlier connection either, so they count as dropped.
+   */
   readonly quietThrough: number;
   readonly offlineAbove: number;
 }
 
 type Connection = { readonly number: number; readonly epoch: number };
 
-/** When this part of `unsettledMax` is done above an open exchange, an in-flight table of the open ones takes their place in the state. */
+/**
+ * The fraction of `limits.unsettledMax` that may be completed out of order, after a message that is still
+ * unacknowledged. Beyond it, the replicated state stores the in-flight messages instead of listing the
+ * completed ones.
+ */
 const DONE_ABOVE_SHARE = 1 / 16;
 
-/** At a kept session PUBREL follows a committed PUBREC, and an identifier is free when the end of its exchange is committed. */
+/**
+ * Reports one connection's acknowledgements to the replicated state. In a persistent session, PUBREL is sent
+ * only after the PUBREC is committed, and a packet identifier is freed only after the end of its exchange is
+ * committed.
+ */
 export class Reporter implements ProgressReporter {
-  /** Reports may carry an in-flight table. */
+  /** Whether progress reports may include the table of in-flight messages. */
   hasInflightTable = false;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
   readonly #delivery: Pump;
-  /** By source; made on first use. */
+  /**
+   * The delivery progress of each message source, keyed by source number. The map is created on first use.
+   */
   #progress: Map<number, Progress> | null = null;
   #shares: ShareWindows | null = null;
-  /** Identifiers whose next step waits for a commit, in the order of their acknowledgements; the last report has the first `#reportedIds`. */
+  /**
+   * The packet identifiers whose acknowledgement is not committed yet, in order of acknowledgement. The last
+   * report covers the first `#reportedIds` of them.
+   */
   readonly #uncommitted: number[] = [];
   #reportedIds = 0;
   #reports = 0;
@@ -56,13 +76,16 @@ export class Reporter implements ProgressReporter {
     this.#delivery = delivery;
   }
 
-  /** Made on first use. */
+  /** The flow control windows of the client's shared subscriptions, created on first use. */
   get shares(): ShareWindows {
     this.#shares ??= new ShareWindows(this.#options);
     return this.#shares;
   }
 
-  /** PUBREC came for the exchange in this slot of the table. */
+  /**
+   * Records a PUBREC for the exchange in `slot`. PUBREL follows immediately, or after the commit if the
+   * session is persistent.
+   */
   received(slot: number, packetId: number): void {
     const { table } = this.#outbox;
     if (!this.#options.session.isKept) {
@@ -75,12 +98,13 @@ export class Reporter implements ProgressReporter {
     this.soon();
   }
 
-  /** The exchange is over. */
+  /** Records that the QoS 1 or 2 exchange in `slot` is complete. */
   done(slot: number, packetId: number): void {
     const { table } = this.#outbox;
     const { session } = this.#options;
     const source = table.sourceAt(slot);
-    // For a session that is not kept, the state tracks shares only.
+    // Skip the report for a non-persistent session's live messages. The replicated state tracks only the
+    // shared subscriptions of such a session.
     if (session.isKept || source !== LIVE) {
       if (this.progressOf(source).done(table.positionAt(slot))) this.soon();
       else if (this.#uncommitted.length === 0) this.later();
@@ -91,7 +115,10 @@ export class Reporter implements ProgressReporter {
     } else table.remove(slot);
   }
 
-  /** The PUBLISH of an open exchange cannot be sent. At QoS 2 the client may hold its identifier, and PUBREL frees it. */
+  /**
+   * Ends an exchange whose PUBLISH can no longer be sent. At QoS 2, the client may still hold the packet
+   * identifier, so PUBREL is sent to free it.
+   */
   abandon({ packetId, qos }: OpenExchange): void {
     const slot = this.#outbox.table.find(packetId);
     if (qos === 2) this.received(slot, packetId);
@@ -104,28 +131,30 @@ export class Reporter implements ProgressReporter {
     return progress;
   }
 
-  /** The progress of a share is made when it is needed. */
+  /**
+   * Returns the delivery progress of a message source. For a shared subscription, it is created on demand.
+   */
   progressOf(source: number): Progress {
     return this.#progress?.get(source) ?? this.track(new Progress(source, null, this.shares));
   }
 
-  /** Asks for a report that the client waits for. */
+  /** Schedules an urgent progress report, because the client is blocked until it is committed. */
   soon(): void {
     this.#options.context.progress.soon(this);
   }
 
-  /** Asks for a report that no client waits for. */
+  /** Schedules a progress report that is not urgent, and can be batched with others. */
   later(): void {
     this.#options.context.progress.later(this);
   }
 
-  /** Packets wait until the next report is committed. */
+  /** Holds new outgoing packets until the next progress report is committed. */
   holdUntilCommit(): void {
     this.#outbox.holdFor(this.#reports + 1);
     this.soon();
   }
 
-  /** Reports the remaining progress at once. */
+  /** Submits the remaining progress immediately, because the connection is closing. */
   close(): void {
     this.#shares?.close();
     this.#options.context.progress.leave(this);
@@ -150,7 +179,8 @@ export class Reporter implements ProgressReporter {
   }
 
   progressApplied(): void {
-    // The state machine has ignored the report of a displaced connection.
+    // Stop if this connection no longer owns the session, because the state machine has then ignored its
+    // report.
     if (presentSession(this.#options) === undefined) return;
     const { table } = this.#outbox;
     for (const progress of this.#progress?.values() ?? []) progress.commit();
@@ -173,29 +203,45 @@ export class Reporter implements ProgressReporter {
 
 export class Progress {
   readonly source: number;
-  /** The last position that this connection sent; only the live source sets it. */
+  /** The position of the last message that this connection sent. It is set only for the live stream. */
   sentThrough = 0;
-  /** `null` for a share. */
+  /** The cursor and bounds of the message source, or `null` for a shared subscription. */
   readonly #reading: Reading | null;
-  /** Only for a share. */
+  /** The client's shared-subscription windows, or `null` if this source is not a shared subscription. */
   readonly #windows: ShareWindows | null;
-  /** Positions that earlier connections completed, except for the persisted exchanges in `#toResend`. */
+  /**
+   * The position up to which earlier connections completed all messages, except those in `#toResend`.
+   * `#doneAbove` lists the completed positions above it.
+   */
   readonly #doneThrough: number;
   readonly #doneAbove: ReadonlySet<number> | null;
   readonly #newAbove: number;
   #toResend: Map<number, OpenExchange[]> | null = null;
-  /** An earlier connection had at most this many exchanges open. `sentThrough` alone is no bound: after a node dies it is the head. */
+  /**
+   * The number of messages that may still be retransmissions, given how many an earlier connection can have
+   * had in flight. `sentThrough` alone is no useful bound, because a node failure sets it to the newest
+   * position.
+   */
   #resendsLeft = limits.unsettledMax;
-  /** Positions to report; they stay until their report is committed. */
+  /**
+   * The positions to report as received (PUBREC) and as completed. Each stays in its list until its report is
+   * committed.
+   */
   readonly #received: number[] = [];
   readonly #done: number[] = [];
   #persistsAsked = 0;
-  /** As in the state. */
+  /**
+   * The position up to which all messages are completed. This field and the next three mirror the replicated
+   * state.
+   */
   #through: number;
   #inflightThrough: number;
   #hasPersisted = false;
   #doneInState: readonly number[];
-  /** The last report, and how many items of each list it covers. */
+  /**
+   * The last progress report while it is uncommitted, with the number of pending items of each kind that it
+   * covers.
+   */
   #reported: { entry: SessionProgress; received: number; done: number; persists: number } | null = null;
 
   constructor(source: number, reading: Reading | null, windows: ShareWindows | null = null) {
@@ -215,7 +261,9 @@ export class Progress {
     return Math.max(this.#through, this.#inflightThrough);
   }
 
-  /** Up to here the source may still have messages that an earlier connection sent. */
+  /**
+   * The position up to which messages may be retransmissions from an earlier connection, or 0 if none remain.
+   */
   get resendsThrough(): number {
     return this.#resendsLeft > 0 ? (this.#reading?.resendsThrough ?? 0) : 0;
   }
@@ -224,12 +272,18 @@ export class Progress {
     return this.#reading?.offlineAbove ?? 0;
   }
 
-  /** The state holds its maximum of single positions. That lasts only for a session without an in-flight table. */
+  /**
+   * Whether the number of individually recorded completed positions has reached its limit. The condition can
+   * persist only for a session without an in-flight table.
+   */
   get isFull(): boolean {
     return this.#doneInState.length + this.#done.length >= limits.unsettledMax;
   }
 
-  /** Whether earlier connections had nothing to do with messages of QoS 1 and 2 above this position. */
+  /**
+   * Returns whether all QoS 1 and 2 messages above `position` are new, so that no earlier connection sent or
+   * completed any of them.
+   */
   isNewAbove(position: number): boolean {
     return position >= this.#newAbove;
   }
@@ -238,17 +292,23 @@ export class Progress {
     return position <= this.#doneThrough || this.#doneAbove?.has(position) === true;
   }
 
-  /** QoS 0 goes out once, and not to a client that was away. */
+  /**
+   * Returns whether a QoS 0 message at `position` must be skipped. QoS 0 messages are sent at most once, and
+   * are not queued for an offline client.
+   */
   dropsQos0(position: number): boolean {
     return position <= (this.#reading?.quietThrough ?? 0);
   }
 
-  /** An exchange was begun that an earlier connection may have had. */
+  /** Counts the sending of a message that an earlier connection may already have had in flight. */
   sentAgain(): void {
     this.#resendsLeft -= 1;
   }
 
-  /** An exchange that an earlier connection persisted. */
+  /**
+   * Restores an exchange that an earlier connection recorded in the in-flight table. Its PUBLISH will be
+   * retransmitted unless PUBREC was received.
+   */
   inherit(exchange: OpenExchange): void {
     this.#hasPersisted = true;
     if (exchange.received) return;
@@ -256,7 +316,10 @@ export class Progress {
     this.#toResend.set(exchange.position, [...(this.persistedAt(exchange.position) ?? []), exchange]);
   }
 
-  /** Inherited exchanges whose PUBLISH is still to be sent again. */
+  /**
+   * Returns the exchanges from an earlier connection for which the message at `position` must still be
+   * retransmitted.
+   */
   persistedAt(position: number): readonly OpenExchange[] | undefined {
     return this.#toResend?.get(position);
   }
@@ -265,7 +328,10 @@ export class Progress {
     this.#toResend?.delete(position);
   }
 
-  /** Takes out inherited exchanges that the cursor has passed: their messages are gone. */
+  /**
+   * Removes and returns the exchanges from an earlier connection that the cursor passed without a
+   * retransmission, which means that their messages no longer exist.
+   */
   takeOrphans(): readonly OpenExchange[] {
     if (this.#toResend === null || this.#reading === null) return [];
     const cursor = this.#reading.cursor();
@@ -274,23 +340,32 @@ export class Progress {
     return orphans;
   }
 
-  /** PUBREC came. */
+  /** Records that PUBREC was received for the message at `position`. */
   received(position: number): void {
     this.#received.push(position);
   }
 
-  /** An exchange is over, or a message will never be sent. Returns true when enough have piled up to report at once. */
+  /**
+   * Records that the message at `position` was completed or will never be sent. Returns true if enough
+   * completions have accumulated to report them immediately.
+   */
   done(position: number): boolean {
     const count = this.#done.push(position);
     return this.#windows?.of(this.source).done() ?? count % (limits.unsettledMax / 4) === 0;
   }
 
-  /** The next report persists the open exchanges up to the cursor. */
+  /**
+   * Makes the next progress report record the open exchanges up to the cursor in the replicated in-flight
+   * table.
+   */
   persist(): void {
     this.#persistsAsked += 1;
   }
 
-  /** All uncommitted progress; `null` for none. `open` has the source's open exchanges. */
+  /**
+   * Returns a report of all uncommitted progress, or `null` if there is none. `open` lists this source's open
+   * exchanges.
+   */
   report(
     { number, epoch }: Connection,
     open: readonly OpenExchange[],
@@ -307,7 +382,8 @@ export class Progress {
     const done = this.#done.filter(isAbove);
     let entry: SessionProgress = { session: number, epoch, source, through, sentThrough, received, done };
     if (this.#persistsAsked > 0 || (this.#hasPersisted && this.#touchesInflight(inflightThrough))) {
-      // A share takes its messages of QoS 1 back when the connection ends.
+      // Record only the QoS 2 exchanges of a shared subscription, because its QoS 1 messages are reassigned
+      // when the connection closes.
       const exchanges = open.filter(({ position, qos }) =>
         this.#reading === null ? qos === 2 : position <= inflightThrough,
       );
@@ -325,7 +401,7 @@ export class Progress {
     return entry;
   }
 
-  /** The last report was committed. */
+  /** Updates the local state after the last progress report was committed. */
   commit(): void {
     if (this.#reported === null) return;
     const { entry, received, done, persists } = this.#reported;
@@ -342,7 +418,9 @@ export class Progress {
     this.#doneInState = [...this.#doneInState, ...entry.done].filter((position) => position > this.committed);
   }
 
-  /** Without an open exchange there is nothing left to report of the source. */
+  /**
+   * Whether this source has nothing left to report, provided that none of its messages is still in flight.
+   */
   get isOver(): boolean {
     return !this.#hasUnreported && this.#through >= (this.#reading?.end ?? 0);
   }

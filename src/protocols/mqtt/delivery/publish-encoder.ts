@@ -1,6 +1,7 @@
 /**
- * Encodes a batch as PUBLISH packets, once for all subscribers of a filter set and protocol level. Packet identifiers follow from positions,
- * so all subscribers get the same bytes; parallel arrays describe the exchanges that each has to open.
+ * Encodes a batch of messages as PUBLISH packets, once for all subscribers with the same filter set and
+ * protocol level. Packet identifiers are derived from message positions, so all subscribers receive the same
+ * bytes. Parallel arrays describe the QoS 1 and 2 packets that must be tracked for each subscriber.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
@@ -8,34 +9,46 @@ import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { PACKET_IDS, packetIdOf } from "./packet-id.js";
 import { type AliasUse, PublishPacket } from "./publish-packet.js";
 
-/** A batch in wire form. */
+/** A batch of messages encoded as PUBLISH packets. */
 export interface EncodedPublishes {
-  /** All packets one after the other, in the messages' order. */
+  /** The concatenated packets, in message order. */
   readonly bytes: Buffer;
-  /** `ends[i]`: where the packet of message `i` ends; as `ends[i - 1]` for a message that is left out. */
+  /**
+   * The offset in `bytes` at which each message's packet ends. For an omitted message, `ends[i]` equals
+   * `ends[i - 1]`.
+   */
   readonly ends: readonly number[];
-  /** How many packets there are, and the size of the largest. */
+  /** The number of packets in the batch. `packetBytesMax` is the size of the largest. */
   readonly packets: number;
   readonly packetBytesMax: number;
-  /** Of the packets of QoS 1 and 2, in order: index of the message, position, packet identifier, QoS. */
+  /**
+   * The message index of each QoS 1 or 2 packet, in order. `positions`, `ids` and `qos` are parallel arrays
+   * with each packet's position, packet identifier and QoS.
+   */
   readonly indexes: readonly number[];
   readonly positions: readonly number[];
   readonly ids: readonly number[];
   readonly qos: readonly number[];
-  /** A message needs a copy for each subscription with an identifier, so these bytes cannot be used. */
+  /**
+   * Whether a message must be sent once for each matching Subscription Identifier. If so, this encoding
+   * cannot be used.
+   */
   readonly hasCopies: boolean;
-  /** The time at which an encoded expiry interval becomes wrong, or a message expires. */
+  /**
+   * The time at which the batch must be encoded again, because a message expires or its encoded expiry
+   * interval becomes outdated.
+   */
   readonly staleAtMs: number;
 }
 
-/** A Message Expiry Interval counts seconds. */
+/** The resolution of the Message Expiry Interval, which is given in whole seconds. */
 const EXPIRY_GRAIN_MS = 1_000;
 
 export function isExpired({ expiresAtMs }: StoredMessage, nowMs: number): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-/** One for each protocol level. */
+/** Encodes messages as PUBLISH packets for one protocol level. */
 export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   readonly #level: 4 | 5;
   readonly #nowMs: () => number;
@@ -50,8 +63,9 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   }
 
   /**
-   * Live messages, each with the options of its match (3.3.4): RETAIN only as published and if it was asked for (MQTT-3.3.1-12, 3.3.1-13; never in 3.1.1:
-   * MQTT-3.3.1-9). Expired messages (MQTT-3.3.2-5) and those that do not match are left out.
+   * Encodes live messages with the options of their matching subscriptions (MQTT 5.0, 3.3.4). RETAIN is
+   * preserved only with Retain As Published (MQTT-3.3.1-12, 3.3.1-13), and never in MQTT 3.1.1
+   * (MQTT-3.3.1-9). Expired messages (MQTT-3.3.2-5) and messages that do not match are omitted.
    */
   encode(messages: readonly StoredMessage[], filters: FilterSet): EncodedPublishes {
     const encoded = new Encoding(messages.length, this.#bytesMax(messages, filters));
@@ -75,7 +89,7 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
     return staleAtMs !== Number.POSITIVE_INFINITY && staleAtMs <= this.#nowMs();
   }
 
-  /** Views of the same bytes. */
+  /** Returns the part of an encoded batch that holds the messages `[from, to)`, without copying the bytes. */
   slice(encoded: EncodedPublishes, from: number, to: number): EncodedPublishes {
     const start = from === 0 ? 0 : (encoded.ends[from - 1] ?? 0);
     const end = to === 0 ? 0 : (encoded.ends[to - 1] ?? 0);
@@ -96,7 +110,7 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
     };
   }
 
-  /** The packet of a message that has not expired, for one client, up to its payload. */
+  /** Encodes a PUBLISH packet for one client, excluding the payload. The message must not have expired. */
   head(
     message: StoredMessage,
     match: Match,
@@ -110,7 +124,7 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
     return bytes;
   }
 
-  /** Spares the clock for a message that never expires. */
+  /** Returns the current time, or 0 for a message that never expires, which avoids reading the clock. */
   #nowMsFor({ expiresAtMs }: StoredMessage): number {
     return expiresAtMs === 0 ? 0 : this.#nowMs();
   }
@@ -129,12 +143,18 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   }
 }
 
-/** Every message of a batch is known to match a filter. */
+/**
+ * Returns the subscription options that apply to a message. It relies on every message in a batch matching at
+ * least one filter.
+ */
 function matchOf(filters: FilterSet, { topic, publisher }: StoredMessage): Match | null {
   return filters.knownMatchOf(topic.name, publisher);
 }
 
-/** Plain arrays, because making a typed one costs more than encoding a message, and most batches have one message. */
+/**
+ * Builds an encoded batch. It uses plain arrays, because allocating a typed array costs more than encoding a
+ * message, and most batches have only one message.
+ */
 class Encoding implements EncodedPublishes {
   readonly ends: number[];
   bytes: Buffer;
@@ -190,7 +210,10 @@ class Encoding implements EncodedPublishes {
   }
 }
 
-/** How many packets end in `ends`, the first of which begins at `start`: a message that is left out ends where the one before it does. */
+/**
+ * Counts the packets described by the end offsets `ends`, where the first packet begins at `start`. An
+ * omitted message repeats the previous offset and is not counted.
+ */
 export function packetsIn(ends: readonly number[], start = 0): number {
   let packets = 0;
   let before = start;
@@ -201,13 +224,16 @@ export function packetsIn(ends: readonly number[], start = 0): number {
   return packets;
 }
 
-/** The message up to which packets from `from` on go into one write: all, or as many as make `bytesMax`. */
+/**
+ * Returns the exclusive end index of the messages to send in one write, starting at `from`. The write
+ * includes all remaining messages, or as many as it takes to reach `bytesMax`.
+ */
 export function endOfWrite(ends: readonly number[], from: number, bytesMax: number): number {
   const full = (ends[from - 1] ?? 0) + bytesMax;
   return (ends.at(-1) ?? 0) <= full ? ends.length : Math.min(ends.length, lowerBound(ends, full) + 1);
 }
 
-/** Index of the first that is not below `value`. */
+/** Returns the index of the first element that is greater than or equal to `value`. */
 function lowerBound(ascending: readonly number[], value: number): number {
   let low = 0;
   let high = ascending.length;

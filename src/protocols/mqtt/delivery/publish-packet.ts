@@ -17,25 +17,27 @@ const EXPIRY_BYTES = 5;
 const ALIAS_BYTES = 3;
 
 const TEXT_LENGTH_BYTES = 2;
-/** Up to this length a loop copies ASCII faster than a call into Node. */
+/** The maximum string length for which a JavaScript loop copies ASCII faster than `Buffer.write`. */
 const SHORT_TEXT_MAX = 48;
 const NO_IDS: readonly number[] = [];
 
 /** A topic alias in a packet (MQTT 5.0, 3.3.2.3.4). */
 export interface AliasUse {
   readonly alias: number;
-  /** The client knows the alias, so the topic name is left out. */
+  /** Whether the client already knows the alias, so that the topic name can be omitted. */
   readonly isKnown: boolean;
 }
 
-/** Reused for every packet: `plan` sets the fields, `write` encodes them. */
+/**
+ * A reusable writer for PUBLISH packets. `plan` sets the fields of the next packet, and `write` encodes them.
+ */
 export class PublishPacket {
   readonly #level: 4 | 5;
   #message: StoredMessage | null = null;
   #flags = 0;
   #qos: 0 | 1 | 2 = 0;
   #topic = "";
-  /** Of the texts, in UTF-8. */
+  /** The UTF-8 byte lengths of the topic and the content type. */
   #topicBytes = 0;
   #contentTypeBytes = 0;
   #alias = 0;
@@ -52,7 +54,9 @@ export class PublishPacket {
     return this.#qos;
   }
 
-  /** Returns the packet's length. The message must not have expired. */
+  /**
+   * Sets the fields of the next packet and returns its length in bytes. The message must not have expired.
+   */
   plan(
     message: StoredMessage,
     match: Match,
@@ -76,7 +80,7 @@ export class PublishPacket {
     return 1 + varintBytes(this.#remaining) + this.#remaining;
   }
 
-  /** Writes the planned packet and returns its end. */
+  /** Writes the packet that `plan` prepared, and returns the offset after it. */
   write(bytes: Buffer, start: number, packetId: number): number {
     const at = this.writeHead(bytes, start, packetId);
     const payload = this.#message?.payload ?? [];
@@ -84,7 +88,10 @@ export class PublishPacket {
     return at + payload.length;
   }
 
-  /** Like `write`, without the payload. */
+  /**
+   * Writes the packet that `plan` prepared, excluding the payload. Returns the offset at which the payload
+   * belongs.
+   */
   writeHead(bytes: Buffer, start: number, packetId: number): number {
     const message = this.#message;
     if (message === null) return start;
@@ -101,7 +108,7 @@ export class PublishPacket {
 
   #planProperties(message: StoredMessage, match: Match, nowMs: number): number {
     this.#contentTypeBytes = message.contentType === "" ? 0 : Buffer.byteLength(message.contentType);
-    // Rounded up, because 0 would mean expired.
+    // Round the remaining time up, because 0 would mean that the message has expired.
     this.#expirySeconds = message.expiresAtMs === 0 ? 0 : Math.ceil((message.expiresAtMs - nowMs) / 1000);
     this.#subscriptionIds = match.subscriptionIds;
     let bytes = message.properties.length;
@@ -143,13 +150,16 @@ export function qosOf(message: StoredMessage, match: Match): 0 | 1 | 2 {
   return Math.min(message.qos, match.qos) as 0 | 1 | 2;
 }
 
-/** Marks a packet as sent before (MQTT-3.3.1-1): the bytes must not be shared. */
+/**
+ * Sets the DUP flag on a PUBLISH packet (MQTT-3.3.1-1). The buffer is modified, so it must not be shared with
+ * other clients.
+ */
 export function markDuplicate(packet: Buffer): Buffer {
   packet[0] = (packet[0] ?? PUBLISH) | DUP;
   return packet;
 }
 
-/** UTF-8 Encoded String (MQTT 5.0, 1.5.4) of `length` bytes. */
+/** Writes a UTF-8 Encoded String (MQTT 5.0, 1.5.4) of `length` bytes, and returns the offset after it. */
 function writeText(bytes: Buffer, start: number, text: string, length: number): number {
   const at = start + TEXT_LENGTH_BYTES;
   bytes[start] = length >> 8;
@@ -159,7 +169,7 @@ function writeText(bytes: Buffer, start: number, text: string, length: number): 
   return at + length;
 }
 
-/** Variable Byte Integer (MQTT 5.0, 1.5.5). */
+/** Writes a Variable Byte Integer (MQTT 5.0, 1.5.5) and returns the offset after it. */
 function writeVarint(bytes: Buffer, start: number, value: number): number {
   let at = start;
   let rest = value;

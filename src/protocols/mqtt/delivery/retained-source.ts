@@ -1,9 +1,12 @@
 /**
- * The retained messages that a client asked for (MQTT-3.3.1-9): one pass for each SUBSCRIBE, oldest message first. A pass looks each message up
- * just before it goes, so a slow client holds no payloads, and a message that was deleted or replaced does not come back.
+ * Supplies the retained messages for a client's new subscriptions (MQTT-3.3.1-9). Each SUBSCRIBE starts a
+ * "pass" over the matching messages, oldest first. A pass looks up each message just before sending it, so a
+ * slow client holds no payloads, and a deleted or replaced message is not sent.
  *
- * A pass may have a past. It then merges the stored messages into the retained ones by position, so a message that is both goes once. Nodes
- * differ in the old messages that they store, so no delivery of such a pass is canonical: a kept session's state knows of each before it is sent.
+ * If the SUBSCRIBE requested history, the pass merges the stored messages with the retained ones by position,
+ * so a message that is both is sent once. Nodes may store different amounts of history, so another node
+ * cannot reproduce such a pass. A persistent session therefore commits each of its deliveries before sending
+ * it.
  */
 
 import { firstIndex } from "../../../../common/search.js";
@@ -23,7 +26,10 @@ import { qosOf } from "./publish-packet.js";
 import type { Offer, Sender } from "./sender.js";
 import { stamped } from "./stamp.js";
 
-/** The stored messages that one SUBSCRIBE asked for. */
+/**
+ * The history that one SUBSCRIBE requested: the stored messages above the position `after` that match
+ * `subscriptions`.
+ */
 export interface WantedPast {
   readonly after: number;
   readonly subscriptions: readonly SubscriptionOptions[];
@@ -35,47 +41,61 @@ export interface RetainedOwner extends Pump {
 }
 
 interface Pass {
-  /** The head at SUBSCRIBE. */
+  /** The newest stream position at the time of the SUBSCRIBE. */
   readonly asOf: number;
-  /** Those that ask for retained messages. */
+  /** The filters of the subscriptions that requested retained messages. */
   filters: FilterSet;
   past: (WantedPast & { readonly filters: FilterSet }) | null;
-  /** `null` at a session that is not kept. */
+  /** The delivery progress to record in the replicated state, or `null` if the session is not persistent. */
   readonly progress: Progress | null;
-  /** Made when the pass begins. */
+  /** The list of retained messages to send, or `null` until sending starts. */
   plan: PassPlan | null;
-  /** Index into the plan. */
+  /** The index in `plan` of the next message to send. */
   next: number;
   cursor: number;
 }
 
-/** So many retained messages, which fill a client's window, do not wait behind long work. */
+/**
+ * The number of retained messages that are sent before yielding to the scheduler. It is enough to fill a
+ * client's send window without waiting behind long-running work.
+ */
 const STEPS_MIN = limits.inflightMax;
 
-/** Pending passes of a session that is not kept; further ones are merged into the newest. */
+/**
+ * The maximum number of pending requests for retained messages in a non-persistent session. Further requests
+ * are merged into the newest one.
+ */
 const PASSES_MAX = 64;
-/** On a node without memory, a client whose pending passes hold more than this cannot ask for another. */
+/**
+ * The memory that a client's pending requests for retained messages may use when the node is out of memory.
+ * Above this size, another request fails.
+ */
 const FEW_PASS_BYTES = 64 * 1024;
 
 export class RetainedSource {
-  /** How many messages the source has dealt with. */
+  /** The number of messages that this source has sent or skipped. */
   turns = 0;
   readonly #options: DeliveryOptions;
   readonly #sender: Sender;
   readonly #live: LiveSource;
   readonly #delivery: RetainedOwner;
-  /** Stands for the client in retained messages that it published. */
+  /**
+   * The number that identifies this client as the publisher of a retained message, for the No Local option.
+   */
   readonly #clientNumber: number;
-  /** Oldest first. */
+  /** The pending passes over retained messages, one per SUBSCRIBE, oldest first. */
   #passes: Pass[] = [];
   #passBytes = 0;
   #isClosed = false;
   #newestSource = 0;
-  /** The source continues in a later turn. */
+  /** Whether sending is scheduled to continue in a later event loop turn. */
   #isScheduled = false;
-  /** Gives back the memory of the first pass's plan; no other pass has one. */
+  /**
+   * Releases the memory reserved for the list of retained messages that is being sent. Only one such list
+   * exists at a time.
+   */
   #release: (() => void) | null = null;
-  /** Reads the past of the first pass. */
+  /** The reader of the history replay in progress, if any. */
   #reader: PastReader | null = null;
 
   constructor(options: DeliveryOptions, sender: Sender, live: LiveSource, delivery: RetainedOwner) {
@@ -86,34 +106,42 @@ export class RetainedSource {
     this.#clientNumber = clientNumberOf(options.clientId);
   }
 
-  /** The head at which the next pass was asked for. */
+  /** The stream position at which the oldest pending SUBSCRIBE requested its retained messages. */
   get nextAsOf(): number | undefined {
     return this.#passes[0]?.asOf;
   }
 
-  /** The next pass has a past. It waits for the backlog of earlier subscriptions, which would otherwise bring old messages after newer ones. */
+  /**
+   * Whether the oldest pending SUBSCRIBE requested history. Its replay waits for the backlog of earlier
+   * subscriptions, which would otherwise deliver old messages after newer ones.
+   */
   get isPastNext(): boolean {
     return (this.#passes[0]?.past ?? null) !== null;
   }
 
-  /** A kept session has come to a past whose end is not committed. No connection can have sent a message that follows it. */
+  /**
+   * Whether a persistent session has reached a history replay whose end is not committed. If so, no earlier
+   * connection can have sent any message that follows the replay.
+   */
   get isInOpenPast(): boolean {
     const pass = this.#passes[0];
     if (pass === undefined || pass.past === null || pass.progress === null) return false;
     return pass.progress.committed < pass.asOf && this.#live.cursor >= pass.asOf;
   }
 
-  /** Stored messages are on their way from memory or the store. `sourceMoved` follows. */
+  /**
+   * Whether history messages are being read from memory or the store. If so, `sourceMoved` will be called.
+   */
   get isAboutToSend(): boolean {
     return this.#reader?.isBlocked === false;
   }
 
-  /** A message waits that an earlier connection may have sent. */
+  /** Whether an earlier connection may already have sent any of the pending retained messages. */
   get isResuming(): boolean {
     return this.#passes.some(({ progress }) => progress !== null && progress.resendsThrough > 0);
   }
 
-  /** Adds a pass for a session that is not kept. */
+  /** Queues the delivery of the retained messages that match `wanted`, for a non-persistent session. */
   want(wanted: readonly Filter[]): void {
     if (this.#passBytes > FEW_PASS_BYTES && !this.#options.context.broker.memory.takesClients) {
       this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
@@ -128,7 +156,10 @@ export class RetainedSource {
     this.#count(passBytesOf(filters) - (joined === undefined ? 0 : passBytesOf(joined.filters)));
   }
 
-  /** Adds a pass with a past for a session that is not kept. Each has a subscription of its own, which bounds their number. */
+  /**
+   * Queues a history replay for a non-persistent session. Each replay needs a new subscription, so the
+   * subscription limit also bounds the number of replays.
+   */
   wantPast(past: WantedPast): void {
     const asOf = this.#options.context.broker.head;
     const pass: Pass = { asOf, ...this.#partsOf(past), progress: null, plan: null, next: 0, cursor: 0 };
@@ -136,7 +167,10 @@ export class RetainedSource {
     this.#count(bytesOf(pass));
   }
 
-  /** Ends the past of the filters that a session that is not kept has removed. */
+  /**
+   * Cancels the history replay of every filter that is not in `filters`, after a non-persistent session has
+   * unsubscribed.
+   */
   keepPastOf(filters: readonly Filter[]): void {
     if (this.#passes.every(({ past }) => past === null)) return;
     const names = new Set(filters.map(({ filter }) => filter));
@@ -145,14 +179,18 @@ export class RetainedSource {
         pass,
         pass.past?.subscriptions.filter(({ filter }) => names.has(filter)),
       );
-      // The first pass may be waiting for its plan, and ends in `pump`.
+      // Keep the first pass even if it has no subscriptions left, because building its message list may be
+      // scheduled already. `pump` removes it later.
       const stays = index === 0 || pass.past?.subscriptions.length !== 0;
       if (!stays) this.#count(-bytesOf(pass));
       return stays;
     });
   }
 
-  /** Follows the passes of a kept session. An earlier connection may have sent all of a resumed pass that has no past. */
+  /**
+   * Updates the queue from a persistent session's replicated passes over retained messages. If `isResumed` is
+   * true, an earlier connection may have sent any message of a pass, unless that pass replays history.
+   */
   add(passes: readonly RetainedPass[], isResumed: boolean): void {
     for (const pass of this.#passes) {
       if (pass.past === null) continue;
@@ -185,7 +223,10 @@ export class RetainedSource {
     }
   }
 
-  /** Offers messages until one has to wait. A pass above the head `asOfMax` sends only messages of the in-flight table. */
+  /**
+   * Sends retained messages until one has to wait. For a SUBSCRIBE made after the position `asOfMax`, only
+   * messages that are already in the in-flight table are sent.
+   */
   pump(asOfMax: number): void {
     const { scheduler } = this.#options.context.clock;
     for (let steps = 0; !this.#isScheduled && this.#sender.outbox.isWritable; steps += 1) {
@@ -197,7 +238,7 @@ export class RetainedSource {
     }
   }
 
-  /** The connection is over. */
+  /** Releases this source's memory and history reader when the connection closes. */
   close(): void {
     this.#releasePlan();
     this.#count(-this.#passBytes);
@@ -226,7 +267,7 @@ export class RetainedSource {
     };
   }
 
-  /** The pass goes on from its cursor with the subscriptions that are left. */
+  /** Restricts a history replay to the remaining `subscriptions`. The replay continues from its cursor. */
   #limitPast(pass: Pass, subscriptions: readonly SubscriptionOptions[] = []): void {
     if (pass.past === null || subscriptions.length === pass.past.subscriptions.length) return;
     if (pass.plan !== null) this.#releasePlan();
@@ -235,7 +276,10 @@ export class RetainedSource {
     this.#count(bytesOf(pass));
   }
 
-  /** False when the pass has to wait. */
+  /**
+   * Advances a pass over retained messages by one message, or finishes it. Returns false if the pass has to
+   * wait.
+   */
   #step(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
     if (pass.past !== null && this.#isStoredNext(pass, plan)) {
       this.#reader ??= this.#readerOf(pass, plan, pass.past.filters);
@@ -247,7 +291,7 @@ export class RetainedSource {
     return true;
   }
 
-  /** The position up to which the pass has no stored messages left. */
+  /** Returns the position up to which the pass has no history messages left to send. */
   #storedThrough({ past, cursor, asOf }: Pass): number {
     if (past === null || past.subscriptions.length === 0) return asOf;
     return this.#reader?.cursor ?? Math.max(past.after, cursor);
@@ -275,9 +319,10 @@ export class RetainedSource {
   #offerStored(pass: Pass, plan: PassPlan, message: StoredMessage, filters: FilterSet): boolean {
     const { position, topic, publisher } = message;
     const planned = pass.next < plan.size ? plan.positionAt(pass.next) : Number.POSITIVE_INFINITY;
-    // An older retained message has outlived its place in the store, and `pump` sends it first.
+    // Wait until `pump` has sent an older retained message that is no longer in the stored history.
     if (planned < position) return false;
-    // Ends the inherited exchanges of earlier messages that are gone, whose identifiers this one may be waiting for.
+    // Advance the cursor before sending. This ends an earlier connection's exchanges for deleted messages,
+    // whose packet identifiers this message may be waiting for.
     pass.cursor = position - 1;
     const isRetained = planned === position;
     const match = filters.knownMatchOf(topic.name, publisher);
@@ -324,7 +369,8 @@ export class RetainedSource {
   #next({ next, filters }: Pass, plan: PassPlan): Pick<Offer, "message" | "match"> {
     const topic = plan.topicAt(next);
     const message = topic === null ? undefined : this.#lookUp(topic);
-    // A newer message of the topic comes live. Of the old one only a PUBREL may be owed.
+    // Skip a retained message that was deleted or replaced; a replacement is delivered live. At most a PUBREL
+    // is still pending for the old message.
     if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasForTwo(next) ? 2 : 0);
     const match = filters.knownMatchOf(message.topic.name, message.publisher);
     if (match === null) return nothingAt(0);
@@ -337,16 +383,20 @@ export class RetainedSource {
     this.#releasePlan();
     this.#count(-bytesOf(pass));
     pass.cursor = pass.asOf;
-    // Unlike `shift`, this frees the spare capacity.
+    // Use `slice` instead of `shift`, to free the array's unused capacity.
     this.#passes = this.#passes.slice(1);
     if (pass.progress === null) return;
     const { exchanges } = this.#sender;
-    // Another node may store more of the past, and would send it under identifiers that later messages get here.
+    // Commit the end of the replay before sending later messages. Another node may store more history, and
+    // would send it with the packet identifiers that those later messages get here.
     if (pass.past !== null && pass.progress.committed < pass.asOf) exchanges.persist(pass.progress);
     else exchanges.reporter.later();
   }
 
-  /** At once, or in a later turn when many clients subscribe. */
+  /**
+   * Builds the list of retained messages to send. This runs immediately, or in a later event loop turn if
+   * many clients are subscribing.
+   */
   #makePlan(pass: Pass): void {
     this.#isScheduled = true;
     let isAtOnce = true;
@@ -356,7 +406,7 @@ export class RetainedSource {
       const plan = this.#planOf(pass);
       this.#release = this.#options.context.broker.memory.reserveList(plan.size);
       if (this.#release === null) {
-        // Keeps `pump` from making the plan again while the connection closes.
+        // Prevent `pump` from building the message list again while the connection closes.
         this.#isScheduled = true;
         this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
         return;
@@ -365,13 +415,16 @@ export class RetainedSource {
       if (!isAtOnce) this.#delivery.pump();
     };
     const { scheduler } = this.#options.context.clock;
-    // The SUBSCRIBE of so many filters has been a long piece of work already.
+    // Yield first if there are many filters, because handling their SUBSCRIBE has already taken a long time.
     if (pass.filters.asked.length > STEPS_MIN) scheduler.later(make, this.#options.access.login);
     else scheduler.run(make, this.#options.access.login);
     isAtOnce = false;
   }
 
-  /** Exact filters are looked up; only wildcards are worth a look at all retained messages. */
+  /**
+   * Returns the list of retained messages that the pass still has to send. Exact filters are looked up
+   * directly, and all retained messages are searched only if a filter has a wildcard.
+   */
   #planOf({ progress, filters, asOf, cursor }: Pass): PassPlan {
     const names = filters.filters.map(({ filter }) => filter);
     const messages = names.some(isWildcard)
@@ -385,7 +438,7 @@ export class RetainedSource {
     return new PassPlan(filters, inOrder, state?.gone.filter(isAhead) ?? []);
   }
 
-  /** Includes expired messages. */
+  /** Returns the retained message of `topic`, even if it has expired. */
   #lookUp(topic: string): StoredMessage | undefined {
     return this.#options.context.broker.messages.retained(topic, true)[0];
   }

@@ -1,4 +1,7 @@
-/** Turns the subscriptions of a kept session, each valid for a range of positions, into a sequence of filter sets. */
+/**
+ * Converts a persistent session's subscriptions, each valid for a range of positions, into a sequence of
+ * filter sets.
+ */
 import type { SessionSubscription } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type { FilterChange, FilterWay } from "../../../topics/subscriber.js";
@@ -7,12 +10,13 @@ import type { FilterChange, FilterWay } from "../../../topics/subscriber.js";
 export type Stretch = Filter & Pick<SessionSubscription, "share" | "since" | "until">;
 
 /**
- * The subscriptions that still deliver. A removed one ends at `sentThrough`, since exchanges that may have begun are completed
- * (MQTT-3.10.4-3). A replaced one keeps its whole range (MQTT-3.8.4-4).
+ * Returns the subscriptions whose messages must still be delivered. A removed subscription is cut off at
+ * `sentThrough`, because deliveries that may have started must be completed (MQTT-3.10.4-3). A replaced
+ * subscription keeps its whole range (MQTT-3.8.4-4).
  */
 export function stillOwed(subscriptions: readonly Stretch[], sentThrough: number): readonly Stretch[] {
   if (subscriptions.every(({ until }) => until === Number.POSITIVE_INFINITY)) return subscriptions;
-  /** By filter: the start of the unbroken chain of ranges that ends in a current subscription. */
+  /** Maps each current filter to the position since which it has been subscribed without interruption. */
   const goesOnAt = new Map<string, number>();
   const newestFirst = [...subscriptions].sort((a, b) => b.since - a.since);
   return newestFirst.flatMap((it) => {
@@ -26,14 +30,18 @@ export function stillOwed(subscriptions: readonly Stretch[], sentThrough: number
   });
 }
 
-/** The highest position above `sentThrough` that a removed subscription covers; 0 for none. */
+/**
+ * Returns the highest position above `sentThrough` that a removed subscription covers, or 0 if there is none.
+ */
 export function removedThrough(subscriptions: readonly Stretch[], sentThrough: number): number {
   const owed = new Set(stillOwed(subscriptions, 0));
   const removed = subscriptions.filter((it) => !owed.has(it) && it.until > sentThrough);
   return removed.reduce((highest, { until }) => Math.max(highest, until), 0);
 }
 
-/** The positions above `after` at which an unshared subscription starts or ends, ascending. */
+/**
+ * Returns the positions above `after` at which a non-shared subscription starts or ends, in ascending order.
+ */
 export function boundaries(subscriptions: readonly Stretch[], after: number): number[] {
   const places = new Set<number>();
   for (const { share, since, until } of subscriptions) {
@@ -44,7 +52,7 @@ export function boundaries(subscriptions: readonly Stretch[], after: number): nu
   return [...places].sort((a, b) => a - b);
 }
 
-/** The unshared filters in force directly above a position. */
+/** Returns the non-shared filters that apply to the message directly after `position`. */
 export function filtersAbove(
   subscriptions: readonly Stretch[],
   position: number,
@@ -61,8 +69,9 @@ function isInForce({ share, since, until }: Stretch, position: number): boolean 
 }
 
 /**
- * A session's filter sets from `after` to the present, skipping a first range without filters. `subscriptions` is called again at each change,
- * because all sets together may hold millions of filters.
+ * Returns the sequence of filter sets that apply to a session from the position `after` onwards, skipping an
+ * initial range without filters. Each later set is built on demand by calling `subscriptions` again, because
+ * all sets together may hold millions of filters.
  */
 export function wayOf(subscriptions: () => readonly Stretch[], after: number, session: number): FilterWay {
   const present = subscriptions();
@@ -76,7 +85,7 @@ export function wayOf(subscriptions: () => readonly Stretch[], after: number, se
   };
 }
 
-/** Builds its filter set on demand. */
+/** A change of filters at a stream position, whose filter set is built on demand. */
 class LaterChange implements FilterChange {
   readonly at: number;
   readonly #make: () => FilterSet;
@@ -91,7 +100,10 @@ class LaterChange implements FilterChange {
   }
 }
 
-/** Copies the fields by name: in the replicated state they are getters, which a spread would miss. */
+/**
+ * Returns a copy of a subscription that ends at `until`. The fields are copied by name, because in the
+ * replicated state they are getters, which a spread would miss.
+ */
 function cutAt(it: Stretch, until: number): Stretch {
   const {
     filter,

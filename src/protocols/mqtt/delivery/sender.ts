@@ -1,4 +1,7 @@
-/** Decides about each message that a source has for the client: whether it goes, when, how often, and under which packet identifiers. */
+/**
+ * Decides whether and when each message is sent to the client, in how many copies, and with which packet
+ * identifiers.
+ */
 import type { Rights } from "../../../base/access/rights.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
@@ -12,30 +15,42 @@ import type { Progress } from "./progress.js";
 import { isExpired } from "./publish-encoder.js";
 import { qosOf } from "./publish-packet.js";
 
-/** The next message of a source. */
+/** A live, retained or shared-subscription message that its source offers to the `Sender` for delivery. */
 export interface Offer {
-  /** `null` when the replicated state keeps nothing of the source. */
+  /** The delivery progress of the message's source, or `null` if the replicated state does not track it. */
   readonly progress: Progress | null;
   readonly position: number;
-  /** `null` when the message is gone or no longer wanted; `match` then has the QoS at which it would have been sent. */
+  /**
+   * The message, or `null` if it was deleted or is no longer wanted. In that case, `match` has the QoS at
+   * which it would have been sent.
+   */
   readonly message: StoredMessage | null;
   readonly match: Match;
-  /** Sent with RETAIN, in answer to a SUBSCRIBE (MQTT-3.3.1-9). */
+  /** Whether the message is sent with the RETAIN flag, in response to a SUBSCRIBE (MQTT-3.3.1-9). */
   readonly isRetained: boolean;
-  /** An earlier connection may have sent the message. */
+  /** Whether an earlier connection may already have sent the message. */
   readonly again: boolean;
-  /** "noncanonical": a node that resumes the session might send it at another place. "later": another source has to go first. */
+  /**
+   * How the message fits into the session's send order:
+   *
+   * - "canonical": a node that resumes the session would send it at the same point.
+   * - "noncanonical": such a node might send it at a different point.
+   * - "later": another source has to send first.
+   */
   readonly order: "canonical" | "noncanonical" | "later";
 }
 
-/** Encoding this many messages for one client costs less than copying a large payload. */
+/** The largest batch for which encoding each message per client costs less than copying a large payload. */
 const FEW_MESSAGES = 16;
 
 export class Sender {
   readonly outbox: Outbox;
   readonly exchanges: Exchanges;
   readonly #options: DeliveryOptions;
-  /** The last filters that were found wholly readable. */
+  /**
+   * Caches the last filter set that the client was fully permitted to read, with the permissions that were
+   * checked.
+   */
   #readable: { readonly filters: FilterSet; readonly rights: Rights } | null = null;
 
   constructor(options: DeliveryOptions, outbox: Outbox, exchanges: Exchanges) {
@@ -44,7 +59,10 @@ export class Sender {
     this.exchanges = exchanges;
   }
 
-  /** False when the message has to wait, and its source with it. Packets are written by the outbox's next `flush`. */
+  /**
+   * Sends or skips a message. Returns false if the message has to wait, which also blocks its source. The
+   * packets are written by the outbox's next `flush`.
+   */
   offer(offer: Offer): boolean {
     const { progress, position, message, match } = offer;
     if (!this.outbox.isWritable) return false;
@@ -66,8 +84,9 @@ export class Sender {
   }
 
   /**
-   * The fast path for live messages that are all canonical deliveries: writes the bytes that every subscriber shares. Returns how many messages
-   * were sent; the caller offers the rest one by one.
+   * Sends live messages on the fast path, using the packets that were encoded once for all subscribers. All
+   * messages must be in canonical order (see delivery.ts). Returns the number of messages sent; the caller
+   * passes the rest to `offer` one by one.
    */
   sendBatch(batch: DeliveryBatch, progress: Progress | null): number {
     const { outbox } = this;
@@ -88,7 +107,9 @@ export class Sender {
     const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
-    // An older release sent one packet for equal identifiers. A further copy could take a packet identifier that the client still holds.
+    // Retransmit only one copy if the matching subscriptions have the same Subscription Identifier, because
+    // an older release sent only one. An additional copy could use a packet identifier that the client still
+    // holds.
     const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
     const copies = mayBeSingle || (session.isKept && !exchanges.hasInflightTable) ? undefined : match.copies;
     const matches = level === 5 && copies !== undefined ? copies : [match];
@@ -126,7 +147,10 @@ export class Sender {
     this.outbox.add(packet, packetId, again);
   }
 
-  /** Persisted exchanges go on as they were begun (MQTT-4.4.0-1). */
+  /**
+   * Retransmits a message from the in-flight table with its original packet identifiers and QoS
+   * (MQTT-4.4.0-1).
+   */
   #resend(
     { progress, position, message, match, isRetained }: Offer,
     inflight: readonly OpenExchange[],
@@ -148,7 +172,11 @@ export class Sender {
     if (progress !== null && qos > 0) this.exchanges.passOver(progress, position, again && qos === 2);
   }
 
-  /** False only for a backlog from before a revocation: subscriptions are narrowed from its position on. */
+  /**
+   * Returns whether the client may read everything that `filters` match. This is false only for a backlog
+   * from before a permission was revoked, because subscriptions are restricted only from the revocation
+   * onwards.
+   */
   #mayRead(filters: FilterSet): boolean {
     const { rights } = this.#options.access;
     if (rights.isAdmin || (this.#readable?.filters === filters && this.#readable.rights === rights))
@@ -168,8 +196,9 @@ export class Sender {
 }
 
 /**
- * Whether a batch is better sent message by message. Encoding it would copy a large payload for each set of
- * filters, and the devices of a fleet usually have a filter of their own beside the common one.
+ * Returns whether a batch should be sent message by message. Encoding it as a batch would copy a large
+ * payload once per filter set, and each device in a fleet usually has a filter of its own in addition to the
+ * common one.
  */
 function isMostlyLarge(messages: readonly StoredMessage[]): boolean {
   return (
@@ -178,7 +207,10 @@ function isMostlyLarge(messages: readonly StoredMessage[]): boolean {
   );
 }
 
-/** The part of a match that a persisted exchange was begun for. */
+/**
+ * Returns `match` with the QoS and Subscription Identifier with which an in-flight message was originally
+ * sent.
+ */
 function matchOf({ qos, subscriptionId }: OpenExchange, match: Match): Match {
   if (subscriptionId === null) return { ...match, qos };
   const copy = match.copies?.find(({ subscriptionIds: [id = 0] }) => id === subscriptionId) ?? match;

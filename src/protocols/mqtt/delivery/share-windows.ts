@@ -1,7 +1,11 @@
 /**
- * Tells each share how many messages this client may hold: its Receive Maximum, so that a slow worker keeps no jobs from the others. Every
- * further message costs a commit, so a quick worker may also hold what it completes in the next moments. A client that leaves a share
- * reports the exchanges that it has begun, and the share takes back the rest.
+ * Implements flow control for shared subscriptions. Each is told how many messages it may assign to this
+ * client: the "window". The window starts at the client's Receive Maximum, so that a slow client does not
+ * withhold messages from the others. Each further assignment needs a commit, so a fast client's window also
+ * covers what it completes in `limits.sharedAheadMs`.
+ *
+ * When a client leaves a shared subscription, the deliveries that have started are reported, and its other
+ * messages are reassigned.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -13,23 +17,32 @@ import { type DeliveryOptions, presentSession } from "./context.js";
 
 const SIZE_MAX = limits.sharedOutstandingMax;
 
-/** The largest factor of one step: a few jobs may be short by chance. */
+/**
+ * The maximum factor by which the window grows in one step. It is limited because a few messages may be
+ * processed quickly by chance.
+ */
 const GROWTH_MAX = 4;
 
-/** A report is due when this part of the window is done. */
+/** The fraction of the window that must be completed to trigger a progress report. */
 const REPORTED_PART = 1 / 4;
 
 const NONE: readonly number[] = Object.freeze([]);
 
-/** The window of one connection in one share. */
+/** Limits the number of messages that one shared subscription may assign to one connection at a time. */
 export class ShareWindow {
   size: number;
   readonly #clock: Clock;
   readonly #sizeMin: number;
-  /** Messages that the client has yet to complete, and completed ones that are not reported. */
+  /**
+   * The number of assigned messages that the client has not completed. `#unreported` counts completed
+   * messages that are not reported yet.
+   */
   #open = 0;
   #unreported = 0;
-  /** The running measurement. It counts only the time in which the client had work, or waiting for commits would keep the window small. */
+  /**
+   * The number of messages completed in the current rate measurement. Its duration, `#busyMs`, excludes the
+   * client's idle time, because waiting for commits would otherwise keep the window small.
+   */
   #completed = 0;
   #busyMs = 0;
   #busySinceMs = 0;
@@ -49,7 +62,10 @@ export class ShareWindow {
     this.#close(count);
   }
 
-  /** A message is complete. Returns whether to report at once: a client with a full small window gets its next message only then. */
+  /**
+   * Records a completed message, and returns whether to report progress immediately. A client whose small
+   * window is full receives its next message only after that report.
+   */
   done(): boolean {
     const wasFull = this.size < SIZE_MAX && this.#open + this.#unreported >= this.size;
     this.#close(1);
@@ -58,7 +74,10 @@ export class ShareWindow {
     return wasFull || this.#unreported >= REPORTED_PART * this.size;
   }
 
-  /** Resizes the window by the client's rate. A short measurement needs more than a window of messages, since long jobs may end together. */
+  /**
+   * Resizes the window according to the client's processing rate. A short measurement is used only if it
+   * covers more than one window of messages, because several slow jobs may finish together.
+   */
   beforeReport(): void {
     this.#unreported = 0;
     if (this.#sizeMin === SIZE_MAX) return;
@@ -83,11 +102,17 @@ export class ShareWindow {
   }
 }
 
-/** The windows of one connection, and their part of its reports. */
+/**
+ * Holds one connection's flow control windows for shared subscriptions, and adds them to its progress
+ * reports.
+ */
 export class ShareWindows {
   readonly #options: DeliveryOptions;
   readonly #bySource = new Map<number, ShareWindow>();
-  /** Shares that are to take messages back, each with the call that follows the commit; the last report has those in `#reported`. */
+  /**
+   * The shared subscriptions to which unsent messages are being returned, each with a callback to run after
+   * the commit. `#reported` lists those included in the last progress report.
+   */
   readonly #returning = new Map<number, () => void>();
   #reported = NONE;
   #isClosed = false;
@@ -96,7 +121,10 @@ export class ShareWindows {
     this.#options = options;
   }
 
-  /** False while a node of an older release is in the group. */
+  /**
+   * Whether the cluster version supports flow control windows for shared subscriptions. It is false while a
+   * node runs an older release.
+   */
   get areInForce(): boolean {
     return this.#options.context.broker.state.behaviour >= SHARE_WINDOWS_SINCE;
   }
@@ -111,22 +139,34 @@ export class ShareWindows {
     return window;
   }
 
-  /** The client is no member of the other shares any more. */
+  /**
+   * Removes the windows of all shared subscriptions that are not in `sources`, because the client has left
+   * them.
+   */
   keepOnly(sources: ReadonlySet<number>): void {
     for (const source of this.#bySource.keys()) if (!sources.has(source)) this.#bySource.delete(source);
   }
 
-  /** The next report returns the share's unsent messages. None of the share may be sent until `then` is called: the report may be repeated. */
+  /**
+   * Makes the next progress report return a shared subscription's unsent messages for reassignment. None of
+   * its messages may be sent until `then` is called, because the report may be retried.
+   */
   giveBack(source: number, then: () => void): void {
     this.#returning.set(source, then);
   }
 
-  /** The next report is the last, and returns the unsent messages of all shares. */
+  /**
+   * Marks the next progress report as the last, so that it returns the unsent messages of all shared
+   * subscriptions for reassignment.
+   */
   close(): void {
     this.#isClosed = true;
   }
 
-  /** Adds to the entries of a report, after the acknowledgements. `open` has the open exchanges by source. */
+  /**
+   * Appends changed window sizes and returned messages to a progress report, after its acknowledgements.
+   * `open` holds the in-flight messages by source number.
+   */
   report(entries: SessionProgress[], open: ReadonlyMap<number, readonly OpenExchange[]>): void {
     const memberships = presentSession(this.#options)?.memberships ?? [];
     this.#reported = this.#returning.size === 0 ? NONE : [...this.#returning.keys()];
@@ -146,7 +186,10 @@ export class ShareWindows {
     }
   }
 
-  /** The last report was committed. Returns whether it closed a window, which the next one opens if the client has subscribed again. */
+  /**
+   * Handles the commit of the last progress report. Returns whether that report set a window to 0. If so,
+   * another report is needed to reopen the window, in case the client has subscribed again.
+   */
   commit(): boolean {
     const reported = this.#reported;
     this.#reported = NONE;

@@ -1,6 +1,8 @@
 /**
- * Messages of shares that the state machine gave to this client (MQTT 5.0, 4.8.2). Each share keeps the order in which it gave them. In its
- * turn a share sends as many as there is room for, and then goes to the end of the queue; one that could send nothing keeps its place.
+ * Supplies the messages that the state machine assigned to this client from shared subscriptions (MQTT 5.0,
+ * 4.8.2). Each subscription's messages are sent in the order of assignment. Subscriptions are served
+ * round-robin: each sends as many messages as flow control allows, and then moves to the end of the queue. A
+ * subscription that could send nothing keeps its place.
  */
 import { limits } from "../../../base/limits/limits.js";
 import { itemsBeyond, type SharedItem, type StoredMessage } from "../../../state-machine/effects.js";
@@ -13,23 +15,29 @@ import type { ShareWindow, ShareWindows } from "./share-windows.js";
 
 type Terms = Pick<Match, "retainAsPublished" | "subscriptionIds">;
 
-/** One share of the client. It outlives UNSUBSCRIBE while messages wait. */
+/**
+ * The delivery state of one of the client's shared subscriptions. It remains after UNSUBSCRIBE while messages
+ * are waiting.
+ */
 interface Share {
   readonly source: number;
   readonly window: ShareWindow;
   terms: Terms;
   waiting: SharedItem[];
-  /** How many turns the client's own subscriptions had had when the share went to the end of the queue. */
+  /**
+   * The number of turns that the client's non-shared subscriptions had taken when this shared subscription
+   * moved to the end of the round-robin queue.
+   */
   ownTurns: number;
-  /** Its next message, if that had to be read from the disk. */
+  /** The next message to send, if it had to be read from disk. */
   fetched: { readonly position: number; readonly message: StoredMessage | null } | null;
-  /** The share is taking back the messages that wait. */
+  /** Whether the waiting messages are being returned to the shared subscription for reassignment. */
   isReturning: boolean;
 }
 
 const NO_TERMS: Terms = { retainAsPublished: false, subscriptionIds: [] };
 
-/** Heads above and below all others. */
+/** Sentinel stream positions: `ANY` is above every real position, and `NONE` is below. */
 const ANY = Number.POSITIVE_INFINITY;
 const NONE = -1;
 
@@ -40,9 +48,9 @@ export class SharedSource {
   readonly #delivery: Pump;
   readonly #windows: ShareWindows;
   readonly #shares = new Map<number, Share>();
-  /** The shares with waiting messages, in the order of their turns. */
+  /** The shared subscriptions that have waiting messages, in round-robin order. */
   #queue: Share[] = [];
-  /** Waiting messages of all shares. */
+  /** The total number of waiting messages in all of the client's shared subscriptions. */
   #count = 0;
   #isFetching = false;
 
@@ -54,17 +62,21 @@ export class SharedSource {
     this.#windows = sender.exchanges.reporter.shares;
   }
 
-  /** The head at which the oldest waiting message was given. */
+  /** The stream position at which the oldest waiting message was assigned to this client. */
   get nextAsOf(): number | undefined {
     return this.#oldest?.waiting[0]?.asOf;
   }
 
-  /** A message waits that an earlier connection may have sent. */
+  /** Whether an earlier connection may already have sent any of the waiting messages. */
   get isResuming(): boolean {
     return this.#queue.some(({ waiting }) => waiting.some(({ again }) => again));
   }
 
-  /** Messages of the in-flight table go first, since they have their identifiers. Items from an earlier `add` are kept if the state lacks them (QoS 0). */
+  /**
+   * Restores the session's assigned messages from the replicated state. Messages in the in-flight table are
+   * queued first, because they already have packet identifiers. Messages from an earlier `add` that the state
+   * does not record (QoS 0) are kept.
+   */
   resume(session: Session): void {
     const { shared } = session;
     const isPersisted = ({ source, position }: SharedItem): boolean =>
@@ -78,7 +90,10 @@ export class SharedSource {
     this.add([...given.filter(isPersisted), ...given.filter((item) => !isPersisted(item)), ...late], 0);
   }
 
-  /** After UNSUBSCRIBE messages of QoS 0 are dropped, and the share is asked to take back the others. */
+  /**
+   * Applies a change in the session's shared subscriptions. After UNSUBSCRIBE, waiting QoS 0 messages are
+   * dropped, and the others are returned for reassignment.
+   */
   changed(session: Session): void {
     const { reporter } = this.#sender.exchanges;
     this.#learnTerms(session);
@@ -87,7 +102,7 @@ export class SharedSource {
     for (const { source } of [...this.#queue, ...session.memberships]) sources.add(source);
     for (const source of this.#shares.keys()) if (!sources.has(source)) this.#shares.delete(source);
     this.#windows.keepOnly(sources);
-    // A new member gets one message until its window is reported.
+    // Report the window size promptly, because a new subscriber is assigned only one message until then.
     if (this.#windows.areInForce && session.memberships.length > 0) reporter.soon();
   }
 
@@ -97,7 +112,8 @@ export class SharedSource {
         this.#options.context.metrics.dropped("slow_member", 1);
         continue;
       }
-      // The SUBSCRIBE may be in the same log entry.
+      // Load the options of an unknown shared subscription, whose SUBSCRIBE may be in the same log entry as
+      // this message.
       if (!this.#shares.has(item.source)) this.#learnTerms(presentSession(this.#options));
       const share = this.#shareOf(item.source);
       if (share.waiting.length === 0) this.#enqueue(share, ownTurns);
@@ -107,7 +123,10 @@ export class SharedSource {
     }
   }
 
-  /** Gives a turn to the shares that have waited since before the last turn of the client's own subscriptions. */
+  /**
+   * Sends messages from the shared subscriptions that have been waiting since before the client's non-shared
+   * subscriptions last had a turn.
+   */
   pumpBefore(ownTurns: number): void {
     this.#takeTurns(ownTurns - 1, ownTurns, ANY);
   }
@@ -116,12 +135,15 @@ export class SharedSource {
     this.#takeTurns(ownTurns, ownTurns, ANY);
   }
 
-  /** Sends only messages of the in-flight table. */
+  /** Sends only the messages that are already recorded in the session's in-flight table. */
   pumpPersisted(): void {
     this.#takeTurns(ANY, 0, NONE);
   }
 
-  /** For a session without an in-flight table: offers the messages of all shares by the head at which they were given, up to `asOfMax`. */
+  /**
+   * Sends the messages of all shared subscriptions, ordered by the stream position at which they were
+   * assigned, up to `asOfMax`. Used for sessions without an in-flight table.
+   */
   pumpAsGiven(asOfMax: number): void {
     for (let share = this.#oldest; share !== undefined; share = this.#oldest) {
       if (!this.#offerNext(share, asOfMax)) return;
@@ -129,7 +151,10 @@ export class SharedSource {
     }
   }
 
-  /** At one head the machine serves shares in the order of their numbers. */
+  /**
+   * The shared subscription whose next message was assigned first. Ties are broken by source number, which is
+   * the order in which the state machine assigns messages.
+   */
   get #oldest(): Share | undefined {
     const asOf = ({ waiting }: Share): number => waiting[0]?.asOf ?? ANY;
     let oldest = this.#queue[0];
@@ -150,7 +175,10 @@ export class SharedSource {
     }
   }
 
-  /** Returns whether the share sent anything. A message from the disk ends the turn, or one share would take every read. */
+  /**
+   * Sends the waiting messages of one shared subscription, and returns whether any was sent. It stops after a
+   * message that was read from disk, so that one subscription cannot monopolize disk reads.
+   */
   #takeTurn(share: Share, asOfMax: number): boolean {
     const { fetched, waiting } = share;
     const before = waiting.length;
@@ -158,7 +186,10 @@ export class SharedSource {
     return waiting.length < before;
   }
 
-  /** False when there is no message or it has to wait. A message assigned above the head `asOfMax` is sent only if it is in the in-flight table. */
+  /**
+   * Tries to send a shared subscription's next message. Returns false if there is none or it has to wait. A
+   * message assigned after the position `asOfMax` is sent only if it is in the in-flight table.
+   */
   #offerNext(share: Share, asOfMax: number): boolean {
     const { outbox, exchanges } = this.#sender;
     const item = share.waiting[0];
@@ -179,14 +210,22 @@ export class SharedSource {
     return true;
   }
 
-  /** With an in-flight table, shares have no place in the canonical order. That matters at QoS 2, where the client remembers identifiers. */
+  /**
+   * Returns how a shared-subscription message fits into the send order. In a session with an in-flight table,
+   * another node would not reproduce the order of these messages. That matters only at QoS 2, where the
+   * client remembers packet identifiers.
+   */
   #orderOf({ asOf, qos }: SharedItem, asOfMax: number): Offer["order"] {
     if (asOf > asOfMax) return "later";
     const isCanonical = this.#sender.exchanges.hasInflightTable ? qos < 2 : this.#live.hasPassed(asOf);
     return isCanonical ? "canonical" : "noncanonical";
   }
 
-  /** A message that an earlier connection may have sent is still delivered (MQTT-3.10.4-3), and so is any that the share does not take. */
+  /**
+   * Returns the waiting messages for reassignment after the client has left a shared subscription. Messages
+   * that an earlier connection may have sent are still delivered (MQTT-3.10.4-3), as are any that stay
+   * assigned to the client.
+   */
   #leave(share: Share): void {
     this.#keep(
       share,
@@ -198,7 +237,11 @@ export class SharedSource {
     this.#sender.exchanges.reporter.soon();
   }
 
-  /** Keeps the messages that the state still has for the client. One that subscribed again meanwhile may have been given a message twice. */
+  /**
+   * Removes the waiting messages that are no longer assigned to the client, once their return is committed.
+   * Also removes duplicates, because a client that resubscribed in the meantime may have been assigned a
+   * message twice.
+   */
   #returned(share: Share): void {
     const { source, waiting } = share;
     const shared = presentSession(this.#options)?.shared ?? [];
@@ -220,7 +263,10 @@ export class SharedSource {
     this.#queue = this.#queue.filter((it) => it !== share);
   }
 
-  /** A message that was read from the disk counts in the buffer budget while it waits. */
+  /**
+   * Sets or clears the message that was read from disk. Its payload counts towards the node's buffer limit
+   * while it waits.
+   */
   #setFetched(share: Share, fetched: Share["fetched"]): void {
     const { outlet } = this.#options;
     if (share.fetched?.message) outlet.release(share.fetched.message.payload);
@@ -259,7 +305,10 @@ export class SharedSource {
     }
   }
 
-  /** `null` when the message is gone, `undefined` while it or another is being read. */
+  /**
+   * Returns an assigned message, starting a disk read if necessary. Returns `null` if the message was
+   * deleted, and `undefined` while any read is in progress.
+   */
   #message(share: Share, { topicId, position }: SharedItem): StoredMessage | null | undefined {
     if (share.fetched?.position === position) return share.fetched.message;
     if (this.#isFetching) return undefined;

@@ -1,4 +1,7 @@
-/** The user properties that the node adds to a message: the time and id of a stored one, and the version of a retained one. */
+/**
+ * Adds the server's user properties to outgoing messages: the timestamp and event id of a history message,
+ * and the version of a retained message.
+ */
 import type { Broker } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
@@ -8,7 +11,10 @@ import type { AliasUse } from "./publish-packet.js";
 
 export const VERSION_PROPERTY = "jangada-version";
 
-/** The message with its time and event id after the publisher's properties; unchanged if they would make it too large for the client. */
+/**
+ * Returns a copy of the message with its timestamp and event id appended as user properties. Returns the
+ * original if the copy would exceed the client's Maximum Packet Size.
+ */
 export function stamped(
   { context, packetBytesMax }: Readonly<{ context: { broker: Broker }; packetBytesMax: number }>,
   encoder: PublishEncoder,
@@ -26,7 +32,10 @@ export function stamped(
   return head.length + copy.payload.length <= packetBytesMax ? copy : message;
 }
 
-/** Adds the version to each message that was published as retained. After a clearing it is "". */
+/**
+ * An encoder that adds the `jangada-version` user property to each message that was published as retained.
+ * The version is "" for a message that clears the retained message.
+ */
 export class VersionedEncoder extends PublishEncoder {
   readonly #broker: Broker;
 
@@ -53,7 +62,7 @@ export class VersionedEncoder extends PublishEncoder {
   }
 
   #versioned(message: StoredMessage): StoredMessage {
-    // The figures of `$SYS` have no position.
+    // Skip non-retained messages, and `$SYS` messages, which have no position to serve as a version.
     if (!message.retain || message.position === 0) return message;
     const version = message.payload.length === 0 ? "" : this.#broker.eventId(message.position);
     return withStamp(message, pair(VERSION_PROPERTY, version));
@@ -61,7 +70,7 @@ export class VersionedEncoder extends PublishEncoder {
 }
 
 function withStamp(message: StoredMessage, stamp: string): StoredMessage {
-  // By name, because a retained message has getters, which a spread would miss.
+  // Copy the fields by name, because a retained message has getters, which a spread would miss.
   const { position, offset, topic, timestampMs, payload, contentType, qos, retain, expiresAtMs, publisher } =
     message;
   const properties = Buffer.allocUnsafe(message.properties.length + stamp.length);
@@ -82,7 +91,10 @@ function withStamp(message: StoredMessage, stamp: string): StoredMessage {
   };
 }
 
-/** A user property (MQTT 5.0, 1.5.7) with one character for each byte. Both texts are ASCII, and shorter than 256. */
+/**
+ * Encodes a user property (MQTT 5.0, 1.5.7) as a string with one character per byte. The name and value must
+ * be ASCII and shorter than 256 characters.
+ */
 function pair(name: string, value: string): string {
   return (
     String.fromCharCode(Property.UserProperty, 0, name.length) +

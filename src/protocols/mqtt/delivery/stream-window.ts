@@ -1,6 +1,7 @@
 /**
- * Limits the bytes queued in a client's stream. QoS 0 has no acknowledgements, so the time to drain measures the client's speed. A slow client
- * gets a small queue, because replies wait behind it; a fast client gets a large one, and so fewer writes.
+ * Limits the bytes queued in a client's stream. QoS 0 has no acknowledgements, so the client's speed is
+ * measured by how long the stream takes to drain. A slow client gets a small queue, because responses wait
+ * behind it. A fast client gets a large queue, which needs fewer writes.
  */
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
@@ -10,7 +11,7 @@ export class StreamWindow {
   readonly #isEncrypted: boolean;
   #peakBytes = 0;
   #bytesMax = limits.backlogBytesStart;
-  /** When the stream last began to fill; `null` while it is empty. */
+  /** The time at which the stream's write queue last became non-empty, or `null` while it is empty. */
   #filledAtMs: number | null = null;
 
   constructor(clock: Clock, isEncrypted = false) {
@@ -18,17 +19,23 @@ export class StreamWindow {
     this.#clock = clock;
   }
 
-  /** The limit for the queue before a write. */
+  /** The number of queued bytes at which no further write may start. */
   get bytesMax(): number {
     return this.#bytesMax;
   }
 
-  /** The most bytes of the next write. The queue stays within twice its limit, and an empty one takes a large batch in one call. */
+  /**
+   * Returns the maximum size of the next write. The queue may grow to twice its limit, so that an empty queue
+   * accepts a large batch in one call.
+   */
   roomAbove(backlogBytes: number): number {
     return 2 * this.#bytesMax - backlogBytes;
   }
 
-  /** To be called after a write, and when the stream may have drained. */
+  /**
+   * Samples the size of the write queue and adjusts its limit. Must be called after each write, and whenever
+   * the stream may have drained.
+   */
   look(backlogBytes: number): void {
     if (backlogBytes > 0) {
       this.#peakBytes = Math.max(this.#peakBytes, backlogBytes);
@@ -41,7 +48,11 @@ export class StreamWindow {
     }
   }
 
-  /** Over TLS every write waits until the end of the turn, also one that the system took at once: a quick drain proves only its own size. */
+  /**
+   * Returns the new limit after the queue drained quickly. With TLS, the limit grows only to twice the
+   * drained size: every TLS write stays queued until the end of the event loop turn, even if the operating
+   * system accepted it immediately, so a quick drain says little about larger writes.
+   */
   #grown(): number {
     const proved = this.#isEncrypted
       ? Math.max(this.#bytesMax, 2 * this.#peakBytes)

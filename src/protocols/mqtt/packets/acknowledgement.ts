@@ -1,4 +1,7 @@
-/** PUBACK, PUBREC, PUBREL and PUBCOMP (MQTT 3.1.1 and 5.0, 3.4 to 3.7): the same packet four times, in both directions. */
+/**
+ * Encodes and decodes PUBACK, PUBREC, PUBREL and PUBCOMP, which have the same layout (MQTT 3.1.1 and 5.0, 3.4
+ * to 3.7).
+ */
 
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
 import { PacketWriter } from "./packet-writer.js";
@@ -14,7 +17,7 @@ export type AckType =
 
 export interface Acknowledgement {
   readonly packetId: number;
-  /** Below 0x80 means success; always 0 in 3.1.1. */
+  /** The reason code. Values below 0x80 mean success. It is always 0 in MQTT 3.1.1. */
   readonly reason: number;
 }
 
@@ -25,12 +28,13 @@ const ALLOWED: Readonly<Record<AckType, ReadonlySet<number>>> = {
   [PacketType.Pubcomp]: ALLOWED_REASONS.pubcomp,
 };
 
-/** The longest acknowledgement without properties. */
+/** The maximum size of an acknowledgement packet without properties. */
 export const ACK_BYTES_MAX = 5;
 
 /**
- * Expects a checked fixed header. Throws `PacketRefused` for a truncated packet, packet id 0 (MQTT-2.2.1-3), an invalid reason code
- * (MQTT-3.4.2-1, 3.5.2-1, 3.6.2-1, 3.7.2-1) or invalid properties.
+ * Decodes an acknowledgement whose fixed header was already validated. Throws `PacketRefused` for a truncated
+ * packet, packet id 0 (MQTT-2.2.1-3), an invalid reason code (MQTT-3.4.2-1, 3.5.2-1, 3.6.2-1, 3.7.2-1) or
+ * invalid properties.
  */
 export function decodeAck(
   level: ProtocolLevel,
@@ -53,7 +57,10 @@ export function decodeAck(
   return { packetId, reason };
 }
 
-/** Writes an acknowledgement at `at`, where `ACK_BYTES_MAX` bytes have room; returns where it ends. Reason 0 is left out (3.4.2.1). */
+/**
+ * Writes an acknowledgement at the offset `at`, where `ACK_BYTES_MAX` bytes must be available, and returns
+ * the offset after it. Reason code 0 is omitted (MQTT 5.0, 3.4.2.1).
+ */
 export function writeAck(
   target: Buffer,
   at: number,
@@ -82,7 +89,10 @@ export function encodeAck(
   return bytes.subarray(0, writeAck(bytes, 0, level, type, packetId, reason));
 }
 
-/** MQTT 5.0 only. The caller checks that the client wants properties and accepts their size (MQTT-3.4.2-2). */
+/**
+ * Encodes an MQTT 5.0 acknowledgement with a Reason String or user property. The caller must check that the
+ * client wants properties and accepts their size (MQTT-3.4.2-2).
+ */
 export function encodeAckWithProperties(
   type: AckType,
   packetId: number,
@@ -96,7 +106,9 @@ export function encodeAckWithProperties(
   return new PacketWriter().uint16(packetId).uint8(reason).section(properties).packet(firstByte(type));
 }
 
-/** PUBREL has a flag (MQTT-3.6.1-1). */
+/**
+ * Returns the first byte of an acknowledgement's fixed header. Only PUBREL has a flag bit set (MQTT-3.6.1-1).
+ */
 function firstByte(type: AckType): number {
   return (type << 4) | (type === PacketType.Pubrel ? 2 : 0);
 }

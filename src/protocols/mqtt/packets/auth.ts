@@ -1,9 +1,15 @@
-/** AUTH (MQTT 5.0, 3.15). No method of enhanced authentication is supported, so the packet is read only to choose the reason for its refusal. */
+/**
+ * Validates AUTH packets (MQTT 5.0, 3.15). Enhanced authentication is not supported, so the packet is parsed
+ * only to choose the reason code for rejecting it.
+ */
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
 import { PROPERTIES_OF, Property, readProperties } from "./properties.js";
 import { ALLOWED_REASONS } from "./reason-codes.js";
 
-/** Throws `PacketRefused`: a reason that clients do not have (MQTT-3.15.2-1), no method (3.15.2.2.2), bad properties. */
+/**
+ * Validates an AUTH packet. Throws `PacketRefused` for a reason code that clients may not send
+ * (MQTT-3.15.2-1), a missing Authentication Method (3.15.2.2.2) or invalid properties.
+ */
 export function checkAuth(bytes: Buffer, start: number, end: number): void {
   if (start === end) throw protocolError("AUTH of success, which servers send");
   const reader = new FieldReader(bytes, start, end);

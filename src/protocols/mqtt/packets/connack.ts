@@ -6,32 +6,41 @@ import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.js";
 import { Reason } from "./reason-codes.js";
 import { allowedReason, returnCodeOf } from "./refusal.js";
 
-/** An omitted property has the standard's default (3.2.2.3). 3.1.1 uses only `sessionPresent` and `reason`. */
+/**
+ * The fields of a CONNACK packet. An omitted property has its default value (MQTT 5.0, 3.2.2.3). MQTT 3.1.1
+ * uses only `sessionPresent` and `reason`.
+ */
 export interface Connack {
   readonly sessionPresent: boolean;
   readonly reason: Reason;
-  /** Set if different from the client's request. */
+  /** The Session Expiry Interval, set only if it differs from what the client requested. */
   readonly expirySeconds?: number | undefined;
   readonly receiveMax?: number | undefined;
   readonly packetBytesMax?: number | undefined;
   readonly assignedClientId?: string | undefined;
   readonly topicAliasMax?: number | undefined;
-  /** Server Keep Alive; set if different from the client's request. */
+  /** The Server Keep Alive, set only if it differs from what the client requested. */
   readonly keepAliveSeconds?: number | undefined;
   readonly responseInformation?: string | undefined;
   readonly serverReference?: string | undefined;
-  /** Left out, as user properties are, when the packet would be longer than the client takes (MQTT-3.2.2-19, 3.2.2-20). */
+  /**
+   * The Reason String. It is omitted, along with the user properties, if the packet would exceed the client's
+   * Maximum Packet Size (MQTT-3.2.2-19, 3.2.2-20).
+   */
   readonly reasonString?: string | undefined;
   readonly userProperties?: readonly (readonly [name: string, value: string])[] | undefined;
 }
 
-/** `null` when 3.1.1 has no code for the reason, or the packet is too long for the client (MQTT-3.1.2-24): no CONNACK is sent then. */
+/**
+ * Encodes a CONNACK. Returns `null` if none can be sent, because MQTT 3.1.1 has no return code for the reason
+ * or the packet is too large for the client (MQTT-3.1.2-24).
+ */
 export function encodeConnack(
   level: ProtocolLevel,
   connack: Connack,
   packetBytesMax = Number.POSITIVE_INFINITY,
 ): Buffer | null {
-  // Session Present goes with success alone (MQTT-3.2.2-6).
+  // Set Session Present only on success (MQTT-3.2.2-6).
   const flags = connack.sessionPresent && connack.reason === Reason.Success ? 1 : 0;
   if (level === LEVEL_3_1_1) {
     const code = returnCodeOf(connack.reason);
@@ -52,7 +61,10 @@ export function encodeConnack(
   );
 }
 
-/** In the format of 3.1.1 for an older level, and of 5.0 for an unknown one (MQTT-3.1.2-2; 5.0, 3.1.2.2). */
+/**
+ * Returns the CONNACK that rejects an unsupported protocol level. It has the MQTT 3.1.1 format for an older
+ * level, and the MQTT 5.0 format for an unknown one (MQTT-3.1.2-2; MQTT 5.0, 3.1.2.2).
+ */
 export function unsupportedVersionConnack(level: "older" | "unknown"): Buffer {
   return level === "older" ? Buffer.from([0x20, 2, 0, 1]) : Buffer.from([0x20, 3, 0, 0x84, 0]);
 }

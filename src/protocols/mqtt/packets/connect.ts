@@ -17,30 +17,36 @@ import { byteAt, LEVEL_3_1_1, LEVEL_5, type ProtocolLevel, uint16At } from "./pr
 import { Reason } from "./reason-codes.js";
 import { PacketRefused } from "./refusal.js";
 
-/** All fields are copies, not views of the packet. */
+/** A decoded CONNECT packet. All fields are copies, so they do not reference the receive buffer. */
 export interface ConnectPacket {
   readonly level: ProtocolLevel;
-  /** MQTT 3.1, which is served at the level of 3.1.1. */
+  /** Whether the client uses MQTT 3.1, for which `level` is that of MQTT 3.1.1. */
   readonly isMqtt31: boolean;
-  /** A 3.1 or 3.1.1 client that set `BRIDGE_BIT`; see `subscriptionOfBridge`. */
+  /**
+   * Whether an MQTT 3.1 or 3.1.1 client identified itself as a bridge by setting `BRIDGE_BIT`. See
+   * `subscriptionOfBridge`.
+   */
   readonly isBridge: boolean;
-  /** "" when the server has to assign one (MQTT-3.1.3-6). */
+  /** The client id, or "" if the server has to assign one (MQTT-3.1.3-6). */
   readonly clientId: string;
   readonly cleanStart: boolean;
   readonly keepAliveSeconds: number;
-  /** 3.1.1: 0 with a clean session, else for ever. */
+  /**
+   * The Session Expiry Interval. In MQTT 3.1.1, it is 0 for a clean session, and otherwise the session never
+   * expires.
+   */
   readonly expirySeconds: number;
   /** How many unacknowledged publishes of QoS 1 and 2 the client accepts. */
   readonly receiveMax: number;
-  /** The longest packet that the client accepts; Infinity by default. */
+  /** The size of the largest packet that the client accepts. Defaults to Infinity. */
   readonly packetBytesMax: number;
-  /** 0 for no aliases. */
+  /** The highest topic alias that the client accepts, or 0 if it accepts none. */
   readonly topicAliasMax: number;
   readonly wantsResponseInformation: boolean;
-  /** Whether reason strings and user properties may come with every packet (3.1.2.11.7). */
+  /** Whether the client accepts reason strings and user properties in any packet (MQTT 5.0, 3.1.2.11.7). */
   readonly wantsProblemInformation: boolean;
   readonly authMethod: string | null;
-  /** As they stand in the packet; missing if it has none. */
+  /** The user properties in their wire encoding, or `undefined` if the packet has none. */
   readonly userProperties?: Uint8Array;
   readonly userName: string | null;
   readonly password: Uint8Array | null;
@@ -49,7 +55,10 @@ export interface ConnectPacket {
 
 export type ConnectFields = Readonly<ReturnType<typeof lastingFields>>;
 
-/** The fields that matter after CONNACK. The will is stored in the session, and credentials are not kept. */
+/**
+ * Returns the CONNECT fields that are still needed after CONNACK. The will message is stored in the session,
+ * and the credentials are discarded.
+ */
 export function lastingFields(connect: ConnectPacket, wantsVersions: boolean) {
   return {
     level: connect.level,
@@ -64,13 +73,13 @@ export function lastingFields(connect: ConnectPacket, wantsVersions: boolean) {
   };
 }
 
-/** The version of MQTT, as operators see it. */
+/** Returns the client's MQTT version as it is shown to operators. */
 export function protocolOf({ level, isMqtt31 }: ConnectFields): "3.1" | "3.1.1" | "5.0" {
   if (level === LEVEL_5) return "5.0";
   return isMqtt31 ? "3.1" : "3.1.1";
 }
 
-/** Connect flags (3.1.2.3). */
+/** The bits of the Connect Flags byte (MQTT 5.0, 3.1.2.3). */
 const RESERVED_FLAG = 0x01;
 const CLEAN_START_FLAG = 0x02;
 const WILL_FLAG = 0x04;
@@ -78,22 +87,26 @@ const WILL_QOS_SHIFT = 3;
 const WILL_RETAIN_FLAG = 0x20;
 const PASSWORD_FLAG = 0x40;
 const USER_NAME_FLAG = 0x80;
-/** Will flag, will QoS and will retain. */
+/** The bit mask of the Will Flag, Will QoS and Will Retain. */
 const WILL_FLAGS = 0x3c;
 
-/** Bridges of mosquitto and its relatives set this bit in the level of 3.1 and 3.1.1 (`try_private`). It is not in the standard. */
+/**
+ * The non-standard bit that bridges of mosquitto and related brokers set in the protocol level byte of MQTT
+ * 3.1 and 3.1.1 (`try_private`).
+ */
 const BRIDGE_BIT = 0x80;
 
 const PROTOCOL_NAME = "MQTT";
 const PROTOCOL_NAME_3_1 = "MQIsdp";
 const LEVEL_3_1 = 3;
 
-/** 3.1.2.11.3 */
+/** The Receive Maximum that applies if CONNECT omits the property (MQTT 5.0, 3.1.2.11.3). */
 const RECEIVE_MAX_DEFAULT = 0xffff;
 
 /**
- * The protocol level of a CONNECT; "older" is one that is not served and whose client would not understand an answer of 5.0. Throws
- * `PacketRefused` for another protocol (MQTT-3.1.2-1), which gets no answer.
+ * Returns the protocol level of a CONNECT. An unsupported level is "older" if its client would not understand
+ * an MQTT 5.0 response, and otherwise "unknown". Throws `PacketRefused` for a protocol other than MQTT
+ * (MQTT-3.1.2-1), which gets no response.
  */
 export function readLevel(bytes: Buffer, start: number, end: number): ProtocolLevel | "older" | "unknown" {
   const nameEnd = start + 2 + uint16At(bytes, start);
@@ -112,18 +125,24 @@ export function readLevel(bytes: Buffer, start: number, end: number): ProtocolLe
   return unmarked < LEVEL_3_1_1 ? "older" : "unknown";
 }
 
-/** Whether a CONNECT whose level was read has the protocol name of MQTT 3.1. */
+/**
+ * Returns whether a CONNECT has the protocol name of MQTT 3.1. `readLevel` must have validated the name
+ * first.
+ */
 export function hasNameOf31(bytes: Buffer, start: number): boolean {
   return uint16At(bytes, start) === PROTOCOL_NAME_3_1.length;
 }
 
-/** For the log: the client id of a CONNECT that may be malformed, cut to the longest valid length. "" if it cannot be read. */
+/**
+ * Returns the client id of a possibly malformed CONNECT for logging, truncated to the maximum valid length.
+ * Returns "" if the id cannot be read.
+ */
 export function peekClientId(bytes: Buffer, start: number, end: number): string {
   const reader = new FieldReader(bytes, start, end);
   try {
     reader.binary();
     const hasProperties = (reader.uint8() & ~BRIDGE_BIT) >= LEVEL_5;
-    // The flags and the keep-alive.
+    // Skip the Connect Flags and the Keep Alive.
     reader.section(3);
     if (hasProperties) reader.section(reader.variableInteger());
     return reader.binary().toString("utf8", 0, limits.clientIdBytesMax);
@@ -134,9 +153,14 @@ export function peekClientId(bytes: Buffer, start: number, end: number): string 
 }
 
 /**
- * A CONNECT whose level was read. Throws `PacketRefused`: the reserved flag (MQTT-3.1.2-3), flags of a will without one (MQTT-3.1.2-11), will
- * QoS 3 (MQTT-3.1.2-12), in 3.1.1 a password without user name (MQTT-3.1.2-22), a client id that is not accepted, a will that could never be
- * published, authentication data without a method (3.1.2.11.10), bad properties and strings, bytes left over.
+ * Decodes a CONNECT whose protocol level was already read. Throws `PacketRefused` for:
+ *
+ * - the reserved flag (MQTT-3.1.2-3)
+ * - will flags without a will message (MQTT-3.1.2-11), or Will QoS 3 (MQTT-3.1.2-12)
+ * - a password without a user name in MQTT 3.1.1 (MQTT-3.1.2-22)
+ * - an invalid client id, or a will message that could never be published
+ * - Authentication Data without an Authentication Method (3.1.2.11.10)
+ * - invalid properties or strings, or trailing bytes
  */
 export function decodeConnect(
   level: ProtocolLevel,
@@ -157,7 +181,7 @@ export function decodeConnect(
   if (isMqtt31 && clientId === "")
     throw new PacketRefused("identifier_rejected", "MQTT 3.1 needs a client id");
   const will = (flags & WILL_FLAG) === 0 ? null : readWill(level, reader, flags);
-  // In 3.1 the packet may end before a user name or password that its flags announce.
+  // MQTT 3.1 allows the packet to end before a user name or password that its flags announce.
   const has = (flag: number): boolean => (flags & flag) !== 0 && !(isMqtt31 && reader.isAtEnd);
   const userName = has(USER_NAME_FLAG) ? reader.name() : null;
   const password = has(PASSWORD_FLAG) ? Buffer.from(reader.binary()) : null;
@@ -176,7 +200,10 @@ export function decodeConnect(
   };
 }
 
-/** 3.1 ignores the reserved flag, and the QoS and retain flag of a will that is not there. */
+/**
+ * Clears the Connect Flags that MQTT 3.1 ignores: the reserved flag and, if there is no will message, Will
+ * QoS and Will Retain.
+ */
 function usedFlagsOf31(flags: number): number {
   return flags & ~RESERVED_FLAG & ((flags & WILL_FLAG) === 0 ? ~WILL_FLAGS : 0xff);
 }
@@ -195,7 +222,10 @@ function willQos(flags: number): number {
   return (flags >> WILL_QOS_SHIFT) & 3;
 }
 
-/** Throws `PacketRefused` for an id that is too long, unprintable, or missing where one is required. */
+/**
+ * Reads the client id. Throws `PacketRefused` if it is too long, unprintable, or missing where one is
+ * required.
+ */
 function readClientId(level: ProtocolLevel, reader: FieldReader, cleanStart: boolean): string {
   const bytes = reader.binary();
   if (!isUtf8(bytes) || bytes.includes(0)) {
@@ -212,7 +242,10 @@ function readClientId(level: ProtocolLevel, reader: FieldReader, cleanStart: boo
   return id;
 }
 
-/** Will properties, topic and payload (3.1.3.2 to 3.1.3.4). The caller checks the payload's size, and drops a will under `$` that clients cannot publish. */
+/**
+ * Reads the will properties, topic and payload (MQTT 5.0, 3.1.3.2 to 3.1.3.4). The caller checks the
+ * payload's size, and drops a will for a `$` topic to which clients cannot publish.
+ */
 function readWill(level: ProtocolLevel, reader: FieldReader, flags: number): Will {
   const found = level === LEVEL_5 ? readProperties(reader, PROPERTIES_OF.will) : NO_PACKET_PROPERTIES;
   const { contentType, expirySeconds, properties } = readMessageFields(found);
@@ -238,7 +271,7 @@ function readWill(level: ProtocolLevel, reader: FieldReader, flags: number): Wil
   return will;
 }
 
-/** The values of the CONNECT properties (3.1.2.11), or their equivalents in 3.1.1. */
+/** Returns the values of the CONNECT properties (MQTT 5.0, 3.1.2.11), or their equivalents in MQTT 3.1.1. */
 function connectOptions(level: ProtocolLevel, cleanStart: boolean, properties: Properties) {
   const authMethod = properties.text(Property.AuthenticationMethod) ?? null;
   if (authMethod === null && properties.binary(Property.AuthenticationData) !== undefined) {

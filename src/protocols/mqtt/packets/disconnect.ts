@@ -1,4 +1,7 @@
-/** DISCONNECT (MQTT 3.1.1 and 5.0, 3.14). In 5.0 either side may send it, with a reason. */
+/**
+ * Encodes and decodes DISCONNECT (MQTT 3.1.1 and 5.0, 3.14). In MQTT 5.0, either side may send it, with a
+ * reason code.
+ */
 
 import { FieldReader, malformed } from "./field-reader.js";
 import { PacketWriter } from "./packet-writer.js";
@@ -8,15 +11,24 @@ import { ALLOWED_REASONS, Reason } from "./reason-codes.js";
 import { allowedReason, PacketRefused } from "./refusal.js";
 
 export interface DisconnectPacket {
-  /** 0x00: the will is forgotten (MQTT-3.14.4-3). Any other: it is published. */
+  /**
+   * The reason code. 0x00 discards the will message (MQTT-3.14.4-3), and any other code causes it to be
+   * published.
+   */
   readonly reason: number;
-  /** `null` keeps the session's expiry. The caller checks that an expiry of 0 is not raised (3.14.2.2.2). */
+  /**
+   * The new Session Expiry Interval, or `null` to leave it unchanged. The caller checks that an interval of 0
+   * is not raised (MQTT 5.0, 3.14.2.2.2).
+   */
   readonly expirySeconds: number | null;
-  /** "" for none. */
+  /** The Reason String, or "" if there is none. */
   readonly reasonString: string;
 }
 
-/** Throws `PacketRefused` for bad properties, and for a reason that clients may not send (MQTT-3.14.2-1), which gets no answer. */
+/**
+ * Decodes a client's DISCONNECT. Throws `PacketRefused` for invalid properties, or for a reason code that
+ * clients may not send (MQTT-3.14.2-1). The latter gets no response.
+ */
 export function decodeDisconnect(
   level: ProtocolLevel,
   bytes: Buffer,
@@ -47,8 +59,8 @@ export interface DisconnectDetails {
 }
 
 /**
- * DISCONNECT of 5.0. The reason string is left out when the packet would be longer than the client takes (MQTT-3.14.2-3); `null` when it is
- * too long even so (MQTT-3.1.2-24).
+ * Encodes an MQTT 5.0 DISCONNECT. The Reason String is omitted if the packet would exceed the client's
+ * Maximum Packet Size (MQTT-3.14.2-3). Returns `null` if the packet is still too large (MQTT-3.1.2-24).
  */
 export function encodeDisconnect(
   reason: Reason,
@@ -59,7 +71,7 @@ export function encodeDisconnect(
   const properties = new PacketWriter();
   if (serverReference !== undefined) properties.uint8(Property.ServerReference).text(serverReference);
   if (reasonString !== undefined) properties.uint8(Property.ReasonString).text(reasonString);
-  // Property length 0 is left out (3.14.2.2.1).
+  // Omit the Property Length if there are no properties (MQTT 5.0, 3.14.2.2.1).
   if (!properties.isEmpty) writer.section(properties);
   const packet = writer.packet(PacketType.Disconnect << 4);
   if (packet.length <= packetBytesMax) return packet;

@@ -8,7 +8,7 @@ const NUL = 0;
 
 const SHORT_TEXT_BYTES = 64;
 
-/** ASCII and not NUL. */
+/** Returns whether `byte` is an ASCII character other than NUL. */
 function isPlain(byte: number): boolean {
   return byte > NUL && byte < 0x80;
 }
@@ -18,14 +18,14 @@ export class FieldReader {
   readonly #end: number;
   #at: number;
 
-  /** Reads `bytes[at, end)`. */
+  /** Creates a reader for the range `bytes[at, end)`. */
   constructor(bytes: Buffer, at: number, end: number) {
     this.#bytes = bytes;
     this.#at = at;
     this.#end = end;
   }
 
-  /** Where the next field begins. */
+  /** The offset of the next field. */
   get at(): number {
     return this.#at;
   }
@@ -47,7 +47,10 @@ export class FieldReader {
     return uint16At(this.#bytes, at) * 0x10000 + uint16At(this.#bytes, at + 2);
   }
 
-  /** Variable byte integer (1.5.5): four bytes at most, and no more than it needs (MQTT-1.5.5-1). */
+  /**
+   * Reads a Variable Byte Integer (MQTT 5.0, 1.5.5). It must use the shortest encoding (MQTT-1.5.5-1), of at
+   * most four bytes.
+   */
   variableInteger(): number {
     let value = 0;
     for (let shift = 0; shift < 28; shift += 7) {
@@ -60,13 +63,15 @@ export class FieldReader {
     throw malformed("a variable byte integer of more than four bytes");
   }
 
-  /** Binary data (1.5.6): a view. */
+  /** Reads Binary Data (MQTT 5.0, 1.5.6) and returns it as a view of the packet, without copying. */
   binary(): Buffer {
     const start = this.#prefixed();
     return this.#bytes.subarray(start, this.#at);
   }
 
-  /** A string (1.5.4): UTF-8 (MQTT-1.5.4-1) without U+0000 (MQTT-1.5.4-2). */
+  /**
+   * Reads a string (MQTT 5.0, 1.5.4), which must be valid UTF-8 (MQTT-1.5.4-1) without U+0000 (MQTT-1.5.4-2).
+   */
   text(): string {
     const start = this.#prefixed();
     this.#checkText(start);
@@ -78,14 +83,17 @@ export class FieldReader {
     this.#checkText(this.#prefixed());
   }
 
-  /** A string that names something, a topic or a user: no control characters (1.5.4 lets a receiver treat them as malformed). */
+  /**
+   * Reads a name, such as a topic or user name. Control characters are rejected as malformed, which MQTT 5.0,
+   * 1.5.4 allows.
+   */
   name(): string {
     const name = this.text();
     if (!isPrintable(name)) throw malformed("a name with a control character");
     return name;
   }
 
-  /** The next `length` bytes, to be read by themselves. */
+  /** Consumes the next `length` bytes and returns a separate reader for them. */
   section(length: number): FieldReader {
     const at = this.#move(length);
     return new FieldReader(this.#bytes, at, at + length);
@@ -96,12 +104,15 @@ export class FieldReader {
     return this.#bytes.subarray(from, to);
   }
 
-  /** Steps over a length and as many bytes; returns where they begin. */
+  /** Skips a length-prefixed field and returns the offset of its content. */
   #prefixed(): number {
     return this.#move(this.uint16());
   }
 
-  /** Validates the string from `start` to here. Short ASCII strings are checked in a loop, which is cheaper than a native call. */
+  /**
+   * Validates the string from `start` to the current offset. Short ASCII strings are checked in a loop, which
+   * is cheaper than a native call.
+   */
   #checkText(start: number): void {
     const end = this.#at;
     if (end - start <= SHORT_TEXT_BYTES) {
@@ -114,7 +125,7 @@ export class FieldReader {
     if (bytes.includes(NUL)) throw malformed("a string with NUL");
   }
 
-  /** Returns the offset before the move. */
+  /** Advances by `bytes` and returns the previous offset. Throws if that passes the end of the packet. */
   #move(bytes: number): number {
     const at = this.#at;
     if (at + bytes > this.#end) throw malformed("a field beyond the packet's end");
@@ -123,12 +134,12 @@ export class FieldReader {
   }
 }
 
-/** For a packet that cannot be parsed (4.13). */
+/** Creates the error for a packet that cannot be parsed (MQTT 5.0, 4.13). */
 export function malformed(detail: string): PacketRefused {
   return new PacketRefused("malformed_packet", detail);
 }
 
-/** For a packet that parses but breaks a rule of the protocol (4.13). */
+/** Creates the error for a packet that can be parsed but violates the protocol (MQTT 5.0, 4.13). */
 export function protocolError(detail: string): PacketRefused {
   return new PacketRefused("protocol_violation", detail);
 }

@@ -5,7 +5,7 @@ import { LEVEL_3_1_1, LEVEL_5, PacketType, type ProtocolLevel, packetType, qosBi
 import { Reason } from "./reason-codes.js";
 import { PacketRefused } from "./refusal.js";
 
-/** The flags of all packets but PUBLISH (MQTT-2.1.3-1). */
+/** The required fixed header flags of each packet type except PUBLISH (MQTT-2.1.3-1). */
 const REQUIRED_FLAGS: Readonly<Record<number, number>> = {
   [PacketType.Connect]: 0,
   [PacketType.Connack]: 0,
@@ -23,7 +23,10 @@ const REQUIRED_FLAGS: Readonly<Record<number, number>> = {
   [PacketType.Auth]: 0,
 };
 
-/** The packets whose remaining length can only be one number, in 3.1.1. In 5.0 that is PINGREQ alone. */
+/**
+ * The Remaining Length of the packet types that have a fixed size in MQTT 3.1.1. Of these, only PINGREQ has a
+ * fixed size in MQTT 5.0.
+ */
 const EXACT_LENGTH: Readonly<Record<number, number>> = {
   [PacketType.Puback]: 2,
   [PacketType.Pubrec]: 2,
@@ -42,24 +45,31 @@ const SERVER_ONLY: ReadonlySet<number> = new Set([
 
 const DUP_FLAG = 0x08;
 
-/** Topic length, packet id; in 5.0 the longest property length. */
+/**
+ * The size of the topic length and packet identifier fields in a PUBLISH. MQTT 5.0 adds a Property Length of
+ * up to `PROPERTY_LENGTH_BYTES_MAX`.
+ */
 const PUBLISH_OVERHEAD_BYTES = 4;
 const PROPERTY_LENGTH_BYTES_MAX = 4;
-/** Properties that are not forwarded verbatim: content type, expiry and topic alias, each with its identifier. */
+/**
+ * The maximum encoded size of the PUBLISH properties that are not forwarded verbatim: content type, expiry
+ * and topic alias, each with its identifier.
+ */
 const OWN_PROPERTIES_BYTES_MAX = 3 + limits.contentTypeBytesMax + 5 + 3;
-/** Of a variable byte integer (1.5.5). */
+/** The number of value bits in each byte of a Variable Byte Integer (MQTT 5.0, 1.5.5). */
 const BITS_PER_BYTE = 7;
 
 /**
- * Maximum Packet Size in CONNACK (3.2.2.3.6). It is not `payloadBytesMax`, because a larger packet would then have to end the connection
- * (4.13), whereas only its message is refused. The value is the largest remaining length (2.1.4), without the header: Paho for Python rejects
- * a larger one as malformed.
+ * The Maximum Packet Size announced in CONNACK (MQTT 5.0, 3.2.2.3.6). It is not `payloadBytesMax`, because a
+ * larger packet would then have to close the connection (4.13), whereas this server rejects only the message.
+ * The value is the largest Remaining Length (2.1.4) without the header, because Paho for Python rejects a
+ * larger value as malformed.
  */
 export const PACKET_BYTES_MAX = 0xfff_ffff;
 
 /**
- * The first byte of a packet of MQTT 3.1, as 3.1.1 would have it. 3.1 sets DUP on a repeated SUBSCRIBE, UNSUBSCRIBE or PUBREL, and ignores the
- * flags that a packet does not use.
+ * Converts the first byte of an MQTT 3.1 packet to its MQTT 3.1.1 form. MQTT 3.1 sets DUP on a retransmitted
+ * SUBSCRIBE, UNSUBSCRIBE or PUBREL, and ignores the flags that a packet does not use.
  */
 export function firstByteOf31(first: number): number {
   const type = packetType(first);
@@ -67,7 +77,10 @@ export function firstByteOf31(first: number): number {
   return (type << 4) | (REQUIRED_FLAGS[type] ?? 0);
 }
 
-/** Checks a connected client's header, and returns how much of the body to keep: of an oversized PUBLISH only enough to refuse the message. */
+/**
+ * Validates a connected client's fixed header, and returns the number of body bytes to buffer. For an
+ * oversized PUBLISH, this is only enough to reject the message.
+ */
 export function bodyBytesKept(
   level: ProtocolLevel,
   first: number,
@@ -81,8 +94,9 @@ export function bodyBytesKept(
 }
 
 /**
- * Throws `PacketRefused` for reserved types and flags (MQTT-2.1.3-1), QoS 3 (MQTT-3.3.1-4), DUP at QoS 0 (MQTT-3.3.1-2), packets that only
- * servers send, and a length above the type's limit. PUBLISH may have any length. Before CONNECT either level will do.
+ * Validates a fixed header. Throws `PacketRefused` for reserved types and flags (MQTT-2.1.3-1), QoS 3
+ * (MQTT-3.3.1-4), DUP at QoS 0 (MQTT-3.3.1-2), packets that only servers send, and a length above the type's
+ * limit. PUBLISH may have any length. Before CONNECT is decoded, either `level` may be passed.
  */
 export function checkHeader(
   level: ProtocolLevel,
@@ -99,13 +113,16 @@ export function checkHeader(
   if (qos === 0 && (first & DUP_FLAG) !== 0) throw malformed("PUBLISH with DUP at QoS 0");
 }
 
-/** Throws `PacketRefused` for a remaining length in more bytes than it needs (MQTT-1.5.5-1); 3.1.1 does not mind. */
+/**
+ * Throws `PacketRefused` if an MQTT 5.0 Remaining Length is encoded in more bytes than necessary
+ * (MQTT-1.5.5-1). MQTT 3.1.1 allows this.
+ */
 export function checkLength(level: ProtocolLevel, remainingLength: number, lengthBytes: number): void {
   const isPadded = lengthBytes > 1 && remainingLength < 1 << (BITS_PER_BYTE * (lengthBytes - 1));
   if (isPadded && level === LEVEL_5) throw malformed("a remaining length in more bytes than it needs");
 }
 
-/** The longest remaining length of a PUBLISH whose message can be accepted. */
+/** Returns the largest Remaining Length of a PUBLISH whose message can be accepted. */
 export function publishBytesMax(level: ProtocolLevel, payloadBytesMax: number): number {
   const bytes = payloadBytesMax + limits.topicBytesMax + PUBLISH_OVERHEAD_BYTES;
   if (level === LEVEL_3_1_1) return bytes;
@@ -132,11 +149,15 @@ function checkOtherHeader(
   const ceiling = ceilingOf(type, payloadBytesMax);
   if (remainingLength <= ceiling) return;
   const detail = `packet type ${type} with a length of ${remainingLength}, which may be ${ceiling}`;
-  // Not 0x95: the packet is within the Maximum Packet Size that CONNACK announced.
+  // Use Quota Exceeded instead of Packet Too Large (0x95), because the packet is within the Maximum Packet
+  // Size that CONNACK announced.
   throw new PacketRefused("packet_too_large", detail, Reason.QuotaExceeded);
 }
 
-/** A list of filters may be as large as a payload. */
+/**
+ * Returns the maximum Remaining Length of a packet type other than PUBLISH. SUBSCRIBE and UNSUBSCRIBE may be
+ * as large as a message payload.
+ */
 function ceilingOf(type: number, payloadBytesMax: number): number {
   const hasFilters = type === PacketType.Subscribe || type === PacketType.Unsubscribe;
   return hasFilters

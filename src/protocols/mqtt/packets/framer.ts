@@ -1,49 +1,59 @@
 /**
- * Cuts a connection's bytes into packets (MQTT 3.1.1, 2.2). A packet within one chunk is passed on as a range of that chunk, without a copy. A
- * packet that spans chunks is gathered in a buffer that grows with the bytes received, never with the length that the header claims.
+ * Splits a connection's byte stream into packets (MQTT 3.1.1, 2.2). A packet within one chunk is passed on as
+ * a range of that chunk, without a copy. A packet that spans chunks is reassembled in a buffer that grows
+ * with the bytes received, never with the length that the header claims.
  */
 import { byteAt } from "./protocol.js";
 import { PacketRefused } from "./refusal.js";
 
-/** Either method may throw; the framer must not be used after that. */
+/** Receives the packets that a `Framer` finds. If either method throws, the framer must not be used again. */
 export interface FrameHandler {
   /**
-   * Checks a fixed header before any of its body is buffered, and refuses by throwing. `lengthBytes` is the size of the length field. Returns
-   * the most bytes of the body to keep.
+   * Validates a fixed header before any of the body is buffered, and throws to reject the packet.
+   * `lengthBytes` is the size of the length field. Returns the maximum number of body bytes to buffer.
    */
   header(first: number, remainingLength: number, lengthBytes: number): number;
-  /** The packet's body is `bytes[start, end)`, valid during the call only. `skipped` further bytes were discarded, as `header` asked. */
+  /**
+   * Handles a packet whose body is `bytes[start, end)`, which is valid only during the call. `skipped` is the
+   * number of bytes that were discarded beyond the limit returned by `header`.
+   */
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void;
 }
 
-/** A gathering buffer starts at this size: most packets fit. */
+/** The initial size of the buffer in which a split packet is reassembled. Most packets fit in it. */
 const GATHER_BYTES = 256;
-/** The lowest first byte of a packet. */
+/** The lowest valid value of a packet's first byte, because packet type 0 is reserved. */
 const FIRST_TYPE = 0x10;
-/** First byte and at most four of remaining length (2.2.3). */
+/**
+ * The maximum size of a fixed header: one type byte and up to four bytes of Remaining Length (MQTT 3.1.1,
+ * 2.2.3).
+ */
 const HEADER_BYTES_MAX = 5;
 
 export class Framer {
-  /** May be replaced between packets. */
+  /** The receiver of the packets. It may be replaced between packets. */
   handler: FrameHandler;
-  /** Packets handed on so far. */
+  /** The number of packets passed to the handler so far. */
   frames = 0;
-  /** The beginning of a packet that straddles chunks. */
+  /** The bytes received so far of a packet that spans several chunks. */
   #gathered: Buffer | null = null;
   #gatheredBytes = 0;
-  /** Size of the gathered packet with its header; 0 while its header is incomplete. */
+  /**
+   * The total size of the packet being reassembled, including its header, or 0 while the header is
+   * incomplete.
+   */
   #gatheredTotal = 0;
-  /** How many bytes of the gathered packet are kept. */
+  /** The maximum number of bytes to buffer for the packet being reassembled. The rest is discarded. */
   #gatheredKept = Number.POSITIVE_INFINITY;
   #isStopped = false;
   #isHeld = false;
-  /** Input that a hold kept back. */
+  /** The unprocessed input that was buffered while the framer was paused by `hold`. */
   #rest: Buffer | null = null;
-  /** The header that was read last. */
+  /** The first byte of the most recently read fixed header. The next two fields locate that packet's body. */
   #first = 0;
   #bodyStart = 0;
   #bodyLength = 0;
-  /** How much of the body is wanted. */
+  /** The number of bytes of the current packet's body to pass to the handler. */
   #bodyKept = 0;
 
   constructor(handler: FrameHandler) {
@@ -51,8 +61,9 @@ export class Framer {
   }
 
   /**
-   * Passes on every packet that `chunk` completes. While held it buffers the chunk, so the caller must pause the stream. Throws
-   * `PacketRefused` for a bad header; the handler's errors propagate.
+   * Passes every packet that `chunk` completes to the handler. After `hold`, the chunk is buffered instead,
+   * so the caller must also pause the stream. Throws `PacketRefused` for an invalid header, and propagates
+   * the handler's errors.
    */
   push(chunk: Buffer): void {
     if (this.#isHeld) {
@@ -80,17 +91,17 @@ export class Framer {
     }
   }
 
-  /** A hold has kept input back. */
+  /** Whether input that was buffered during a pause is still unprocessed. */
   get hasUnhandled(): boolean {
     return this.#rest !== null;
   }
 
-  /** How much is still to come of a packet whose header is complete; 0 between packets. */
+  /** The number of bytes still missing from a packet whose header is complete, or 0 between packets. */
   get missingBytes(): number {
     return Math.max(0, this.#gatheredTotal - this.#gatheredBytes);
   }
 
-  /** The memory of the incomplete packet, and of the input that a hold kept back. */
+  /** The memory used by the incomplete packet and by the input that was buffered during a pause. */
   get bufferedBytes(): number {
     return (this.#gathered?.length ?? 0) + (this.#rest?.buffer.byteLength ?? 0);
   }
@@ -99,17 +110,17 @@ export class Framer {
     return this.#isHeld;
   }
 
-  /** Stops after the current packet, until `release`. */
+  /** Pauses processing after the current packet, until `release` is called. */
   hold(): void {
     this.#isHeld = true;
   }
 
-  /** Ends a hold. The input that was kept back waits for `resume`. */
+  /** Ends the pause that `hold` started. The buffered input is not processed until `resume` is called. */
   release(): void {
     this.#isHeld = false;
   }
 
-  /** Pushes the input that a hold kept back. Must not be called from a handler. */
+  /** Processes the input that was buffered during a pause. Must not be called from a handler. */
   resume(): void {
     const rest = this.#rest;
     this.#rest = null;
@@ -124,7 +135,10 @@ export class Framer {
     this.#gatheredBytes = 0;
   }
 
-  /** Adds to the gathered packet and hands it on when it is whole; returns how much of the chunk that took. */
+  /**
+   * Appends bytes from `chunk` to the packet being reassembled, and passes the packet to the handler once it
+   * is complete. Returns the number of bytes consumed.
+   */
   #complete(chunk: Buffer): number {
     let at = 0;
     while (this.#gatheredTotal === 0) {
@@ -146,7 +160,9 @@ export class Framer {
     return end;
   }
 
-  /** Passes the current packet, whose kept part is in `bytes`, to the handler. */
+  /**
+   * Passes the current packet to the handler. `bytes` contains the part of the packet that was not discarded.
+   */
   #handOn(bytes: Buffer): void {
     const start = this.#bodyStart;
     const kept = this.#bodyKept;
@@ -154,7 +170,7 @@ export class Framer {
     this.handler.frame(this.#first, bytes, start, start + kept, this.#bodyLength - kept);
   }
 
-  /** Starts gathering the current packet, whose first byte is at `at`. */
+  /** Starts to reassemble the current packet, whose first byte is at the offset `at`. */
   #expect(at: number): void {
     const header = this.#bodyStart - at;
     this.#bodyStart = header;
@@ -162,7 +178,10 @@ export class Framer {
     this.#gatheredKept = header + this.#bodyKept;
   }
 
-  /** Appends `chunk[from, to)` to the gathered packet, doubling the buffer when full. Bytes beyond `#gatheredKept` are only counted. */
+  /**
+   * Appends `chunk[from, to)` to the packet being reassembled, doubling the buffer when it is full. Bytes
+   * beyond `#gatheredKept` are counted but discarded.
+   */
   #gather(chunk: Buffer, from: number, to: number): void {
     const before = this.#gatheredBytes;
     this.#gatheredBytes += to - from;
@@ -179,10 +198,12 @@ export class Framer {
     chunk.copy(gathered, before, from, from + needed - before);
   }
 
-  /** Reads a fixed header at `at`; false when `bytes[at, end)` does not hold all of it. */
+  /**
+   * Reads the fixed header at the offset `at`. Returns false if `bytes[at, end)` does not contain all of it.
+   */
   #readHeader(bytes: Buffer, at: number, end: number): boolean {
     const first = byteAt(bytes, at);
-    // Refused without waiting for the length (2.2.1).
+    // Reject the reserved packet type 0 without waiting for the length (MQTT 3.1.1, 2.2.1).
     if (first < FIRST_TYPE) throw new PacketRefused("protocol_violation", "packet type 0, which is reserved");
     let length = 0;
     let factor = 1;
@@ -195,7 +216,7 @@ export class Framer {
       if (digit < 128) break;
       factor *= 128;
       if (next - at === HEADER_BYTES_MAX) {
-        // No answer: the client may not speak MQTT at all.
+        // Close without a response, because the peer may not be an MQTT client at all.
         throw new PacketRefused("malformed_packet", "remaining length of more than four bytes", null);
       }
     }

@@ -1,5 +1,8 @@
 /** Writes packets field by field (MQTT 5.0, 1.5). It allocates for each field, so the hot path does not use it. */
-/** Length prefixes are 16 bits; a unit of UTF-16 makes three bytes of UTF-8 at most. */
+/**
+ * The maximum number of UTF-16 code units that always fit in an MQTT string. The length prefix has 16 bits,
+ * and each code unit needs up to three bytes in UTF-8.
+ */
 const TEXT_UNITS_MAX = Math.floor(0xffff / 3);
 
 export class PacketWriter {
@@ -32,24 +35,30 @@ export class PacketWriter {
     return this.#add(Buffer.from(value));
   }
 
-  /** With its length in front: 65,535 bytes at most. */
+  /** Appends binary data with a two-byte length prefix. The data must not exceed 65,535 bytes. */
   binary(value: Uint8Array): this {
     return this.uint16(value.length).bytes(value);
   }
 
-  /** Truncates a value that might not fit an MQTT string. */
+  /** Appends a length-prefixed UTF-8 string, truncated if it might exceed the MQTT limit. */
   text(value: string): this {
     return this.binary(Buffer.from(value.slice(0, TEXT_UNITS_MAX)));
   }
 
-  /** A section with its length in front as a variable byte integer: properties. */
+  /**
+   * Appends `content` prefixed with its length as a Variable Byte Integer, which is the format of a property
+   * list.
+   */
   section(content: PacketWriter): this {
     this.variableInteger(content.#length);
     for (const part of content.#parts) this.#add(part);
     return this;
   }
 
-  /** The packet with this content. */
+  /**
+   * Returns the complete packet: a fixed header that starts with the byte `first`, followed by the appended
+   * fields.
+   */
   packet(first: number): Buffer {
     return Buffer.concat([Buffer.from([first]), variableInteger(this.#length), ...this.#parts]);
   }
@@ -61,7 +70,7 @@ export class PacketWriter {
   }
 }
 
-/** A variable byte integer (1.5.5). */
+/** Encodes a Variable Byte Integer (MQTT 5.0, 1.5.5). */
 export function variableInteger(value: number): Buffer {
   const bytes: number[] = [];
   for (let rest = value; ; rest >>>= 7) {

@@ -7,7 +7,7 @@ import { NO_PROPERTIES } from "../../../state-machine/command.js";
 import { type FieldReader, malformed, protocolError } from "./field-reader.js";
 import { PacketRefused } from "./refusal.js";
 
-/** Property identifiers (2.2.2.2). */
+/** The property identifiers (MQTT 5.0, 2.2.2.2). */
 export const Property = {
   PayloadFormatIndicator: 0x01,
   MessageExpiryInterval: 0x02,
@@ -39,7 +39,10 @@ export const Property = {
 } as const;
 export type Property = (typeof Property)[keyof typeof Property];
 
-/** "name" is a string that names something, "pair" two strings, "flag" a byte of 0 or 1. */
+/**
+ * The data type of a property's value. "name" is a string without control characters, "pair" is two strings,
+ * and "flag" is a byte that must be 0 or 1.
+ */
 type Form = "flag" | "byte" | "uint16" | "uint32" | "variable" | "text" | "name" | "binary" | "pair";
 
 const FORMS: ReadonlyMap<number, Form> = new Map<Property, Form>([
@@ -72,7 +75,10 @@ const FORMS: ReadonlyMap<number, Form> = new Map<Property, Form>([
   [Property.SharedSubscriptionAvailable, "byte"],
 ]);
 
-/** Forwarded verbatim with a message (3.3.2.3). The other properties are for the server, or have fields of their own. */
+/**
+ * The properties that are forwarded to subscribers verbatim (MQTT 5.0, 3.3.2.3). The others are meant for the
+ * server, or are stored in separate fields.
+ */
 const FORWARDED: ReadonlySet<number> = new Set([
   Property.PayloadFormatIndicator,
   Property.ResponseTopic,
@@ -80,21 +86,23 @@ const FORWARDED: ReadonlySet<number> = new Set([
   Property.UserProperty,
 ]);
 
-/** For these properties 0 is a protocol error: 3.1.2.11.3, 3.1.2.11.4, 3.8.2.1.2. */
+/**
+ * The properties for which the value 0 is a protocol error (MQTT 5.0, 3.1.2.11.3, 3.1.2.11.4 and 3.8.2.1.2).
+ */
 const NEVER_ZERO: ReadonlySet<number> = new Set([
   Property.ReceiveMaximum,
   Property.MaximumPacketSize,
   Property.SubscriptionIdentifier,
 ]);
 
-/** Identifiers that a packet may have. */
+/** The property identifiers that a packet type allows. */
 export type PropertyRules = ReadonlySet<number>;
 
 function rules(...allowed: readonly Property[]): PropertyRules {
   return new Set<number>([...allowed, Property.UserProperty]);
 }
 
-/** The properties of packets that clients send (2.2.2.2, table 2-4). */
+/** The properties allowed in each packet type that clients send (MQTT 5.0, 2.2.2.2, table 2-4). */
 export const PROPERTIES_OF = {
   connect: rules(
     Property.SessionExpiryInterval,
@@ -133,7 +141,10 @@ type Value = number | string | Buffer;
 
 export class Properties {
   readonly #values: ReadonlyMap<number, Value>;
-  /** The `FORWARDED` properties, encoded and in order (MQTT-3.3.2-18). A view of the packet if they are contiguous. */
+  /**
+   * The properties to forward to subscribers, in their wire encoding and original order (MQTT-3.3.2-18). If
+   * they are contiguous, this is a view of the packet.
+   */
   readonly forwarded: Uint8Array;
 
   constructor(values: ReadonlyMap<number, Value>, forwarded: Uint8Array) {
@@ -151,7 +162,7 @@ export class Properties {
     return typeof value === "string" ? value : undefined;
   }
 
-  /** A view of the packet. */
+  /** Returns the value of a binary property as a view of the packet, without copying. */
   binary(id: Property): Buffer | undefined {
     const value = this.#values.get(id);
     return value instanceof Buffer ? value : undefined;
@@ -186,7 +197,7 @@ export function readProperties(reader: FieldReader, rules: PropertyRules): Prope
   return new Properties(values, runs.joined());
 }
 
-/** `null` for a pair of strings, which is validated and not kept. */
+/** Reads one property value. Returns `null` for a string pair, which is validated but not decoded. */
 function readValue(section: FieldReader, form: Form): Value | null {
   switch (form) {
     case "flag":
@@ -224,7 +235,8 @@ function checkValue(id: number, form: Form, value: Value): void {
 }
 
 function misplaced(id: number, rules: PropertyRules): PacketRefused {
-  // The property is valid in PUBLISH, but only from a server.
+  // Report a protocol error instead of a malformed packet: a Subscription Identifier is valid in PUBLISH, but
+  // only from a server.
   if (id === Property.SubscriptionIdentifier && rules === PROPERTIES_OF.publish) {
     return protocolError("PUBLISH with a subscription identifier, which servers send (MQTT-3.3.4-6)");
   }
@@ -263,15 +275,21 @@ class ForwardedRuns {
 }
 
 export interface MessageFields {
-  /** "" for none. */
+  /** The Content Type, or "" if there is none. */
   readonly contentType: string;
-  /** Message Expiry Interval; `null` for none. */
+  /** The Message Expiry Interval, or `null` if there is none. */
   readonly expirySeconds: number | null;
-  /** As in `OutgoingMessage`; may be a view of the packet. */
+  /**
+   * The encoded properties to forward to subscribers, as in `OutgoingMessage`. This may be a view of the
+   * packet.
+   */
   readonly properties: Uint8Array;
 }
 
-/** The fields that PUBLISH and a will share (3.3.2.3, 3.1.3.2). Throws `PacketRefused` `properties_too_large` above the limits. */
+/**
+ * Returns the message fields from the properties of a PUBLISH or will message (MQTT 5.0, 3.3.2.3 and
+ * 3.1.3.2). Throws `PacketRefused` with `properties_too_large` if they exceed the size limits.
+ */
 export function readMessageFields(found: Properties): MessageFields {
   const contentType = found.text(Property.ContentType) ?? "";
   if (Buffer.byteLength(contentType) > limits.contentTypeBytesMax) {
@@ -284,7 +302,10 @@ export function readMessageFields(found: Properties): MessageFields {
   return { contentType, expirySeconds, properties: found.forwarded };
 }
 
-/** Whether the payload is declared as UTF-8 and is not (3.3.2.3.2). A payload may contain NUL. */
+/**
+ * Returns whether the payload is declared as UTF-8 but is not valid UTF-8 (MQTT 5.0, 3.3.2.3.2). Unlike an
+ * MQTT string, a payload may contain NUL.
+ */
 export function hasFormatError(found: Properties, payload: Uint8Array): boolean {
   return found.number(Property.PayloadFormatIndicator) === 1 && !isUtf8(payload);
 }

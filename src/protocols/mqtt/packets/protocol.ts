@@ -16,16 +16,19 @@ export const PacketType = {
   Pingreq: 12,
   Pingresp: 13,
   Disconnect: 14,
-  /** MQTT 5.0 only. */
+  /** The AUTH packet, which exists only in MQTT 5.0. */
   Auth: 15,
 } as const;
 export type PacketType = (typeof PacketType)[keyof typeof PacketType];
 
-/** The level byte of 3.1.1 and of 5.0 in CONNECT. */
+/** The protocol level bytes that identify MQTT 3.1.1 and 5.0 in CONNECT. */
 export const LEVEL_3_1_1 = 4;
 export const LEVEL_5 = 5;
 
-/** The two packet formats. MQTT 3.1 has that of 3.1.1; `ConnectPacket.isMqtt31` marks it where they differ. */
+/**
+ * The protocol level, which selects the packet format. MQTT 3.1 uses the format of 3.1.1, and
+ * `ConnectPacket.isMqtt31` distinguishes the two where they differ.
+ */
 export type ProtocolLevel = typeof LEVEL_3_1_1 | typeof LEVEL_5;
 
 /** The packet type of a fixed header's first byte. */
@@ -38,15 +41,15 @@ export function qosBits(first: number): number {
   return (first >> 1) & 3;
 }
 
-/** PINGRESP (3.13). */
+/** The encoded PINGRESP packet (MQTT 5.0, 3.13). */
 export const PINGRESP: Buffer = Buffer.from([0xd0, 0x00]);
 
-/** Reads 0 past the end: callers check lengths first. */
+/** Returns the byte at the offset `at`, or 0 beyond the end. Callers must check lengths first. */
 export function byteAt(bytes: Uint8Array, at: number): number {
   return bytes[at] ?? 0;
 }
 
-/** Two bytes, most significant first (MQTT 3.1.1, 1.5.2). */
+/** Reads a big-endian 16-bit integer (MQTT 3.1.1, 1.5.2). */
 export function uint16At(bytes: Uint8Array, at: number): number {
   return (byteAt(bytes, at) << 8) | byteAt(bytes, at + 1);
 }

@@ -1,4 +1,6 @@
-/** Decodes a client's PUBLISH (MQTT 3.1.1 and 5.0, 3.3) without copies, because every message takes this path. */
+/**
+ * Decodes a client's PUBLISH (MQTT 3.1.1 and 5.0, 3.3). It avoids copies, because it runs for every message.
+ */
 
 import { limits } from "../../../base/limits/limits.js";
 import { NO_PROPERTIES } from "../../../state-machine/command.js";
@@ -16,46 +18,55 @@ import {
 import { byteAt, LEVEL_3_1_1, type ProtocolLevel, qosBits, uint16At } from "./protocol.js";
 import { PacketRefused, type RefusalCode } from "./refusal.js";
 
-/** Why the message of a valid packet is refused. The connection stays open. */
+/** The reason why the message in a valid packet is rejected. The connection stays open. */
 export interface MessageFault {
   readonly code: RefusalCode;
-  /** For the log and the reason string. */
+  /** The explanation for the log and for the Reason String sent to the client. */
   readonly detail: string;
 }
 
-/** Views and ranges of the received bytes: good until the handler returns. */
+/**
+ * A decoded PUBLISH packet. It references the receive buffer, so it is valid only until the packet handler
+ * returns.
+ */
 export interface PublishPacket {
   readonly qos: 0 | 1 | 2;
   readonly isDup: boolean;
   readonly retain: boolean;
-  /** 0 at QoS 0. */
+  /** The packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
-  /** The topic name is `bytes[topicStart, topicEnd)`: for `TopicCache`. Empty when the alias stands for it. */
+  /**
+   * The offset of the topic name, which `TopicCache` decodes from `bytes[topicStart, topicEnd)`. The range is
+   * empty if a topic alias replaces the name.
+   */
   readonly topicStart: number;
   readonly topicEnd: number;
-  /** 0 for none. The caller checks Topic Alias Maximum. */
+  /** The Topic Alias, or 0 if there is none. The caller checks it against the Topic Alias Maximum. */
   readonly topicAlias: number;
   readonly payload: Buffer;
-  /** "" for none. */
+  /** The Content Type, or "" if there is none. */
   readonly contentType: string;
-  /** Message Expiry Interval; `null` for none. */
+  /** The Message Expiry Interval, or `null` if there is none. */
   readonly expirySeconds: number | null;
-  /** As in `OutgoingMessage`: a view, unless other properties stood between. */
+  /**
+   * The encoded properties to forward to subscribers, as in `OutgoingMessage`. If they are contiguous, this
+   * is a view of the packet.
+   */
   readonly properties: Uint8Array;
-  /** Set if the properties make the message unacceptable. */
+  /** The reason to reject the message because of its properties, or `null` if there is none. */
   readonly fault: MessageFault | null;
 }
 
 const DUP_FLAG = 8;
 const RETAIN_FLAG = 1;
 
-/** For properties that extend beyond the kept part of an oversized packet. */
+/** The error for properties that extend beyond the buffered part of an oversized packet. */
 const TOO_MANY_PROPERTIES: MessageFault = {
   code: "properties_too_large",
   detail: `more than ${limits.messagePropertiesBytesMax} bytes of properties`,
 };
 
-/** 3.3.2.3.2 */
+/** The error for a payload that is declared as UTF-8 but is not (MQTT 5.0, 3.3.2.3.2). */
 const NOT_UTF_8: MessageFault = {
   code: "payload_format_invalid",
   detail: "a payload that is said to be UTF-8 and is not",
@@ -64,8 +75,9 @@ const NOT_UTF_8: MessageFault = {
 const NO_PAYLOAD = Buffer.alloc(0);
 
 /**
- * Expects a checked fixed header; the framer discarded `skipped` bytes. Throws `PacketRefused` for a truncated packet, packet id 0
- * (MQTT-2.2.1-3), neither topic nor alias (3.3.2.3.4), or invalid properties. `TopicCache` checks the topic name.
+ * Decodes a PUBLISH whose fixed header was already validated. `skipped` is the number of bytes discarded from
+ * an oversized packet. Throws `PacketRefused` for a truncated packet, packet id 0 (MQTT-2.2.1-3), a packet
+ * with neither topic nor alias (3.3.2.3.4), or invalid properties. `TopicCache` validates the topic name.
  */
 export function readPublish(
   level: ProtocolLevel,
@@ -111,7 +123,7 @@ export function readPublish(
   };
 }
 
-/** The fields before the properties. */
+/** The fields of a PUBLISH that precede its properties. */
 type Head = Pick<PublishPacket, "qos" | "isDup" | "retain" | "packetId" | "topicStart" | "topicEnd">;
 
 function withProperties(
@@ -147,14 +159,17 @@ function withProperties(
   };
 }
 
-/** Whether the properties that begin at `start`, with their length, end before `end`. */
+/** Returns whether the length-prefixed property list at `start` lies entirely before `end`. */
 function isSectionWhole(bytes: Buffer, start: number, end: number): boolean {
   const reader = new FieldReader(bytes, start, end);
   const length = reader.variableInteger();
   return reader.at + length <= end;
 }
 
-/** Like `readMessageFields`, but returns a fault instead of throwing. */
+/**
+ * Returns the message fields from a PUBLISH's properties. Unlike `readMessageFields`, it reports an error in
+ * `fault` instead of throwing.
+ */
 function fieldsOf(
   found: Properties,
   payload: Buffer,

@@ -1,5 +1,6 @@
 /**
- * The reason codes of MQTT 5.0 under the names that it gives them (2.4), and which of them each packet may carry.
+ * The MQTT 5.0 reason codes, named as in the specification (2.4), and the codes that each packet type may
+ * carry.
  */
 
 export const Reason = {
@@ -54,31 +55,31 @@ const RELEASE_ANSWERS: readonly Reason[] = [0x00, 0x92];
 
 /** The codes that each packet may carry; for DISCONNECT they depend on the sender. */
 export const ALLOWED_REASONS = {
-  /** 3.2.2.2 */
+  /** The reason codes allowed in CONNACK (MQTT 5.0, 3.2.2.2). */
   connack: new Set<number>([
     0x00, 0x80, 0x81, 0x82, 0x83, 0x84, 0x85, 0x86, 0x87, 0x88, 0x89, 0x8a, 0x8c, 0x90, 0x95, 0x97, 0x99,
     0x9a, 0x9b, 0x9c, 0x9d, 0x9f,
   ]),
-  /** 3.4.2.1 and 3.5.2.1 */
+  /** The reason codes allowed in PUBACK and PUBREC (MQTT 5.0, 3.4.2.1 and 3.5.2.1). */
   puback: new Set<number>(PUBLISH_ANSWERS),
   pubrec: new Set<number>(PUBLISH_ANSWERS),
-  /** 3.6.2.1 and 3.7.2.1 */
+  /** The reason codes allowed in PUBREL and PUBCOMP (MQTT 5.0, 3.6.2.1 and 3.7.2.1). */
   pubrel: new Set<number>(RELEASE_ANSWERS),
   pubcomp: new Set<number>(RELEASE_ANSWERS),
-  /** 3.9.3 */
+  /** The reason codes allowed in SUBACK (MQTT 5.0, 3.9.3). */
   suback: new Set<number>([0x00, 0x01, 0x02, 0x80, 0x83, 0x87, 0x8f, 0x91, 0x97, 0x9e, 0xa1, 0xa2]),
-  /** 3.11.3 */
+  /** The reason codes allowed in UNSUBACK (MQTT 5.0, 3.11.3). */
   unsuback: new Set<number>([0x00, 0x11, 0x80, 0x83, 0x87, 0x8f, 0x91]),
-  /** 3.14.2.1, sent by the server */
+  /** The reason codes allowed in a server's DISCONNECT (MQTT 5.0, 3.14.2.1). */
   disconnect: new Set<number>([
     0x00, 0x80, 0x81, 0x82, 0x83, 0x87, 0x89, 0x8b, 0x8d, 0x8e, 0x8f, 0x90, 0x93, 0x94, 0x95, 0x96, 0x97,
     0x98, 0x99, 0x9a, 0x9b, 0x9c, 0x9d, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2,
   ]),
-  /** 3.14.2.1, sent by the client */
+  /** The reason codes allowed in a client's DISCONNECT (MQTT 5.0, 3.14.2.1). */
   clientDisconnect: new Set<number>([
     0x00, 0x04, 0x80, 0x81, 0x82, 0x83, 0x90, 0x93, 0x94, 0x95, 0x96, 0x97, 0x98, 0x99,
   ]),
-  /** 3.15.2.1, sent by the client */
+  /** The reason codes allowed in a client's AUTH (MQTT 5.0, 3.15.2.1). */
   clientAuth: new Set<number>([0x18, 0x19]),
 } as const satisfies Record<string, ReadonlySet<number>>;
 

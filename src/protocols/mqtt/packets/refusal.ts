@@ -1,19 +1,25 @@
-/** How MQTT reports the errors of base/errors.ts. 3.1.1 can report a refusal only in CONNACK and SUBACK. */
+/**
+ * Maps the error codes of base/errors.ts to MQTT reason codes. MQTT 3.1.1 can report an error only in CONNACK
+ * and SUBACK.
+ */
 import { type ErrorCode, type ErrorRow, MQTT_ERRORS, REQUEST_ERRORS } from "../../../base/errors.js";
 import { ALLOWED_REASONS, Reason, type ReasonedPacket } from "./reason-codes.js";
 
 export type RefusalCode = ErrorCode | keyof typeof MQTT_ERRORS;
 
-/** Partial, so that a code that this release does not know is refused with `LAST_RESORT`. */
+/**
+ * The definition of each error code, including its MQTT reason codes. The type is partial because a code may
+ * be unknown to this release. Such a code is reported as `LAST_RESORT`.
+ */
 export const REFUSALS: Partial<Record<RefusalCode, ErrorRow<keyof typeof Reason>>> = {
   ...REQUEST_ERRORS,
   ...MQTT_ERRORS,
 };
 
-/** Why the server ends a connection. */
+/** The error with which the server closes a connection. */
 export interface Refusal {
   readonly code: RefusalCode;
-  /** For the log and the reason string. */
+  /** The explanation for the log and for the Reason String sent to the client. */
   readonly detail: string;
   /** The reason code for the client; `null` to close without a packet. */
   readonly reason: Reason | null;
@@ -23,7 +29,7 @@ export const isUnanswerable = (code: RefusalCode): boolean => REFUSALS[code]?.re
 export const isTransient = (code: RefusalCode): boolean => REFUSALS[code]?.resend === "transient";
 export const isRecoverable = (code: RefusalCode): boolean => REFUSALS[code]?.resend === "recoverable";
 
-/** Thrown while a packet is handled: the connection is counted, logged and closed. */
+/** The error thrown to reject a packet. It is counted and logged, and the connection is closed. */
 export class PacketRefused extends Error {
   readonly code: RefusalCode;
   /** The reason code of CONNACK or DISCONNECT; `null` to close without a packet. */
@@ -40,25 +46,26 @@ export class PacketRefused extends Error {
 /** The packets in which a server can report an error. */
 type Answer = Extract<ReasonedPacket, "connack" | "puback" | "pubrec" | "suback" | "unsuback" | "disconnect">;
 
-/** Every `Answer` may carry this code. */
+/** The fallback reason code, which is allowed in every packet that can report an error. */
 const LAST_RESORT = "ImplementationSpecificError";
 
-/** The best reason for `code` that `packet` may carry. */
+/** Returns the best MQTT reason code for the error `code` among those that `packet` may carry. */
 export function reasonFor(packet: Answer, code: RefusalCode): Reason {
   const allowed = ALLOWED_REASONS[packet];
   return Reason[REFUSALS[code]?.reasons?.find((name) => allowed.has(Reason[name])) ?? LAST_RESORT];
 }
 
-/** The best reason for `code`, whatever the packet. */
+/** Returns the best MQTT reason code for the error `code`, regardless of the packet type. */
 export function meaningOf(code: RefusalCode): Reason {
   return Reason[REFUSALS[code]?.reasons?.[0] ?? LAST_RESORT];
 }
 
-/** `reason` if `packet` may carry it, otherwise a substitute. */
+/** Returns `reason` if `packet` may carry that reason code, and otherwise a substitute that it may carry. */
 export function allowedReason(packet: Answer, reason: Reason): Reason {
   const allowed = ALLOWED_REASONS[packet];
   if (allowed.has(reason)) return reason;
-  // DISCONNECT has no "unavailable"; "busy" also tells the client to retry later.
+  // DISCONNECT cannot carry Server Unavailable, so use Server Busy, which also tells the client to retry
+  // later.
   return reason === Reason.ServerUnavailable && allowed.has(Reason.ServerBusy)
     ? Reason.ServerBusy
     : Reason[LAST_RESORT];
@@ -90,8 +97,9 @@ const RETURN_CODES: Partial<Record<Reason, ReturnCode>> = {
 };
 
 /**
- * `null` means closing without a CONNACK (MQTT-3.1.4-1). Clients treat a return code as final but reconnect after a lost connection, so a
- * group that briefly has no leader sends none.
+ * Returns the MQTT 3.1.1 CONNACK return code for a reason code, or `null` to close without a CONNACK
+ * (MQTT-3.1.4-1). Clients treat a return code as final but reconnect after a lost connection, so none is sent
+ * while the cluster briefly has no leader.
  */
 export function returnCodeOf(reason: Reason): ReturnCode | null {
   return RETURN_CODES[reason] ?? null;
