@@ -182,7 +182,7 @@ export class Handshake implements PacketHandler {
     // Cancel the CONNECT timeout, because the external authentication service has its own. The CONNECT
     // timeout would be too short when many clients reconnect at once.
     if (context.gate.hasLoginService) this.#deadline.cancel();
-    // Count the whole received chunk, because views of it keep it in memory while authentication is pending.
+    // Count the whole received chunk, which can stay in memory while authentication is pending.
     const heldBytes = context.gate.hasLoginService ? bytes.length : 0;
     const onWait = (check: Promise<unknown>): void => this.#pending.reserveUntil(check, heldBytes);
     logIn(context, connection, connect, onWait, (login) =>
@@ -213,8 +213,8 @@ export class Handshake implements PacketHandler {
     const { cleanStart } = connect;
     const will = allowedWill(connect, this.#clientId, access);
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
-    // Omit the identity before cluster version 4, which has no users. Only the local administrator can
-    // authenticate then.
+    // Omit the identity before cluster version 4. Earlier versions have no users, and only the local
+    // administrator can authenticate.
     const proved = login.by === "open" || context.broker.state.behaviour < ACCESS_SINCE ? {} : { login };
     const arrival = context.broker.state.behaviour < DEADLINES_SINCE ? {} : { arrivedMs };
     context.broker.submit(

@@ -1,4 +1,7 @@
-/** The stored messages that a SUBSCRIBE asks for by the user properties `jangada-last` and `jangada-since`, and what its SUBACK says of them. */
+/**
+ * Parses a SUBSCRIBE's request for history, given in the user properties `jangada-last` and `jangada-since`,
+ * and builds the SUBACK properties that report the result.
+ */
 
 import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
@@ -26,9 +29,9 @@ const REPEATED =
   "a subscription that the session already has goes on where it is: unsubscribe first to get its past";
 
 export class PastRequest {
-  /** The position after which the past begins, once `search` has found it. */
+  /** The position after which the requested history starts, once `search` has found it. */
   after: number | undefined;
-  /** Refuses every filter of the packet. */
+  /** An error that causes every filter in the SUBSCRIBE to be rejected, or `null` if there is none. */
   failure: Failure | null = null;
   #past: Past | null = null;
   #given: readonly string[] = [];
@@ -36,7 +39,10 @@ export class PastRequest {
   #hasNew = false;
   #hasRepeated = false;
 
-  /** `null` when the packet has neither property. */
+  /**
+   * Parses a history request from a SUBSCRIBE's user properties. Returns `null` if neither `jangada-last` nor
+   * `jangada-since` is present.
+   */
   static in(userProperties: Uint8Array | undefined, warn: Warn): PastRequest | null {
     if (userProperties === undefined) return null;
     const request = new PastRequest();
@@ -55,7 +61,11 @@ export class PastRequest {
     return request;
   }
 
-  /** The filters must be narrowed to the client's rights. A message that is published meanwhile lies after the result, so none is missed. */
+  /**
+   * Finds the position at which the requested history starts, and stores it in `after`. `filters` must
+   * already be restricted to the client's permissions. Messages published during the search have later
+   * positions, so none is missed.
+   */
   async search(
     { context, connection, access }: SubscribingClient,
     filters: readonly SubscriptionOptions[],
@@ -81,12 +91,18 @@ export class PastRequest {
     else this.#hasNew = true;
   }
 
-  /** A SUBACK has one Reason String, which is that of the first refusal. */
+  /**
+   * Records why a filter was rejected. Only the first reason is kept, because a SUBACK has only one Reason
+   * String.
+   */
   refused(code: ErrorCode, detail: string = ERROR_CODES[code]): void {
     this.#refusal ??= detail;
   }
 
-  /** An older node ignores the request without a sign. By `jangada-applied` a client knows that it was understood. */
+  /**
+   * The properties to send in SUBACK. `jangada-applied` tells the client that its history request was
+   * understood, because a node on an older release ignores the request silently.
+   */
   get details(): SubackDetails {
     return {
       reasonString: this.#refusal ?? (this.#hasRepeated ? REPEATED : undefined),
@@ -95,7 +111,11 @@ export class PastRequest {
   }
 }
 
-/** Libraries repeat their SUBSCRIBE after each reconnect. That brings no past again, and so it must not bring the retained part of it. */
+/**
+ * Changes a subscription with history so that retained messages are sent only if the subscription is new.
+ * Client libraries repeat their SUBSCRIBE after each reconnect. That does not replay the history again, so it
+ * must not resend the retained messages either.
+ */
 export function withRetainedOnce(asked: SubscriptionOptions | null): SubscriptionOptions | null {
   return asked?.retainHandling === 0 && !isSysFilter(asked) ? { ...asked, retainHandling: 1 } : asked;
 }

@@ -1,13 +1,14 @@
 /**
- * Bounds the decoded filters of all SUBSCRIBEs and UNSUBSCRIBEs that wait for an answer. A filter of three bytes takes some hundred
- * in the heap until then, so the limit on the bytes that wait for commit does not bound them. Further packets wait undecoded.
+ * Limits the total number of decoded filters in SUBSCRIBE and UNSUBSCRIBE packets that await a response. A
+ * three-byte filter takes a few hundred bytes of heap until then, so the limit on uncommitted bytes does not
+ * bound their memory. Further packets wait without being decoded.
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 export class PendingFilters {
   readonly #clock: Clock;
-  /** In order of arrival. */
+  /** The callbacks of the packets that are waiting to be decoded, in order of arrival. */
   readonly #waiting = new Set<() => void>();
   #count = 0;
   #isScheduled = false;
@@ -29,7 +30,7 @@ export class PendingFilters {
     this.#schedule();
   }
 
-  /** Calls `handle` in a later turn of the event loop, when there is room. */
+  /** Calls `handle` in a later event loop turn, once the number of pending filters is below the limit. */
   wait(handle: () => void): Cancel {
     this.#waiting.add(handle);
     this.#schedule();

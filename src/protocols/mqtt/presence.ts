@@ -1,4 +1,6 @@
-/** The presence that a client of MQTT 5 asks for by the user properties of its CONNECT. */
+/**
+ * Parses an MQTT 5 client's request for a presence, a retained message that lasts as long as its connection.
+ */
 import { JangadaError } from "../../base/errors.js";
 import type { PresenceRequest } from "../../services/presences.js";
 import { presenceOf } from "../presence-rules.js";
@@ -6,7 +8,10 @@ import type { ConnectPacket } from "./packets/connect.js";
 import { PacketRefused } from "./packets/refusal.js";
 import { named, ownProperties } from "./user-properties.js";
 
-/** `null` for none. Throws `PacketRefused`. */
+/**
+ * Returns the presence request in a CONNECT's user properties, or `null` if there is none. Throws
+ * `PacketRefused` if it is invalid.
+ */
 export function presenceIn({ userProperties }: ConnectPacket): PresenceRequest | null {
   if (userProperties === undefined) return null;
   const textOf = ownProperties(userProperties);

@@ -1,25 +1,26 @@
 /**
- * A client's publishes, and a kept session's PUBRELs, that wait for commit. Their acknowledgements keep the order of arrival (MQTT-4.6.0-2 to
- * 4.6.0-4), and all that one log entry settles share one write.
+ * Tracks a client's publishes, and a persistent session's PUBREL packets, while they wait for commit.
+ * Acknowledgements are sent in order of arrival (MQTT-4.6.0-2 to 4.6.0-4), and all that result from one log
+ * entry share one write.
  */
 import type { CommandResult } from "../../state-machine/effects.js";
 import { ACK_BYTES_MAX, type AckType, encodeAckWithProperties, writeAck } from "./packets/acknowledgement.js";
 import type { ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
 
-/** The facts needed to refuse and log a message. */
+/** The details of a received message that are needed to reject and log it. */
 export interface ReceivedMessage {
-  /** The type of its acknowledgement; 0 at QoS 0. */
+  /** The packet type with which the message is acknowledged, or 0 at QoS 0. */
   readonly type: AckType | 0;
   readonly packetId: number;
   readonly topic: string;
   readonly payloadBytes: number;
 }
 
-/** How a publish is refused, or a conditional one is answered. */
+/** The contents of the acknowledgement for a rejected or conditional publish. */
 export interface PublishAnswer {
   readonly reason: Reason;
-  /** "" for none. */
+  /** The Reason String, or "" to send none. */
   readonly reasonString: string;
   readonly userProperty?: readonly [name: string, value: string];
 }
@@ -28,9 +29,11 @@ export interface PublishWindowOptions {
   readonly level: ProtocolLevel;
   readonly publishesMax: number;
   readonly bytesMax: number;
-  /** A packet was settled: the owner should call `flush` soon. */
+  /** Called when a packet's result is known. The owner should call `flush` soon. */
   readonly onSettled: () => void;
-  /** A packet's command failed. Returns the answer; `null` for none. */
+  /**
+   * Called when a packet's command has failed. Returns the acknowledgement to send, or `null` to send none.
+   */
   readonly onFailed: (
     message: ReceivedMessage,
     failed: Extract<CommandResult, { kind: "failed" }>,
@@ -38,20 +41,30 @@ export interface PublishWindowOptions {
 }
 
 export interface Settled {
-  /** PUBACKs, PUBRECs and PUBCOMPs, or `null` when there is none to send. */
+  /** The encoded PUBACK, PUBREC and PUBCOMP packets, or `null` if there are none to send. */
   readonly acknowledgements: Buffer | null;
-  /** Messages and payload bytes that were published. */
+  /** The number of messages that were published. `bytes` is the total size of their payloads. */
   readonly messages: number;
   readonly bytes: number;
 }
 
-/** "answered": acknowledged, but no new message was published. "refused": not answered. */
+/**
+ * The state of a received packet:
+ *
+ * - "open": its command has no result yet.
+ * - "published": it published a new message.
+ * - "answered": it is acknowledged, but published no new message.
+ * - "refused": it is not acknowledged.
+ */
 type Outcome = "open" | "published" | "answered" | "refused";
 
-/** A packet in a list that is linked from the oldest to the newest, so that an idle client holds nothing. */
+/**
+ * A received packet that awaits its acknowledgement. The packets form a linked list from oldest to newest,
+ * which uses no memory for an idle client.
+ */
 interface Waiting extends ReceivedMessage {
   outcome: Outcome;
-  /** `null` for plain success. */
+  /** The reason code and properties of the acknowledgement, or `null` for a plain success. */
   answer: PublishAnswer | null;
   next: Waiting | null;
 }
@@ -62,31 +75,39 @@ export class PublishWindow {
   #newest: Waiting | null = null;
   #packets = 0;
   #payloadBytes = 0;
-  /** The topics of messages that the client has to send again. It must repeat their successors too, or those would end up older. */
+  /**
+   * The topics on which a message was left unacknowledged, so that the client has to resend it. Later
+   * messages on these topics are not acknowledged either, so that resending preserves their order.
+   */
   #resentTopics: Set<string> | null = null;
 
   constructor(options: PublishWindowOptions) {
     this.#options = options;
   }
 
-  /** Nothing waits for commit. */
+  /** Whether no packets are waiting for commit. */
   get isEmpty(): boolean {
     return this.#packets === 0;
   }
 
-  /** Past a ceiling: the client should not be read. */
+  /**
+   * Whether the limit on pending packets or bytes is reached, so that reading from the client should pause.
+   */
   get isFull(): boolean {
     const { publishesMax, bytesMax } = this.#options;
     return this.#packets >= publishesMax || this.#payloadBytes >= bytesMax;
   }
 
-  /** At most half full: reading may resume. */
+  /** Whether the window is at most half full, so that reading from the client may resume. */
   get hasRoom(): boolean {
     const { publishesMax, bytesMax } = this.#options;
     return this.#packets <= publishesMax / 2 && this.#payloadBytes <= bytesMax / 2;
   }
 
-  /** Adds a packet to be answered with `type` (0 at QoS 0). Returns the callback for its command. PUBREL has no topic. */
+  /**
+   * Adds a packet that will be acknowledged with the packet type `type` (0 at QoS 0). Returns the callback
+   * for its command's result. `topic` is omitted for PUBREL.
+   */
   open(
     type: AckType | 0,
     packetId: number,
@@ -97,7 +118,10 @@ export class PublishWindow {
     return (result, answer) => this.#settle(packet, result, answer);
   }
 
-  /** Adds a packet that needs no commit; its answer still waits for the earlier ones. */
+  /**
+   * Queues the acknowledgement of a packet that needs no commit. It is still sent after those of earlier
+   * packets.
+   */
   answer(type: AckType, packetId: number, answer: PublishAnswer | null = null): void {
     const packet = this.#add(type, packetId, 0, "");
     packet.outcome = "answered";
@@ -105,7 +129,9 @@ export class PublishWindow {
     this.#options.onSettled();
   }
 
-  /** Removes the settled packets before the oldest open one. */
+  /**
+   * Removes the completed packets from the front of the queue, and returns their acknowledgements and totals.
+   */
   flush(): Settled {
     const first = this.#oldest;
     let packet = first;
@@ -162,7 +188,10 @@ export class PublishWindow {
     this.#options.onSettled();
   }
 
-  /** Encodes the `count` answers of the packets from `first` up to the oldest that still waits. */
+  /**
+   * Encodes the `count` acknowledgements for the packets from `first` up to the oldest packet that is still
+   * pending.
+   */
   #acknowledgements(first: Waiting | null, count: number): Buffer {
     const { level } = this.#options;
     const parts: Buffer[] = [];
@@ -187,7 +216,10 @@ export class PublishWindow {
   }
 }
 
-/** Unlinks the packets before `end`: a callback that is still held would keep all later ones alive. */
+/**
+ * Unlinks the packets from `first` up to `end`. A callback that still references one packet would otherwise
+ * keep all later packets from being garbage collected.
+ */
 function forget(first: Waiting | null, end: Waiting | null): void {
   for (let packet = first; packet !== null && packet !== end; ) {
     const { next } = packet;

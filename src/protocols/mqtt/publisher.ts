@@ -1,6 +1,7 @@
 /**
- * A client's publishes, from the packet to `broker.submit` (MQTT 3.1.1 and 5.0, 3.3 and 3.6). An acknowledgement is written only after the
- * commit. A refused message does not end the connection (MQTT 5.0, 4.13.2), unless the client has to send it again.
+ * Turns a client's PUBLISH and PUBREL packets into commands for `broker.submit` (MQTT 3.1.1 and 5.0, 3.3 and
+ * 3.6). An acknowledgement is written only after the commit. A rejected message does not close the connection
+ * (MQTT 5.0, 4.13.2), unless the client has to resend it.
  */
 
 import { ERROR_CODES } from "../../base/errors.js";
@@ -56,7 +57,10 @@ const RECEIVED: PublishAnswer = Object.freeze({ reason: Reason.Success, reasonSt
 const ACK_OVERHEAD_BYTES = 16;
 const VERSIONED_ACK_BYTES_MAX = 72;
 
-/** The meaning of a topic name in a PUBLISH: a topic or that of a reply, a delayed one, or the reason why it takes no publishes. */
+/**
+ * The parsed topic name of a PUBLISH: an ordinary or reply topic, a `$delayed` topic, or the reason why the
+ * name is rejected.
+ */
 type Target = string | DelayedTopic | MessageFault;
 
 /** The part of a `Client` that its publisher uses. */
@@ -77,11 +81,17 @@ export class Publisher {
   readonly #client: PublishingClient;
   readonly #window: PublishWindow;
   #lastTopic = "";
-  /** Made on first use. */
+  /** The topic aliases that the client has defined. The map is created on first use. */
   #aliases: Map<number, Target> | null = null;
-  /** Packet identifiers of QoS 2 that arrived on this connection and await PUBREL. Made on first use. */
+  /**
+   * The packet identifiers of the QoS 2 messages that arrived on this connection and await PUBREL. The set is
+   * created on first use.
+   */
   #receipts: Set<number> | null = null;
-  /** Ends the connection once the other messages are acknowledged, which would otherwise be stored again at each reconnect. */
+  /**
+   * An error with which to close the connection once the other pending messages are acknowledged. Closing
+   * earlier would cause those messages to be resent and stored again on each reconnect.
+   */
   #ending: MessageFault | null = null;
 
   constructor(client: PublishingClient) {
@@ -104,8 +114,9 @@ export class Publisher {
   }
 
   /**
-   * PUBLISH; the framer discarded `skipped` bytes of an oversized one. Throws `PacketRefused` for a bad packet or alias, and for `isOverRate`
-   * at QoS 0, where no acknowledgement can carry the refusal.
+   * Handles a PUBLISH. `skipped` is the number of bytes discarded from an oversized packet. Throws
+   * `PacketRefused` for an invalid packet or topic alias, and for an exceeded rate limit at QoS 0, where no
+   * acknowledgement can report the error.
    */
   publish(
     first: number,
@@ -133,8 +144,9 @@ export class Publisher {
   }
 
   /**
-   * PUBREL (MQTT-4.3.3-10 to 4.3.3-12). For a kept session PUBCOMP waits until the group has freed the identifier. An unknown identifier
-   * succeeds too: the client may repeat PUBREL after a crash, and libraries treat 0x92 as a failed publish (3.7.2.1).
+   * Handles a PUBREL (MQTT-4.3.3-10 to 4.3.3-12). In a persistent session, PUBCOMP waits until the cluster
+   * has freed the packet identifier. An unknown identifier also succeeds, because the client may repeat
+   * PUBREL after a crash, and libraries treat reason code 0x92 as a failed publish (3.7.2.1).
    */
   release(bytes: Buffer, start: number, end: number): void {
     const { level, session, connection, context } = this.#client;
@@ -153,7 +165,7 @@ export class Publisher {
     connection.reply(encodeAck(level, PacketType.Pubcomp, packetId, Reason.Success));
   }
 
-  /** Answers and counts the packets that are settled. */
+  /** Sends the acknowledgements of the packets whose commands have completed, and updates the metrics. */
   acknowledge(): void {
     const { connection, context } = this.#client;
     const { acknowledgements, messages, bytes } = this.#window.flush();
@@ -169,7 +181,10 @@ export class Publisher {
     this.#client.fail(ending.code, ending.detail);
   }
 
-  /** A packet with both a name and an alias defines the alias (3.3.2.3.4). */
+  /**
+   * Resolves the topic name or topic alias of a PUBLISH. A packet that has both defines the alias (MQTT 5.0,
+   * 3.3.2.3.4).
+   */
   #targetOf({ topicAlias: alias, topicStart, topicEnd }: PublishPacket, bytes: Buffer): Target {
     const { topics } = this.#client.context;
     if (alias === 0) {
@@ -183,7 +198,7 @@ export class Publisher {
       ? (topics.read(bytes, topicStart, topicEnd) ??
         specialTargetOf(bytes.toString("utf8", topicStart, topicEnd), this.#client))
       : this.#aliases.get(alias);
-    // MQTT-3.3.2-9
+    // Reject an alias above the server's Topic Alias Maximum (MQTT-3.3.2-9).
     if (alias > limits.topicAliasesMax)
       throw new PacketRefused("topic_alias_invalid", `topic alias ${alias}`);
     if (topic === undefined)
@@ -192,7 +207,10 @@ export class Publisher {
     return topic;
   }
 
-  /** Whether the message is to be submitted. Otherwise it has been refused, or answered as a duplicate. */
+  /**
+   * Validates a message and returns whether to submit it. If the result is false, the message has already
+   * been rejected, or acknowledged as a duplicate.
+   */
   #admit(packet: PublishPacket, topic: string, payloadBytes: number, isOverRate: boolean): boolean {
     const { qos, packetId } = packet;
     const fault = packet.fault ?? this.#faultOf(topic, payloadBytes, isOverRate);
@@ -216,7 +234,10 @@ export class Publisher {
     return access.rights.mayWrite(topic, id) || isReplyTopic(topic) ? null : NOT_AUTHORIZED;
   }
 
-  /** False for a duplicate (4.3.3). Duplicates of a kept session are submitted, because the state machine detects them. */
+  /**
+   * Records the packet identifier of a QoS 2 message, and returns whether to submit the message. A duplicate
+   * (MQTT 5.0, 4.3.3) is submitted only for a persistent session, where the state machine detects it.
+   */
   #addReceipt(packetId: number): boolean {
     this.#receipts ??= new Set();
     if (this.#receipts.has(packetId)) return this.#client.session.isKept;
@@ -247,7 +268,7 @@ export class Publisher {
           settle(result, this.#withVersion(RECEIVED, clears ? 0 : result.firstPosition));
         else if (result.kind !== "failed" || result.unmet === undefined || qos === 0) settle(result);
         else {
-          // A lost race is ordinary work, so it is counted and not logged.
+          // Count the failed condition without logging it, because losing a compare-and-swap race is normal.
           context.metrics.refused(result.code);
           if (qos === 2) this.#receipts?.delete(packetId);
           settle(result, this.#withVersion(UNMET, result.unmet.position));
@@ -258,7 +279,10 @@ export class Publisher {
     this.#applyBackpressure();
   }
 
-  /** `position` is that of the topic's retained message, or 0. The client must want properties (MQTT-3.1.2-29) and take their size. */
+  /**
+   * Adds the version of the topic's retained message to an acknowledgement, if the client wants properties
+   * (MQTT-3.1.2-29) and accepts their size. `position` is that message's position, or 0 if there is none.
+   */
   #withVersion({ reason, reasonString }: PublishAnswer, position: number): PublishAnswer {
     const { context, connect } = this.#client;
     if (!connect.wantsProblemInformation || connect.packetBytesMax < VERSIONED_ACK_BYTES_MAX)
@@ -273,7 +297,7 @@ export class Publisher {
     const expiresAtMs = expirySeconds === null ? 0 : context.broker.nowMs() + expirySeconds * 1000;
     const message = messageOf(packet, expiresAtMs);
     context.broker.submit(
-      // A reply needs no receipt at QoS 2, because its caller takes only the first copy.
+      // A reply needs no QoS 2 deduplication, because the requester accepts only the first copy.
       isReplyTopic(topic) ? replyCommand(topic, message) : this.#commandOf(packet, topic, message),
       this.#window.open(answerType(qos), packetId, payload.length, topic),
       access.login,
@@ -313,7 +337,9 @@ export class Publisher {
     };
   }
 
-  /** Stops reading while too much waits for commit, on this connection or on the whole node. */
+  /**
+   * Pauses reading while too many commands are waiting for commit, on this connection or on the whole node.
+   */
   #applyBackpressure(): void {
     const { connection, context } = this.#client;
     if (this.#window.isFull) connection.pause(Pause.Publishes);
@@ -329,7 +355,10 @@ export class Publisher {
     if (type !== 0) this.#window.answer(type, packetId, answer);
   }
 
-  /** A submitted command failed. Returns the answer to its packet, or `null` for none; may end the connection. */
+  /**
+   * Handles a failed command, which may close the connection. Returns the acknowledgement for its packet, or
+   * `null` to send none.
+   */
   #failed(message: ReceivedMessage, fault: MessageFault): PublishAnswer | null {
     const { type } = message;
     if (type === 0) return this.#drop(message, fault);
@@ -342,7 +371,10 @@ export class Publisher {
     return null;
   }
 
-  /** Counts and logs a refused message, and returns its answer. 3.1.1 has only positive acknowledgements (MQTT-3.3.5-2). */
+  /**
+   * Counts and logs a rejected message, and returns its acknowledgement. MQTT 3.1.1 has only positive
+   * acknowledgements (MQTT-3.3.5-2).
+   */
   #drop(message: ReceivedMessage, { code, detail }: MessageFault): PublishAnswer | null {
     if (this.#isCommitted(message)) return RECEIVED;
     const { type, packetId, topic, payloadBytes } = message;
@@ -355,14 +387,17 @@ export class Publisher {
     }
     context.metrics.refused(code);
     const reason = reasonFor(type === PacketType.Puback ? "puback" : "pubrec", code);
-    // The client must want a reason string (MQTT-3.1.2-29) and accept its size (MQTT-3.4.2-2).
+    // Include the Reason String only if the client wants one (MQTT-3.1.2-29) and accepts its size
+    // (MQTT-3.4.2-2).
     const fits = Buffer.byteLength(detail) + ACK_OVERHEAD_BYTES <= connect.packetBytesMax;
     return { reason, reasonString: connect.wantsProblemInformation && fits ? detail : "" };
   }
 
   /**
-   * Any acknowledgement is final, so a message that may succeed soon gets none. The exception is a session full of unreleased QoS 2
-   * messages: only the client's PUBREL makes room, and reconnecting would not.
+   * Returns whether to leave a failed message unacknowledged, so that the client resends it. Any
+   * acknowledgement is final, so a message that may succeed soon gets none. The exception is a session at its
+   * limit of unreleased QoS 2 messages: only the client's PUBREL frees capacity, so reconnecting would not
+   * help.
    */
   #shouldResend(type: AckType, code: RefusalCode): boolean {
     if (this.#client.level === LEVEL_3_1_1) return isTransient(code) || isRecoverable(code);
@@ -370,7 +405,10 @@ export class Publisher {
     return isTransient(code) && !isFull;
   }
 
-  /** A repeat of a committed QoS 2 message is never refused: that would free an identifier that the session still holds (MQTT-4.3.3-9). */
+  /**
+   * Returns whether a message is a retransmission of a committed QoS 2 message. It must then not be rejected,
+   * because the client would reuse a packet identifier that the session still holds (MQTT-4.3.3-9).
+   */
   #isCommitted({ type, packetId }: ReceivedMessage): boolean {
     return type === PacketType.Pubrec && this.#committedReceipts?.has(packetId) === true;
   }
@@ -381,7 +419,10 @@ export class Publisher {
   }
 }
 
-/** Payload and properties are views of the received chunk: `submit` copies them before it returns. */
+/**
+ * Builds the message to submit for a PUBLISH. Its payload and properties reference the receive buffer, which
+ * is safe because `submit` copies them before it returns.
+ */
 function messageOf(
   packet: PublishPacket,
   expiresAtMs: number,
@@ -391,7 +432,10 @@ function messageOf(
   return { payload, contentType, qos, retain, expiresAtMs, properties };
 }
 
-/** The meaning of a well-formed name that is no topic. */
+/**
+ * Parses a well-formed name that is not an ordinary topic. Returns a reply topic, a delayed topic or an
+ * error.
+ */
 function specialTargetOf(name: string, client: PublishingClient): Target {
   return isReplyTopic(name) ? name : delayedTopicOf(name, warningsOf(client));
 }
@@ -401,7 +445,10 @@ function answerType(qos: 0 | 1 | 2): AckType | 0 {
   return qos === 1 ? PacketType.Puback : PacketType.Pubrec;
 }
 
-/** A refused topic name, cut to the longest valid length; "" if the packet has only an alias. */
+/**
+ * Returns a rejected topic name for logging, truncated to the maximum valid length. Returns "" if the packet
+ * has only a topic alias.
+ */
 function topicForLog({ topicStart, topicEnd }: PublishPacket, bytes: Buffer): string {
   return bytes.toString("utf8", topicStart, Math.min(topicEnd, topicStart + limits.topicBytesMax));
 }

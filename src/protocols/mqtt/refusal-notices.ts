@@ -1,6 +1,7 @@
 /**
- * Reports refusals. The client gets a last packet (MQTT 5.0, 4.13): CONNACK before it is accepted, DISCONNECT after. The operator gets one log
- * line a minute for each client and cause.
+ * Reports rejections to clients and operators. The client receives a final packet (MQTT 5.0, 4.13): CONNACK
+ * before it is accepted, and DISCONNECT afterwards. The log gets one line per minute for each client and
+ * cause.
  */
 
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
@@ -25,12 +26,15 @@ import {
   reasonFor,
 } from "./packets/refusal.js";
 
-/** Prefixes the address that a node announces to its peers, if that is a TLS port. */
+/** The prefix that marks the MQTT address that a node advertises to its peers as a TLS port. */
 export const TLS_MARK = "mqtts://";
 
 type OtherNodes = Pick<Broker, "otherNode">;
 
-/** Only after CONNACK (MQTT-3.14.0-1). `null` in 3.1.1, and for a refusal without a reason code. */
+/**
+ * Encodes the DISCONNECT that reports an error, which may be sent only after CONNACK (MQTT-3.14.0-1). Returns
+ * `null` for MQTT 3.1.1, or if the error has no reason code.
+ */
 export function refusalDisconnect(
   broker: OtherNodes,
   connection: Connection,
@@ -43,7 +47,10 @@ export function refusalDisconnect(
   return encodeDisconnect(reason, { reasonString, serverReference }, connect.packetBytesMax);
 }
 
-/** CONNACK with an error (3.2.2.2); `connect` is `null` when it could not be read. */
+/**
+ * Encodes the CONNACK that rejects a connection (MQTT 5.0, 3.2.2.2). `connect` is `null` if the CONNECT could
+ * not be decoded.
+ */
 export function refusalConnack(
   broker: OtherNodes,
   connection: Connection,
@@ -58,7 +65,10 @@ export function refusalConnack(
   return encodeConnack(level, connack, connect?.packetBytesMax);
 }
 
-/** A reason code that the packet may carry, and a Server Reference if another node could help (4.11). */
+/**
+ * Returns a reason code that `packet` may carry for the error, and a Server Reference if another node could
+ * serve the client (MQTT 5.0, 4.11).
+ */
 function reasonAndReference(
   broker: OtherNodes,
   { channel }: Connection,
@@ -67,7 +77,8 @@ function reasonAndReference(
 ): { readonly reason: Reason | null; readonly serverReference?: string } {
   if (reason === null) return { reason };
   const other = REFUSALS[code]?.redirects ? broker.otherNode() : null;
-  // A client keeps its TLS settings when it follows the reference.
+  // Redirect only from TLS to TLS or from plain to plain, because a client keeps its TLS settings when it
+  // follows a Server Reference.
   if (other?.startsWith(TLS_MARK) === channel.isEncrypted)
     return { reason: Reason.UseAnotherServer, serverReference: other.replace(TLS_MARK, "") };
   return { reason: reason === meaningOf(code) ? reasonFor(packet, code) : allowedReason(packet, reason) };
@@ -101,7 +112,7 @@ const REFUSED = {
   will_refused: "a will was dropped",
 } as const;
 
-/** Logs a refused message, will or subscription, and keeps it for the client's page. */
+/** Logs a rejected message, will message or subscription, and records it in the client's event history. */
 export function logRefused(
   { context, connection, id: clientId, access }: RefusedClient,
   code: RefusalCode,
@@ -122,7 +133,10 @@ export function logRefused(
   );
 }
 
-/** Logs a value that was taken as written but is probably a mistake. Libraries show nothing of a positive answer. */
+/**
+ * Returns a function that logs values from this client that were accepted but are probably mistakes. They are
+ * logged because client libraries do not show the details of a successful acknowledgement.
+ */
 export function warningsOf({ context, id: clientId }: RefusedClient): Warn {
   const text = "an MQTT client has sent a value that is probably a mistake";
   return (warning) => context.refusalLog.warn(`${text} ${clientId}`, { clientId, warning }, text);
@@ -130,7 +144,10 @@ export function warningsOf({ context, id: clientId }: RefusedClient): Warn {
 
 /** Logs why a connection ended before CONNACK. */
 export class RefusedConnects {
-  /** A log for each code, so that many refusals with one cause do not suppress the line of another. */
+  /**
+   * One rate-limited log per error code, so that a flood of one error does not suppress the log lines of
+   * another.
+   */
   readonly #logs = new Map<RefusalCode, RateLimitedLog>();
   readonly #logger: Logger;
   readonly #clock: Clock;
@@ -140,7 +157,10 @@ export class RefusedConnects {
     this.#clock = clock;
   }
 
-  /** `clientId` is "" if there is none or it cannot be read, and `null` if the other side has not begun a CONNECT. */
+  /**
+   * Logs a rejected connection. `clientId` is "" if the id is missing or unreadable, and `null` if the peer
+   * never started a CONNECT.
+   */
   log(
     { address, host }: Connection,
     clientId: string | null,
@@ -148,7 +168,7 @@ export class RefusedConnects {
     { code, detail }: Refusal,
   ): void {
     if (clientId === null) {
-      // Port scanners and health checks are not worth an operator's attention.
+      // Log at debug level, because port scanners and health checks need no attention from an operator.
       this.#logger.debug({ address, code, detail }, "connection refused");
       return;
     }

@@ -1,17 +1,23 @@
 /**
- * Limits the searches for `jangada-last` that one user has at a time, because each reads all the messages that it counts. A connection
- * has one search at most, which bounds those that wait.
+ * Limits each user's concurrent searches for the last N messages (`jangada-last`), because a search reads
+ * every message that it counts. A connection has at most one search, which bounds the queue.
  */
 import { FairQueue } from "../../../common/fair-queue.js";
 
-/** A search for more messages is long. Short ones have a queue of their own, so that a device does not wait behind an export. */
+/**
+ * The maximum number of messages for which a history search counts as short. Short searches have their own
+ * queue, so that a device does not wait behind a bulk export.
+ */
 const SHORT_MESSAGES_MAX = 200;
 
 export class Searches {
   readonly #short = new FairQueue(Number.POSITIVE_INFINITY, 4);
   readonly #long = new FairQueue(Number.POSITIVE_INFINITY, 1);
 
-  /** `last` is Infinity for a search by time alone, which reads no messages. */
+  /**
+   * Runs `search` when the user's concurrency limit allows. `last` is the number of messages requested, or
+   * Infinity for a search by time alone, which reads no messages.
+   */
   run(user: string, last: number, search: () => Promise<number>): Promise<number> {
     return (Number.isFinite(last) && last > SHORT_MESSAGES_MAX ? this.#long : this.#short).run(user, search);
   }

@@ -1,4 +1,7 @@
-/** The MQTT server: accepts sockets and attached streams, and routes the group's session events to their clients. */
+/**
+ * The MQTT server. It accepts sockets and attached streams, and routes the cluster's session events to the
+ * affected clients.
+ */
 
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
@@ -29,10 +32,13 @@ import { Traffic } from "./sys/sys-topics.js";
 
 export type { MqttServerOptions } from "./context.js";
 
-/** Detects dead clients that have switched the MQTT keep-alive off. */
+/**
+ * The idle time before TCP keep-alive probes start. They detect dead clients that have disabled the MQTT
+ * keep-alive.
+ */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
-/** Builds the MQTT server; nothing listens before `start`. */
+/** Creates the MQTT server, which does not listen until `start` is called. */
 export function createMqttServer(options: MqttServerOptions): MqttServer {
   return new MqttServer(options);
 }
@@ -104,17 +110,19 @@ export class MqttServer implements ProtocolServer, SessionListener {
       ...this.#context,
       name: "MQTT",
       admissions: admissionsOf(this.#context),
-      // Without a leader the opening sessions wait for seconds, and further clients should be refused at once.
+      // Delay new connections only while the node is ready. Without a leader, opening a session waits for
+      // seconds, and further clients should be rejected immediately.
       isBusy: () => clients.opening >= limits.sessionsOpeningMax && options.broker.readiness().ready,
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
-      // No code of CONNACK says that TLS is needed, and each of them would mislead.
+      // Send nothing to a plaintext client on the TLS port. No CONNACK code means "TLS required", and any
+      // other code would mislead.
       plainAnswer: "",
       accept: (socket) => this.#accept(socket),
     });
   }
 
-  /** `host:port` of the TLS port, after `start`. */
+  /** The `host:port` of the TLS listener, or `null` before `start` or if there is none. */
   get secureAddress(): string | null {
     const { secure } = this.#ports;
     return secure && joinPeer(secure);
@@ -148,8 +156,9 @@ export class MqttServer implements ProtocolServer, SessionListener {
   }
 
   /**
-   * Serves MQTT on a stream accepted elsewhere, such as a WebSocket; `address` is the client's. Above the connection limit the stream is
-   * destroyed. The MQTT server ends the stream, and the caller counts its socket.
+   * Serves MQTT on a stream that was accepted elsewhere, such as a WebSocket. `address` is the client's
+   * address. The stream is destroyed if the connection limit is reached. This server closes the stream, but
+   * the caller counts its socket towards the socket limit.
    */
   attach(stream: Duplex, address: string, channel: Channel = PLAIN): void {
     const context = this.#context;

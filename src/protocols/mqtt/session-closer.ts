@@ -1,6 +1,6 @@
 /**
- * Submits `close-session` for ended connections, and retries until it is committed or another connection has the session. The will and the
- * session's expiry depend on that command.
+ * Submits `close-session` for closed connections, and retries until it is committed or another connection
+ * owns the session. The will message and the session's expiry depend on that command.
  */
 
 import type { ErrorCode } from "../../base/errors.js";
@@ -10,7 +10,10 @@ import type { CloseSessionCommand } from "../../state-machine/command.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 
-/** Not retried: a displacement has dealt with the will, and after a shutdown the group notices that the node is gone. */
+/**
+ * The errors after which `close-session` is not retried. A session takeover has already handled the will
+ * message, and after a shutdown the cluster detects that the node is down.
+ */
 const FINAL: ReadonlySet<ErrorCode> = new Set(["session_displaced", "shutting_down"]);
 const RETRY_MS = 250;
 
@@ -34,7 +37,10 @@ export class SessionCloser {
     this.#broker.submit(command, (result) => this.#done(command, result));
   }
 
-  /** Closes a session whose client never got its CONNACK. The will is published all the same (MQTT-3.1.2-8). */
+  /**
+   * Closes a session whose client never received its CONNACK. The will message is still published
+   * (MQTT-3.1.2-8).
+   */
   closeUnused({ number: session, epoch }: Session): void {
     this.close({
       kind: "close-session",
@@ -46,7 +52,10 @@ export class SessionCloser {
     });
   }
 
-  /** Resolves when no command is pending, or after `timeoutMs`. Retries end then. */
+  /**
+   * Resolves when no `close-session` command is pending, or after `timeoutMs`. No commands are retried
+   * afterwards.
+   */
   async settled(timeoutMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
       const cancel = this.#clock.after(timeoutMs, resolve);
@@ -88,14 +97,15 @@ const TICK_RETRY_MS = 1_000;
 export interface LostOpensOptions {
   readonly broker: Broker;
   readonly clock: Clock;
-  /** Finds the client that holds this connection of a session. */
+  /** Looks up a connected client by its session number and connection epoch. */
   readonly clients: { of(session: number, epoch: number): object | undefined };
   readonly closer: SessionCloser;
 }
 
 /**
- * Tracks clients that were refused because their `open-session` had no result in time. The command may still commit and leave a session that
- * counts as connected, so such sessions are looked up after a later command and closed.
+ * Tracks clients that were rejected because their `open-session` command timed out. The command may still
+ * commit and leave a session that is marked as connected. Such sessions are looked up and closed once a later
+ * command has been applied.
  */
 export class LostOpens {
   readonly #options: LostOpensOptions;
@@ -111,7 +121,10 @@ export class LostOpens {
     if (!this.#isAsking) this.#ask();
   }
 
-  /** A node's commands are applied in order: once this tick is applied, each earlier command has been applied or never will be. */
+  /**
+   * Submits a `tick` command as a barrier, and then closes the orphaned sessions. A node's commands are
+   * applied in order, so once the tick is applied, every earlier command has been applied or never will be.
+   */
   #ask(): void {
     this.#isAsking = true;
     const asked = this.#clientIds;
@@ -123,7 +136,7 @@ export class LostOpens {
         if (result.code !== "shutting_down") clock.after(TICK_RETRY_MS, () => this.#ask());
         return;
       }
-      // Deferred, so that a session opened in the same turn has its `Client` by then.
+      // Defer the check, so that a session opened in the same event loop turn has its `Client` by then.
       clock.soon(() => this.#settle(asked));
     });
   }

@@ -1,4 +1,7 @@
-/** Handles SUBSCRIBE: finds its past, checks rights and room for each filter, and answers. */
+/**
+ * Handles SUBSCRIBE. It finds the start of any requested history, checks permissions and quotas for each
+ * filter, and sends SUBACK.
+ */
 import { isUnreadable, narrowedBytes } from "../../base/access/rights.js";
 import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
@@ -34,13 +37,16 @@ interface Request {
   readonly past: PastRequest | null;
 }
 
-/** A subscription that the group has to commit, and its place in SUBACK. */
+/** A subscription that the cluster has to commit, and the index of its reason code in SUBACK. */
 interface Replicated {
   readonly at: number;
   readonly options: SubscriptionOptions;
 }
 
-/** Answers with one code a filter, in their order (MQTT-3.8.4-6). Throws `PacketRefused` as `decodeSubscribe` does. */
+/**
+ * Handles a SUBSCRIBE and responds with one code per filter, in order (MQTT-3.8.4-6). Throws `PacketRefused`
+ * if `decodeSubscribe` rejects the packet.
+ */
 export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
   const { packetId, subscriptions: asked, userProperties } = decodeSubscribe(client.level, bytes, start, end);
   const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
@@ -54,7 +60,10 @@ export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start:
     );
 }
 
-/** Reading pauses during the search, so a client has one at a time, and its later packets keep their order. */
+/**
+ * Searches for the start of the requested history, and then subscribes. Reading pauses during the search, so
+ * a client has only one search at a time, and its later packets stay in order.
+ */
 async function subscribeWithPast(
   client: SubscribingClient,
   request: Request,
@@ -71,7 +80,8 @@ async function subscribeWithPast(
     past.failure =
       error instanceof JangadaError ? error : { code: "internal", message: ERROR_CODES.internal };
     const { code, message } = past.failure;
-    // Libraries subscribe again after a lost connection, but not after a refusal.
+    // Disconnect on a temporary error, because client libraries resubscribe after a lost connection, but not
+    // after a rejected subscription.
     if (isTransient(code) || isUnanswerable(code)) client.fail(code, message);
   }
   context.pendingFilters.remove(request.subscriptions.length);
@@ -80,7 +90,10 @@ async function subscribeWithPast(
   client.unpause(Pause.Search);
 }
 
-/** None if the session is known to have them all, as when a fleet reconnects. */
+/**
+ * Returns the filters whose history must be searched. The list is empty if the session already has all of
+ * them, as when a fleet of devices reconnects.
+ */
 function filtersToSearch(
   { access, context, subscriptions }: SubscribingClient,
   request: Request,
@@ -92,7 +105,8 @@ function filtersToSearch(
     const narrowed = access.rights.narrow(asked);
     filters.push(narrowed);
     bytes += narrowedBytes([narrowed]);
-    // The client has no room for more, and each further filter could bring a part for every grant.
+    // Stop at the client's size limit for filters restricted by permissions. Each further filter could expand
+    // into one filter per grant.
     if (bytes > limits.narrowedBytesMax) return filters;
   }
   const known = new Set(subscriptions.isIdle ? subscriptions.all().map(nameOf) : []);
@@ -154,8 +168,9 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
 }
 
 /**
- * SUBACK of MQTT 3.1 has no code for a failure. A filter that is not allowed is acknowledged, as 3.1 prescribes. Any other refusal ends the
- * connection, or the client would wait in vain for messages that it may read.
+ * Sends SUBACK. MQTT 3.1 has no failure code, so an unauthorized filter is acknowledged as granted, as that
+ * version prescribes. Any other failure closes an MQTT 3.1 connection, because the client would otherwise
+ * wait forever for messages that it is allowed to read.
  */
 function acknowledge(
   client: SubscribingClient,
@@ -163,7 +178,7 @@ function acknowledge(
   codes: readonly Reason[],
 ): void {
   const { wantsProblemInformation, packetBytesMax } = client.connect;
-  // MQTT-3.1.2-29
+  // Include properties only if the client requested problem information (MQTT-3.1.2-29).
   const details = wantsProblemInformation ? past?.details : undefined;
   const said = client.connect.isMqtt31
     ? codes.map((code, at) => (code === Reason.NotAuthorized ? (asked[at]?.qos ?? 0) : code))
@@ -174,7 +189,7 @@ function acknowledge(
   else client.connection.close(UNREPORTABLE);
 }
 
-/** The accepted `$SYS` filters of one SUBSCRIBE, which this node serves by itself. */
+/** Collects the accepted `$SYS` filters of one SUBSCRIBE, which this node serves locally. */
 class SysPart {
   readonly #wanted: SubscriptionOptions[] = [];
   #isAny = false;
@@ -185,15 +200,16 @@ class SysPart {
     if (wantsRetained(options, existed)) this.#wanted.push(options);
   }
 
-  /** To be called when SUBACK is written. */
+  /** Starts to send `$SYS` messages for the collected filters. Must be called after SUBACK is written. */
   watchAt(client: SubscribingClient): void {
     if (this.#isAny && !client.isEnded) client.subscriptions.watchSys(this.#wanted);
   }
 }
 
 /**
- * The room for further subscriptions; replacing a filter takes none. The replicated filters are indexed only if a limit may be reached, so
- * that a client that subscribes one filter at a time does not pay for all earlier ones.
+ * Tracks how many more subscriptions a client may add. Replacing an existing filter uses no quota. The
+ * replicated filters are indexed only if a limit may be reached, so that subscribing to one filter at a time
+ * does not process all earlier filters each time.
  */
 class Quota {
   readonly #replicated: Set<string> | null = null;
@@ -214,7 +230,10 @@ class Quota {
     this.#left += records.length - standing.length;
   }
 
-  /** `null` when there was room. */
+  /**
+   * Counts one subscription towards the limits. Returns `null` on success, or the error code of the exceeded
+   * limit.
+   */
   take(options: SubscriptionOptions): keyof typeof NO_ROOM | null {
     if (this.#replicated?.has(nameOf(options)) === true) return null;
     this.#narrowedBytes += narrowedBytes([options]);
@@ -265,13 +284,18 @@ function subscribe(
   });
 }
 
-/** Why the subscription at this place was not made; `null` when it was. */
+/**
+ * Returns the error code for the subscription at `index` in a command's result, or `null` if it succeeded.
+ */
 function refusalOf(result: CommandResult, index: number): ErrorCode | null {
   if (result.kind === "failed") return result.code;
   return result.kind === "subscribed" ? (result.subscriptions[index]?.refused ?? null) : "internal";
 }
 
-/** `filter` is as the client wrote it; "" for an invalid one. */
+/**
+ * Counts and logs a rejected subscription, and returns its SUBACK reason code. `filter` is the filter as the
+ * client sent it, or "" if it is invalid.
+ */
 function refused(
   client: SubscribingClient,
   past: PastRequest | null,
@@ -286,8 +310,9 @@ function refused(
 }
 
 /**
- * A bridge of 3.1 or 3.1.1 gets No Local and Retain As Published (3.8.3.1), which it cannot ask for: its own messages must not loop back, and retained
- * ones must stay retained on the other broker. A share cannot have No Local (MQTT-3.8.3-4).
+ * Enables No Local and Retain As Published (MQTT 5.0, 3.8.3.1) for an MQTT 3.1 or 3.1.1 bridge, which cannot
+ * request them. Its own messages must not loop back, and retained messages must stay retained on the other
+ * broker. A shared subscription cannot have No Local (MQTT-3.8.3-4).
  */
 function subscriptionOfBridge(asked: SubscriptionOptions | null): SubscriptionOptions | null {
   return asked === null ? null : { ...asked, noLocal: asked.share === "", retainAsPublished: true };

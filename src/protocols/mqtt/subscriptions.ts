@@ -1,9 +1,10 @@
 /**
- * The subscriptions of one client. Those of a kept session, and all shared ones, are in the replicated state. The others are local: they are
- * stored here and end with the connection.
+ * Manages one client's subscriptions. Shared subscriptions, and all subscriptions of a persistent session,
+ * are in the replicated state. The others are local: they are stored here and end with the connection.
  *
- * SUBSCRIBE and UNSUBSCRIBE (MQTT 3.1.1 and 5.0, 3.8 and 3.10) accept or refuse each filter separately. For replicated subscriptions the
- * answer waits for the commit; local ones take effect at the end of the received chunk.
+ * SUBSCRIBE and UNSUBSCRIBE (MQTT 3.1.1 and 5.0, 3.8 and 3.10) accept or reject each filter separately. For
+ * replicated subscriptions, the acknowledgement waits for the commit. Local subscriptions take effect once
+ * the current chunk of input is handled.
  */
 import type { Rights } from "../../base/access/rights.js";
 import { limits } from "../../base/limits/limits.js";
@@ -43,12 +44,15 @@ export interface SubscribingClient {
   fail(code: RefusalCode, detail: string): void;
 }
 
-/** A filter as it was written in SUBSCRIBE. */
+/** Returns a filter as it was written in SUBSCRIBE, including any `$share/name/` prefix. */
 export function nameOf({ filter, share }: Pick<SubscriptionOptions, "filter" | "share">): string {
   return share === "" ? filter : `$share/${share}/${filter}`;
 }
 
-/** Whether retained messages are asked for with a subscription (MQTT-3.3.1-9 to 3.3.1-11). */
+/**
+ * Returns whether a subscription's Retain Handling option requires retained messages to be sent (MQTT-3.3.1-9
+ * to 3.3.1-11).
+ */
 export function wantsRetained(
   { retainHandling }: Pick<SubscriptionOptions, "retainHandling">,
   existed: boolean,
@@ -56,22 +60,31 @@ export function wantsRetained(
   return retainHandling === 0 || (retainHandling === 1 && !existed);
 }
 
-/** A change of filters that takes longer than this is followed by a pause in reading, `COOLDOWN_FACTOR` times as long as the change. */
+/**
+ * The duration above which a change of filters counts as slow. Reading then pauses for `COOLDOWN_FACTOR`
+ * times as long as the change took.
+ */
 const CHANGE_MS = 10;
 const COOLDOWN_FACTOR = 4;
-/** A client may always have one packet of this size under way, so a device does not wait behind gateways. */
+/**
+ * The size up to which a client's only pending SUBSCRIBE or UNSUBSCRIBE bypasses the limit on pending
+ * filters, so that a device does not wait behind gateways with many filters.
+ */
 const SMALL_PACKET_BYTES = 256;
 
 type Handler = (client: SubscribingClient, bytes: Buffer, start: number, end: number) => void;
 
 export class Subscriptions {
-  /** Filters of SUBSCRIBEs that wait for commit. */
+  /** The number of filters in SUBSCRIBE packets that are waiting for commit. */
   filtersAsked = 0;
   readonly #client: SubscribingClient;
-  /** SUBSCRIBEs and UNSUBSCRIBEs that wait for commit. */
+  /** The number of SUBSCRIBE and UNSUBSCRIBE packets that are waiting for commit. */
   #unanswered = 0;
   #byFilter: Map<string, SubscriptionOptions> | null = null;
-  /** Added since `applyChanges`, and asking for retained messages (MQTT 5.0, 3.8.3.1). */
+  /**
+   * The subscriptions added since the last `applyChanges` that request retained messages (MQTT 5.0, 3.8.3.1),
+   * keyed by filter.
+   */
   #wanted: Map<string, SubscriptionOptions> | null = null;
   #isChanged = false;
   #cancelWait: Cancel | null = null;
@@ -100,7 +113,10 @@ export class Subscriptions {
     return this.#byFilter?.has(filter) === true;
   }
 
-  /** Adds a subscription, or replaces the one of that filter (MQTT-3.8.4-3). One that `hasPast` gets its retained messages with that. */
+  /**
+   * Adds a local subscription, or replaces the one with the same filter (MQTT-3.8.4-3). If `hasPast` is true,
+   * its retained messages are sent as part of the history replay.
+   */
   add(options: SubscriptionOptions, hasPast: boolean): void {
     const { filter } = options;
     this.#byFilter ??= new Map();
@@ -112,7 +128,7 @@ export class Subscriptions {
     this.#wanted.set(filter, options);
   }
 
-  /** Returns whether the local subscription existed. */
+  /** Removes a local subscription, and returns whether it existed. */
   remove(filter: string): boolean {
     if (this.#byFilter?.delete(filter) !== true) return false;
     this.#isChanged = true;
@@ -120,7 +136,7 @@ export class Subscriptions {
     return true;
   }
 
-  /** Limits each local subscription to the topics that `rights` allow. */
+  /** Restricts each local subscription to the topics that the client has permission to read. */
   narrow(rights: Rights): void {
     for (const before of this.local()) {
       const narrowed = rights.narrow(before);
@@ -130,8 +146,9 @@ export class Subscriptions {
   }
 
   /**
-   * Gives the changed local filters to the delivery. That costs time for every filter, however few are new, so a client that adds thousands
-   * one by one would starve the others: reading pauses after a slow change.
+   * Applies the changed local filters to message delivery. The cost grows with the total number of filters,
+   * so a client that adds thousands one by one would starve other clients. Reading therefore pauses after a
+   * slow change.
    */
   applyChanges(past?: WantedPast): void {
     if (!this.#isChanged) return;
@@ -147,7 +164,10 @@ export class Subscriptions {
     context.clock.after(COOLDOWN_FACTOR * tookMs, () => this.#client.unpause(Pause.Cooldown));
   }
 
-  /** Handles a packet now, or stops reading until `PendingFilters` has room for it. */
+  /**
+   * Handles a SUBSCRIBE or UNSUBSCRIBE immediately, or pauses reading until `PendingFilters` has capacity for
+   * it.
+   */
   handleOrQueue(handle: Handler, bytes: Buffer, start: number, end: number): void {
     const client = this.#client;
     const { connection, context } = client;
@@ -161,25 +181,29 @@ export class Subscriptions {
     this.#cancelWait = context.pendingFilters.wait(() => {
       this.#cancelWait = null;
       connection.release(body);
-      // Reading resumes only after this turn, and not if `handle` pauses the connection again.
+      // Unpausing first is safe: reading resumes only on the next tick, and not at all if `handle` pauses the
+      // connection again.
       client.unpause(Pause.Room);
       connection.finishPacket(() => handle(client, body, 0, body.length));
     });
   }
 
-  /** The connection is over. */
+  /** Cancels any queued SUBSCRIBE or UNSUBSCRIBE when the connection closes. */
   end(): void {
     this.#cancelWait?.();
   }
 
-  /** A SUBSCRIBE or UNSUBSCRIBE was submitted. */
+  /** Records that a SUBSCRIBE or UNSUBSCRIBE was submitted, and pauses reading if too many are pending. */
   awaitAnswer(filters: number): void {
     this.#client.context.pendingFilters.add(filters);
     this.#unanswered += 1;
     if (this.#unanswered >= limits.subscribesInFlightMax) this.#client.connection.pause(Pause.Subscriptions);
   }
 
-  /** A SUBSCRIBE or UNSUBSCRIBE was committed or refused. */
+  /**
+   * Records that a SUBSCRIBE or UNSUBSCRIBE was committed or rejected, and resumes reading if few enough are
+   * pending.
+   */
   answered(filters: number): void {
     this.#client.context.pendingFilters.remove(filters);
     this.#unanswered -= 1;
@@ -188,19 +212,21 @@ export class Subscriptions {
     if (this.#unanswered <= limits.subscribesInFlightMax / 2) this.#client.unpause(Pause.Subscriptions);
   }
 
-  /** Tells the user's account how many subscriptions the client has or waits for. */
+  /** Updates the user's quota usage with the number of this client's active and pending subscriptions. */
   count(): void {
     const { access, isEnded } = this.#client;
     if (!isEnded) access.countSubscriptions(this.localCount + this.#replicated().length + this.filtersAsked);
   }
 
-  /** Registers the `$SYS` filters. The client gets the current values of the `wanted` ones at once. */
+  /** Registers the client's `$SYS` filters, and immediately sends the current values that match `wanted`. */
   watchSys(wanted: readonly SubscriptionOptions[]): void {
     const { context, delivery } = this.#client;
     context.sysBoard.watch(delivery, this.all().filter(isSysFilter), wanted);
   }
 
-  /** To be called after filters were removed or narrowed. */
+  /**
+   * Updates the client's registered `$SYS` filters. Must be called after filters were removed or restricted.
+   */
   refreshSys(): void {
     if (this.#client.isWatchingSys) this.watchSys([]);
   }
@@ -212,15 +238,16 @@ export class Subscriptions {
   }
 }
 
-/** A filter that the group has to remove, and its place in UNSUBACK. */
+/** A filter that the cluster has to remove, and the index of its reason code in UNSUBACK. */
 interface Removal {
   readonly at: number;
   readonly name: FilterName;
 }
 
 /**
- * Removes filters by exact comparison (MQTT-3.10.4-1) and always answers (MQTT-3.10.4-5), in 5.0 with one code for each (MQTT-3.11.3-2).
- * Throws `PacketRefused` as `decodeUnsubscribe` does.
+ * Handles an UNSUBSCRIBE. Filters are compared as exact strings (MQTT-3.10.4-1). UNSUBACK is always sent
+ * (MQTT-3.10.4-5), in MQTT 5.0 with one code per filter (MQTT-3.11.3-2). Throws `PacketRefused` if
+ * `decodeUnsubscribe` rejects the packet.
  */
 export function handleUnsubscribe(
   client: SubscribingClient,
@@ -261,7 +288,8 @@ function unsubscribe(
       result.kind === "failed" &&
       (level === LEVEL_3_1_1 || result === LATE || isUnanswerable(result.code))
     ) {
-      // UNSUBACK of 3.1.1 cannot report a failure.
+      // Close the connection, because UNSUBACK cannot report this failure. In MQTT 3.1.1, it cannot report
+      // any.
       client.fail(result.code, "UNSUBSCRIBE could not be done");
       return;
     }

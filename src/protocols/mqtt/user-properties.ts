@@ -1,4 +1,7 @@
-/** The user properties `jangada-NAME`, by which a client of MQTT 5 asks for more than the standard has. */
+/**
+ * Reads the `jangada-NAME` user properties, with which an MQTT 5 client requests features beyond the
+ * standard.
+ */
 
 import { invalid } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
@@ -6,10 +9,15 @@ import { readMessageProperties } from "../../state-machine/message-properties.js
 
 export const named = (name: string): string => `the user property jangada-${name}`;
 
-/** Looks them up by NAME in the encoded user properties of a packet. Throws `invalid_request`, as does the look-up of one that is given twice. */
+/**
+ * Returns a function that looks up `jangada-NAME` by NAME in a packet's encoded user properties. Throws
+ * `invalid_request` if the properties are too large. The lookup throws the same error for a duplicate
+ * property.
+ */
 export function ownProperties(encoded: Uint8Array): (name: string) => string | undefined {
   if (!Buffer.from(encoded).includes("jangada-")) return () => undefined;
-  // A SUBSCRIBE has room for nearly a million pairs, which would take a long turn and much memory to decode.
+  // Check the size before decoding. A SUBSCRIBE can hold nearly a million user properties, and decoding them
+  // would block the event loop and use a lot of memory.
   if (encoded.length > limits.messagePropertiesBytesMax)
     throw invalid(
       `a packet with jangada- properties can have ${limits.messagePropertiesBytesMax} bytes of user properties at most`,

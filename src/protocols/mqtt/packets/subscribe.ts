@@ -1,4 +1,6 @@
-/** SUBSCRIBE, UNSUBSCRIBE and their acknowledgements (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
+/**
+ * Decodes SUBSCRIBE and UNSUBSCRIBE, and encodes their acknowledgements (MQTT 3.1.1 and 5.0, 3.8 to 3.11).
+ */
 
 import { limits } from "../../../base/limits/limits.js";
 import { isShareName, isTopicFilter, MISPLACED_WILDCARD } from "../../../base/topic-names/topic-name.js";
@@ -19,13 +21,19 @@ import { PacketRefused } from "./refusal.js";
 
 export interface SubscribePacket {
   readonly packetId: number;
-  /** In packet order; `null` for a filter that is well-formed but not accepted (0x8F). */
+  /**
+   * The requested subscriptions, in packet order. An entry is `null` if its filter is well-formed but not
+   * accepted (reason code 0x8F).
+   */
   readonly subscriptions: readonly (SubscriptionOptions | null)[];
-  /** Encoded; a view of the packet. */
+  /** The user properties in their wire encoding, as a view of the packet. */
   readonly userProperties?: Uint8Array;
 }
 
-/** Subscription options (3.8.3.1). In 3.1.1 all but the QoS are reserved. */
+/**
+ * The bits of the Subscription Options byte (MQTT 5.0, 3.8.3.1). In MQTT 3.1.1, all except the QoS bits are
+ * reserved.
+ */
 const QOS_BITS = 0x03;
 const NO_LOCAL_FLAG = 0x04;
 const RETAIN_AS_PUBLISHED_FLAG = 0x08;
@@ -33,13 +41,20 @@ const RETAIN_HANDLING_SHIFT = 4;
 const RESERVED_BITS = 0xc0;
 const RESERVED_BITS_3_1_1 = 0xfc;
 
-/** SUBACK's "failure" of 3.1.1 (3.9.3), which in 5.0 is an unspecified error. */
+/**
+ * The only SUBACK failure code in MQTT 3.1.1 (3.9.3). It has the same value as Unspecified Error in MQTT 5.0.
+ */
 const FAILURE = Reason.UnspecifiedError;
 
 /**
- * SUBSCRIBE. Throws `PacketRefused`: packet id 0 (MQTT-2.2.1-3), no filter (MQTT-3.8.3-2), an ill-formed filter (MQTT-4.7.1-1, 4.7.1-2, 4.7.3-1), QoS 3,
- * reserved option bits (MQTT-3.8.3-5), retain handling 3 (3.8.3.1), no local on a shared subscription (MQTT-3.8.3-4), subscription id 0
- * (3.8.2.1.2), bad properties and strings, more filters than any client may have.
+ * Decodes a SUBSCRIBE. Throws `PacketRefused` for:
+ *
+ * - packet id 0 (MQTT-2.2.1-3), or Subscription Identifier 0 (3.8.2.1.2)
+ * - no filters (MQTT-3.8.3-2), or more filters than any client may have
+ * - a malformed filter (MQTT-4.7.1-1, 4.7.1-2, 4.7.3-1)
+ * - QoS 3, reserved option bits (MQTT-3.8.3-5), or Retain Handling 3 (3.8.3.1)
+ * - No Local on a shared subscription (MQTT-3.8.3-4)
+ * - invalid properties or strings
  */
 export function decodeSubscribe(
   level: ProtocolLevel,
@@ -58,7 +73,8 @@ export function decodeSubscribe(
     if (filter !== null && filter.share !== "" && options.noLocal) {
       throw protocolError("no local on a shared subscription");
     }
-    // A literal that begins with a spread and adds fields gets a hidden class of its own in V8, of 260 bytes.
+    // Put `subscriptionId` first. In V8, an object literal that starts with a spread and adds fields gets its
+    // own hidden class, which costs 260 bytes.
     subscriptions.push(filter === null ? null : { subscriptionId, ...filter, ...options });
     checkCount(subscriptions.length);
   }
@@ -90,8 +106,9 @@ export interface SubackDetails {
 }
 
 /**
- * One code for each filter, in order (MQTT-3.8.4-6): its QoS or a failure. 3.1.1 has a single failure code. Details are left out, the reason string
- * first, while the packet is longer than the client takes (MQTT-3.9.2-1, 3.9.2-2).
+ * Encodes a SUBACK with one code per filter, in order (MQTT-3.8.4-6): the granted QoS or a failure. MQTT
+ * 3.1.1 has a single failure code. If the packet exceeds the client's Maximum Packet Size, the Reason String
+ * and then the user property are omitted (MQTT-3.9.2-1, 3.9.2-2).
  */
 export function encodeSuback(
   level: ProtocolLevel,
@@ -120,11 +137,17 @@ export function encodeSuback(
 
 export interface UnsubscribePacket {
   readonly packetId: number;
-  /** In packet order; `null` for a filter that SUBSCRIBE would not accept (0x8F). */
+  /**
+   * The filters to remove, in packet order. An entry is `null` if SUBSCRIBE would not accept the filter
+   * (reason code 0x8F).
+   */
   readonly filters: readonly (FilterName | null)[];
 }
 
-/** UNSUBSCRIBE. Throws `PacketRefused`: packet id 0 (MQTT-2.2.1-3), no filter (MQTT-3.10.3-2), ill-formed filters, bad properties and strings. */
+/**
+ * Decodes an UNSUBSCRIBE. Throws `PacketRefused` for packet id 0 (MQTT-2.2.1-3), no filters (MQTT-3.10.3-2),
+ * a malformed filter, or invalid properties or strings.
+ */
 export function decodeUnsubscribe(
   level: ProtocolLevel,
   bytes: Buffer,
@@ -141,22 +164,24 @@ export function decodeUnsubscribe(
   return { packetId, filters };
 }
 
-/** UNSUBACK: in 5.0 one code a filter, in their order (MQTT-3.11.3-1). */
+/** Encodes an UNSUBACK. In MQTT 5.0, it has one reason code per filter, in order (MQTT-3.11.3-1). */
 export function encodeUnsuback(level: ProtocolLevel, packetId: number, codes: readonly Reason[]): Buffer {
   const writer = new PacketWriter().uint16(packetId);
   if (level !== LEVEL_3_1_1) writer.variableInteger(0).bytes(Uint8Array.from(codes));
   return writer.packet(PacketType.Unsuback << 4);
 }
 
-/** A topic filter as a session holds it. */
+/** Identifies a subscription within a session by its topic filter and, if it is shared, its share name. */
 export interface FilterName {
-  /** Without `$share/name/`. */
+  /** The topic filter, without any `$share/name/` prefix. */
   readonly filter: string;
-  /** "" for none. */
+  /** The name of the shared subscription, or "" if the subscription is not shared. */
   readonly share: string;
 }
 
-/** Packet id and properties; at least one filter comes after them. */
+/**
+ * Reads the packet identifier and properties of a SUBSCRIBE or UNSUBSCRIBE. Throws if no filter follows them.
+ */
 function readHead(
   level: ProtocolLevel,
   reader: FieldReader,
@@ -170,8 +195,9 @@ function readHead(
 }
 
 /**
- * One filter; `null` for one that is well-formed and not accepted: too long, too deep, a share without a name or a filter (MQTT-4.8.2-1,
- * 4.8.2-2). Throws `PacketRefused` for an ill-formed one: empty (MQTT-4.7.3-1), `#` or `+` where they may not be (MQTT-4.7.1-1, 4.7.1-2).
+ * Reads one topic filter. Returns `null` if it is well-formed but not accepted: too long, too deep, or a
+ * shared subscription without a name or filter (MQTT-4.8.2-1, 4.8.2-2). Throws `PacketRefused` if it is empty
+ * (MQTT-4.7.3-1) or has a misplaced `#` or `+` (MQTT-4.7.1-1, 4.7.1-2).
  */
 function readFilter(reader: FieldReader): FilterName | null {
   const text = reader.name();
@@ -184,7 +210,10 @@ function readFilter(reader: FieldReader): FilterName | null {
   return isTopicFilter(filter) ? { filter, share } : null;
 }
 
-/** Throws `PacketRefused` for more filters than any client may have: each costs a microsecond or two, in which no other client is served. */
+/**
+ * Throws `PacketRefused` if a packet has more filters than any client may have. Decoding each filter blocks
+ * the event loop for a microsecond or two.
+ */
 function checkCount(filters: number): void {
   if (filters <= limits.packetFiltersMax) return;
   throw new PacketRefused(
@@ -196,7 +225,10 @@ function checkCount(filters: number): void {
 const SHARE_PREFIX = "$share/";
 const SHARED = /^\$share\/([^/+#]+)\/(.+)$/s;
 
-/** `#` alone in the last level, `+` alone in its level, not empty (4.7). */
+/**
+ * Returns whether a topic filter is syntactically valid (MQTT 5.0, 4.7): it is not empty, each wildcard
+ * occupies a whole level, and `#` appears only in the last level.
+ */
 function isWellFormed(filter: string): boolean {
   return filter !== "" && !MISPLACED_WILDCARD.test(filter);
 }

@@ -1,23 +1,32 @@
 /**
- * Validated topic names by their bytes, shared by all connections of an MQTT server. Publishers repeat the same few topics, so this saves validating
- * and decoding each time.
+ * A cache of validated topic names, keyed by their bytes and shared by all connections of an MQTT server.
+ * Publishers repeat the same few topics, so this avoids validating and decoding them each time.
  */
 import { isUtf8 } from "node:buffer";
 import { isPrintable, isTopicName } from "../../../base/topic-names/topic-name.js";
 import { byteAt } from "./protocol.js";
 import { PacketRefused } from "./refusal.js";
 
-/** Slots; a power of two. Two topics that share a slot displace each other. */
+/**
+ * The number of cache slots, which must be a power of two. Topics that hash to the same slot evict each
+ * other.
+ */
 const SLOTS = 4_096;
 
 export class TopicCache {
-  /** Only names in ASCII are found again: their characters are their bytes. */
+  /**
+   * The cached topic names. Only ASCII names produce cache hits, because a lookup compares characters
+   * directly with bytes.
+   */
   readonly #slots = new Array<string>(SLOTS).fill("");
 
   /**
-   * The topic name in `bytes[start, end)`; `null` if it is well-formed but takes no publishes (too long, too deep, `$`). Throws
-   * `PacketRefused` for a name that is not UTF-8 (MQTT-1.5.3-1), is empty (MQTT-4.7.3-1), or has a control character (1.5.3) or a wildcard
-   * (MQTT-3.3.2-2). `likely` is an earlier result, such as the client's last topic: a fleet has more topics than there are slots.
+   * Returns the topic name in `bytes[start, end)`, or `null` if it is well-formed but cannot be published to
+   * (too long, too deep, or under `$`). `likely` is an earlier result to try first, such as the client's last
+   * topic, because a fleet of devices has more topics than the cache has slots.
+   *
+   * Throws `PacketRefused` for a name that is not UTF-8 (MQTT-1.5.3-1), is empty (MQTT-4.7.3-1), or has a
+   * control character (1.5.3) or a wildcard (MQTT-3.3.2-2).
    */
   read(bytes: Buffer, start: number, end: number, likely = ""): string | null {
     if (isSame(likely, bytes, start, end)) return likely;

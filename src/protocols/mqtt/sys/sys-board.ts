@@ -1,6 +1,7 @@
 /**
- * Serves a node's `$SYS` messages at QoS 0, without replicating or storing them: all matching ones as retained at SUBSCRIBE, then the changed
- * ones at each interval. Payloads are computed only while a client subscribes.
+ * Serves a node's `$SYS` messages at QoS 0, without replicating or storing them. A new subscriber receives
+ * all matching values as retained messages, and then the changed values at each interval. Payloads are
+ * computed only while there is a subscriber.
  */
 
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
@@ -8,25 +9,34 @@ import { NO_PROPERTIES, type SubscriptionOptions } from "../../../state-machine/
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 
-/** A subscriber's delivery. `isRetained` is true for the messages that answer a SUBSCRIBE. */
+/**
+ * A receiver of `$SYS` messages. `isRetained` is true for the messages that are sent in response to a
+ * SUBSCRIBE.
+ */
 export interface SysWatcher {
   announce(messages: readonly StoredMessage[], filters: FilterSet, isRetained: boolean): void;
 }
 
-/** Topic names and payloads. */
+/** The `$SYS` values, as pairs of topic name and payload. */
 export type SysTopics = readonly (readonly [string, string])[];
 
 export interface SysBoardOptions {
-  /** 0 disables the `$SYS` topics. */
+  /** The interval between updates of the `$SYS` topics, or 0 to disable them. */
   readonly intervalMs: number;
-  /** Called every interval. */
+  /** Samples the broker's statistics. Called at every interval, even without subscribers. */
   readonly sample: () => void;
-  /** A promise if another process has to be asked. It does not reject. */
+  /**
+   * Returns the current `$SYS` values. If another process has to be queried, it returns a promise that never
+   * rejects.
+   */
   readonly topics: () => SysTopics | Promise<SysTopics>;
   readonly clock: Clock;
 }
 
-/** A shared subscription never gets `$SYS` messages, because they are not in the replicated stream. */
+/**
+ * Returns whether a subscription receives `$SYS` messages. A shared subscription never does, because these
+ * messages are not in the replicated stream.
+ */
 export function isSysFilter({ filter, share }: Pick<SubscriptionOptions, "filter" | "share">): boolean {
   return share === "" && filter.startsWith("$SYS/");
 }
@@ -56,7 +66,7 @@ export class SysBoard {
   readonly #watchers = new Map<SysWatcher, FilterSet>();
   readonly #board = new Map<string, StoredMessage>();
   #cancel: Cancel | null = null;
-  /** While the board waits for its first values. */
+  /** The pending load of the initial `$SYS` values, or `null` if none is in progress. */
   #filling: Promise<void> | null = null;
 
   constructor(options: SysBoardOptions) {
@@ -80,7 +90,7 @@ export class SysBoard {
     wanted: readonly SubscriptionOptions[],
   ): void {
     if (this.#options.intervalMs === 0) return;
-    // Without a watcher the board was not kept up to date.
+    // Reload the values for the first subscriber, because they are not updated while there is none.
     if (this.#watchers.size === 0 && this.#filling === null) this.#fill();
     if (filters.length === 0) this.#watchers.delete(watcher);
     else this.#watchers.set(watcher, new FilterSet(filters));
@@ -89,7 +99,8 @@ export class SysBoard {
     if (this.#filling === null) announce();
     else
       void this.#filling.then(() => {
-        // The client may have left, or lost a filter, meanwhile.
+        // Check the filters again, because the client may have disconnected or unsubscribed while the values
+        // were loading.
         const standing = this.#watchers.get(watcher);
         const messages = [...this.#board.values()].filter(({ topic }) => standing?.matches(topic.name));
         if (messages.length > 0) watcher.announce(messages, new FilterSet(wanted), true);
@@ -132,7 +143,7 @@ export class SysBoard {
     }
   }
 
-  /** Returns the changed messages. */
+  /** Stores the new `$SYS` values, and returns a message for each value that changed. */
   #update(topics: SysTopics): readonly StoredMessage[] {
     const timestampMs = this.#options.clock.nowMs();
     const changed: StoredMessage[] = [];

@@ -1,6 +1,7 @@
 /**
- * Where a process gets its `$SYS` values. A node makes them for all its workers, so a client sees the same at each. An edge makes
- * its own, and asks its member for what is stored.
+ * Supplies a process with its `$SYS` values. A node computes them for all its worker processes, so a client
+ * sees the same values on each. An edge computes its own, but fetches the storage statistics from the member
+ * to which it is connected.
  */
 
 import type { Broker } from "../../../replica/broker.js";
@@ -26,7 +27,7 @@ export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "s
   const alone = { sample: () => figures.sample(figures.own(false)), topics: topicsOf };
   if (links === undefined) return alone;
   const workers = new WorkerTally({ links, clock, name: "figures-sys", read: async () => figures.own() });
-  // Callers share a question that is on its way.
+  // Let concurrent callers share a single in-flight query to the worker processes.
   const ofNode = throttled(clock, () => workers.addTo(figures.own()), 0);
   const storedHere = throttled(clock, async () => broker.topics.figures());
   const nodeTopics = new Inquiry<undefined, SysTopics>(links, questions.topics, async () => {

@@ -36,7 +36,10 @@ export class SysFigures {
     this.#loads = new LoadAverages(this.#startMs);
   }
 
-  /** The figures of this process. A sample needs no `details`, for which all clients are visited. */
+  /**
+   * Returns the statistics of this process. `details` adds the heap size and the subscription count, which
+   * requires visiting every client and is not needed for periodic samples.
+   */
   own(details = true): Figures {
     const { clients, heapBytes } = this.#options;
     let subscriptions = 0;
@@ -45,13 +48,19 @@ export class SysFigures {
     return { counters: this.#totals(), gauges };
   }
 
-  /** Runs at every interval, even without subscribers: the maximum and the averages need every sample. */
+  /**
+   * Updates the peak client count and the load averages. It runs at every interval, even without subscribers,
+   * because both need every sample.
+   */
   sample({ counters, gauges: { clients = 0 } }: Figures): void {
     this.#connectedMax = Math.max(this.#connectedMax, clients);
     this.#loads.sample(counters, this.#options.clock.monotonicMs());
   }
 
-  /** Topic names and payloads. Without `stored`, its topics are left out. */
+  /**
+   * Returns the `$SYS` values as pairs of topic name and payload. The storage topics are omitted if `stored`
+   * is `null`.
+   */
   topics(
     { counters, gauges }: Figures,
     node: NodeFigures,
@@ -95,7 +104,7 @@ export class SysFigures {
     };
   }
 
-  /** Running totals since the start. */
+  /** Returns the message, byte and connection totals since startup. */
   #totals(): Readonly<Record<string, number>> {
     const { metrics, traffic } = this.#options;
     return {
@@ -113,7 +122,7 @@ export class SysFigures {
   }
 }
 
-/** Bytes of all packets on all connections. */
+/** Counts the bytes received and sent on all MQTT connections. */
 export class Traffic {
   bytesIn = 0;
   bytesOut = 0;
@@ -126,23 +135,26 @@ const SPANS = [
   ["15min", 15 * MINUTE_MS],
 ] as const;
 
-/** The averages of one count. */
+/** One counter's last sampled total, and the moving averages of its rate per minute. */
 interface Averaged {
   total: number;
   readonly perMinute: number[];
 }
 
-/** Events a minute as moving averages over one, five and fifteen minutes, like the load of an operating system. */
+/**
+ * Computes events per minute as moving averages over 1, 5 and 15 minutes, like an operating system's load
+ * average.
+ */
 export class LoadAverages {
   readonly #averaged = new Map<string, Averaged>();
   #atMs: number;
 
-  /** Counts are 0 at `startMs`, a monotonic time. */
+  /** Creates the averages, assuming that all counters were 0 at the monotonic time `startMs`. */
   constructor(startMs: number) {
     this.#atMs = startMs;
   }
 
-  /** `totals` are running totals since the start. */
+  /** Updates the moving averages from `totals`, the counter values since startup. */
   sample(totals: Readonly<Record<string, number>>, nowMs: number): void {
     const elapsedMs = nowMs - this.#atMs;
     if (elapsedMs <= 0) return;
@@ -162,7 +174,7 @@ export class LoadAverages {
     }
   }
 
-  /** `name/1min` and so on, with two decimals. */
+  /** Yields each average's name, such as `connections/1min`, and its value with two decimals. */
   *entries(): IterableIterator<readonly [string, string]> {
     for (const [name, { perMinute }] of this.#averaged) {
       for (const [index, [span]] of SPANS.entries()) {
