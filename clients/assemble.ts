@@ -1,4 +1,4 @@
-/** Assembles the pages that a node serves in dist/pages. Part of `npm run build`. */
+/** Copies the web pages that a node serves, and their assets, into dist/pages. Part of `npm run build`. */
 import { cpSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
@@ -8,7 +8,7 @@ const sources = join(built, "..", "clients");
 const pages = join(built, "pages");
 const { resolve } = createRequire(import.meta.url);
 
-/** A file of a package, wherever npm put that. */
+/** Returns the path of a file inside an npm package, wherever the package is installed. */
 const packaged = (name: string, ...file: string[]): string => {
   const entry = resolve(name);
   return join(entry.slice(0, entry.lastIndexOf(join("node_modules", name))), "node_modules", name, ...file);
@@ -22,7 +22,8 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
   [join(sources, "chat", "web", "chat.html"), "chat.html"],
   [join(sources, "reference", "docs.html"), "docs.html"],
   [join(built, "clients", "reference"), "assets/reference"],
-  // These three import each other by relative paths, so they lie as in the repository.
+  // The dashboard, chat and common modules import each other by relative path, so they keep the repository's
+  // directory layout.
   [join(built, "clients", "dashboard", "src"), "assets/clients/dashboard/src"],
   [join(built, "clients", "chat"), "assets/clients/chat"],
   ...["changing-fields.js", "fields.js", "format.js", "raster.js"].map(

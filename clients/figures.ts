@@ -1,6 +1,12 @@
-/** Parses GET /metrics (Prometheus text format), and derives rates and quantiles from two samples. Pure. */
+/**
+ * Pure functions that parse the response of GET /metrics (Prometheus text format), and derive rates and
+ * quantiles from two samples.
+ */
 
-/** Sums over all labels but `le`, by name; buckets of histograms by their upper bound. */
+/**
+ * One sample of a node's metrics, keyed by metric name. `sums` has each metric's total over all labels.
+ * `buckets` has each histogram's counts by upper bound (the `le` label).
+ */
 export interface Figures {
   readonly atMs: number;
   readonly sums: ReadonlyMap<string, number>;
@@ -32,16 +38,16 @@ export function sumOf({ sums }: Figures, name: string): number {
   return sums.get(name) ?? 0;
 }
 
-/** A counter's growth per second between two samples. */
+/** Returns a counter's increase per second between two samples. */
 export function rateOf(before: Figures, now: Figures, name: string): number {
   const seconds = (now.atMs - before.atMs) / 1_000;
-  // A node that has started again counts from 0.
+  // Clamp the increase at 0, because counters reset when a node restarts.
   return seconds <= 0 ? 0 : Math.max(0, sumOf(now, name) - sumOf(before, name)) / seconds;
 }
 
 /**
- * The `share` quantile of a histogram between two samples, in milliseconds, as exact as its buckets. `null`
- * without observations.
+ * Estimates a quantile (0 to 1) of the durations that a histogram recorded between two samples, in
+ * milliseconds. The precision depends on the bucket sizes. Returns `null` if there were no observations.
  */
 export function quantileOf(before: Figures, now: Figures, name: string, share: number): number | null {
   const key = `${name}_bucket`;

@@ -1,6 +1,7 @@
 /**
- * The chat's format for all clients: `chat/ROOM/said` carries the messages as JSON, and `chat/ROOM/here/NAME`
- * is retained while that user is in the room, as a presence or by the client itself.
+ * The topics and payloads that all chat clients use. `chat/ROOM/said` carries the messages as JSON.
+ * `chat/ROOM/here/NAME` has a retained message while that user is in the room, published either by the
+ * broker's presence feature or by the client itself.
  */
 
 /** A chat message. `id` identifies duplicates. */
@@ -11,17 +12,26 @@ export interface Said {
 }
 
 export const saidTopic = (room: string): string => `chat/${room}/said`;
-/** Retained while the user is in the room; an empty payload means that the user has left. */
+/**
+ * Returns the topic that has a retained message while the user is in the room. An empty payload means that
+ * the user has left.
+ */
 export const hereTopic = (room: string, name: string): string => `chat/${room}/here/${name}`;
 
-/** Covers a reload or a change of node, so that neither shows as leaving. */
+/**
+ * How long a user stays in the room after disconnecting, so that a page reload or a failover does not show as
+ * leaving.
+ */
 export const GRACE_SECONDS = 3;
-/** How many messages are shown on entering. */
+/** The number of recent messages that each kind of client shows when a user enters a room. */
 export const LAST_MESSAGES = { terminal: 20, page: 100 } as const;
-/** From a client with neither a presence nor a will: it lasts so many seconds, with as many digits as a timer can hold. */
+/**
+ * Matches the payload `here SECONDS`, which marks a user as present for that long. It is sent by clients that
+ * have neither a presence nor a last will. The six-digit limit keeps the value within the range of a timer.
+ */
 const HERE_FOR = /^here (\d{1,6})$/;
 
-/** `null` for a payload that is not a chat message: any client may publish to the topic. */
+/** Parses a chat message. Returns `null` for any other payload, since any client may publish to the topic. */
 export function saidIn(payload: string): Said | null {
   try {
     const { id, from, text }: Readonly<Record<string, unknown>> = { ...JSON.parse(payload) };
@@ -34,7 +44,10 @@ export function saidIn(payload: string): Said | null {
 
 const IDS_MAX = 10_000;
 
-/** Detects duplicates, which come from QoS 1 and from the overlap with history. */
+/**
+ * Detects duplicate chat messages, which result from QoS 1 redelivery and from the overlap of history and
+ * live messages.
+ */
 export class Seen {
   readonly #ids = new Set<string>();
 
@@ -48,7 +61,10 @@ export class Seen {
   }
 }
 
-/** The users in a room. A node does not announce that a retained message expired, so timers here do. */
+/**
+ * Tracks the users in a room. A node sends no notification when a retained message expires, so this class
+ * runs its own expiry timers.
+ */
 export class People {
   readonly #expiries = new Map<string, ReturnType<typeof setTimeout> | undefined>();
   readonly #onChange: (name: string, isHere: boolean) => void;
@@ -57,12 +73,12 @@ export class People {
     this.#onChange = onChange;
   }
 
-  /** Sorted alphabetically. */
+  /** The names of the users in the room, sorted alphabetically. */
   get names(): readonly string[] {
     return [...this.#expiries.keys()].sort();
   }
 
-  /** Applies a payload from a user's `hereTopic`. */
+  /** Adds, refreshes or removes a user, according to the payload received on that user's `hereTopic`. */
   hear(name: string, payload: string): void {
     const isKnown = this.#expiries.has(name);
     clearTimeout(this.#expiries.get(name));
@@ -79,7 +95,7 @@ export class People {
     if (isKnown !== this.#expiries.has(name)) this.#onChange(name, !isKnown);
   }
 
-  /** Removes all but these. */
+  /** Removes every user who is not in `names`. */
   keep(names: ReadonlySet<string>): void {
     for (const name of this.names) if (!names.has(name)) this.hear(name, "");
   }

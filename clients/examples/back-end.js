@@ -1,4 +1,7 @@
-/** What the three back ends share: a call to Jangada, and a small web server in place of your framework. */
+/**
+ * Code shared by the example back ends: a helper that calls Jangada, and a minimal web server that stands in
+ * for your framework.
+ */
 import { readFile } from "node:fs/promises";
 import { createServer } from "node:http";
 import { extname } from "node:path";
@@ -15,7 +18,8 @@ const FORM_BYTES_MAX = 65_536;
 export const jangadaUrl = JANGADA_URL;
 
 /**
- * Calls Jangada with the back end's login: a POST if there is a body, else a GET.
+ * Calls Jangada's HTTP API with the back end's credentials. Sends a POST if there is a body, and a GET
+ * otherwise.
  * @param {string} path
  * @param {Record<string, string>} query
  * @param {string | object} [body]
@@ -40,7 +44,7 @@ export function file(url) {
   return async () => new Response(await readFile(new URL(url)), { headers });
 }
 
-/** @param {Record<string, Route>} routes Their keys are a method and a path, as in "GET /". */
+/** @param {Record<string, Route>} routes The handlers, keyed by method and path, such as "GET /". */
 export function serve(routes) {
   routes["GET /style.css"] = file(new URL("style.css", import.meta.url));
   const server = createServer(async (request, response) => {
@@ -58,6 +62,7 @@ export function serve(routes) {
 }
 
 /**
+ * Reads the request's form body, and returns the response of the matching route.
  * @param {Record<string, Route>} routes
  * @param {import("node:http").IncomingMessage} request
  */

@@ -1,4 +1,7 @@
-/** Starts one example with a node of its own, which is removed at the end: `node clients/examples/start.js NAME`. */
+/**
+ * Starts an example with a temporary Jangada node, whose data is deleted on exit. Usage:
+ * `node clients/examples/start.js NAME`.
+ */
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -21,19 +24,20 @@ const SETUP = new Map([
   ],
 ]);
 const PROGRAM = fileURLToPath(new URL("../../dist/jangada.js", import.meta.url));
-/** The level of a warning in the log. */
+/** The numeric level of warnings in the node's JSON log. */
 const WARNING = 40;
 
 const name = process.argv[2] ?? "";
 const setup = SETUP.get(name) ?? fail(`Name an example: ${[...SETUP.keys()].join(", ")}.`);
 if (!existsSync(PROGRAM)) fail("Jangada is not built yet. Run `npm ci` first.");
 
-// These variables may name a real cluster, in which the commands below must not add users.
+// Clear the `JANGADA_*` variables. They may point to a real cluster, to which the commands below must not add
+// users.
 for (const key of Object.keys(process.env)) if (key.startsWith("JANGADA_")) delete process.env[key];
 const { PORT = "3000" } = process.env;
 const data = mkdtempSync(join(tmpdir(), "jangada-example-"));
 const flags = ["--http-port", "0", "--mqtt-port", "0"];
-// A ticket works from any origin, but this page reads without one.
+// The htmx page needs CORS because it subscribes without a ticket. Tickets work from any origin.
 if (name === "htmx") flags.push("--cors-origins", `http://localhost:${PORT}`);
 const node = spawn(process.execPath, [PROGRAM, "serve", "--data-dir", data, ...flags], {
   stdio: ["ignore", "pipe", "inherit"],
@@ -52,7 +56,7 @@ const url = await new Promise((resolve) => {
     else if (level >= WARNING) console.error(line);
   });
 });
-// The first user is an administrator, which the back end should not be.
+// Add "admin" first, because the first user becomes an administrator and the back end should not be one.
 jangada("user add admin");
 const password = jangada("user add backend");
 for (const command of setup) jangada(command);
@@ -66,7 +70,7 @@ if (name === "answer") {
   keepWorker();
 }
 
-/** Stands in for a service manager, which replaces a worker that has died. */
+/** Starts a worker process and restarts it whenever it exits, as a service manager would. */
 function keepWorker() {
   const worker = spawn(process.execPath, [fileURLToPath(new URL("answer/worker.js", import.meta.url))], {
     stdio: "inherit",
@@ -86,6 +90,7 @@ function jangada(command) {
 }
 
 /**
+ * Prints an error message and exits.
  * @param {string} message
  * @returns {never}
  */

@@ -1,4 +1,7 @@
-/** The reference page at /docs: shows /openapi.json and sends trial requests to this node. */
+/**
+ * The API reference page at /docs. It renders /openapi.json with Swagger UI, which can send test requests to
+ * this node.
+ */
 
 /** Swagger UI is a plain script that defines this global. */
 declare const SwaggerUIBundle: (options: {
@@ -8,7 +11,10 @@ declare const SwaggerUIBundle: (options: {
   readonly defaultModelsExpandDepth: number;
 }) => unknown;
 
-/** As much of the page as is used: this file is also compiled without a browser's types. */
+/**
+ * The subset of the DOM that this file uses. It is declared here because the file is also compiled without
+ * the DOM types.
+ */
 declare const document: {
   getElementById(
     id: string,
@@ -20,11 +26,11 @@ SwaggerUIBundle({
   url: "openapi.json",
   dom_id: "#reference",
   deepLinking: true,
-  // Bodies are shown where they are used; the list of all of them says nothing more.
+  // Hide the list of schemas, because each schema is already shown with the routes that use it.
   defaultModelsExpandDepth: -1,
 });
 
-/** "Try it out" sends the cookie of the dashboard's login. */
+/** Shows which user "Try it out" requests are sent as. They use the dashboard's session cookie. */
 async function showLogin(): Promise<void> {
   const { open, user } = (await (await fetch("login")).json()) as { open?: boolean; user: string | null };
   document
@@ -33,7 +39,7 @@ async function showLogin(): Promise<void> {
   document.getElementById("login")?.toggleAttribute("hidden", open !== false);
 }
 
-// Without an answer the reference can still be read.
+// Refresh the displayed user, ignoring errors because the reference is usable without it.
 const look = (): Promise<void> => showLogin().catch(() => undefined);
 addEventListener("focus", look);
 void look();

@@ -1,4 +1,7 @@
-/** The chat as a page: the room stands in the address (#lobby), the name is that of the login, or remembered by the browser. */
+/**
+ * The chat web page. The room name comes from the URL fragment (#lobby). The display name is the logged-in
+ * user's name, or else a name saved in local storage.
+ */
 import { render, type VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Account, Admitted } from "../../dashboard/src/login.js";
@@ -8,10 +11,13 @@ import { messageOf } from "../../dashboard/src/use-polled.js";
 import { useRoom } from "./use-room.js";
 
 const NAME_KEY = "jangada chat name";
-/** One topic level, as in `jangada chat`. */
+/** The pattern for a display name. A name must be a single topic level, as in `jangada chat`. */
 const ONE_LEVEL = "[^\\/+#]{1,64}";
 
-/** If the browser blocks site storage, the page asks for the name on each visit. */
+/**
+ * Returns the saved display name, or `null` if there is none. If the browser blocks site storage, the page
+ * asks for the name on each visit.
+ */
 function remembered(): string | null {
   try {
     return localStorage.getItem(NAME_KEY);
@@ -24,7 +30,7 @@ function remember(name: string): void {
   try {
     localStorage.setItem(NAME_KEY, name);
   } catch {
-    // The next visit asks for the name again.
+    // Site storage is unavailable, so the page will ask for the name again on the next visit.
   }
 }
 
@@ -33,7 +39,7 @@ function roomInAddress(): string {
   try {
     return decodeURIComponent(written) || "lobby";
   } catch {
-    // Typed by hand: 50% is a room too.
+    // A hand-typed room name such as "50%" is not valid percent-encoding, so use it as it is.
     return written;
   }
 }

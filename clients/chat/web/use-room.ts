@@ -1,4 +1,4 @@
-/** A hook for one chat room: its history, live messages and people, and a function to post. */
+/** A Preact hook that provides a chat room's history, live messages and users, and a function to post. */
 
 import { JangadaError, type Presence } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
@@ -20,14 +20,17 @@ const WORDS_MAX = 500;
 
 export interface Room {
   readonly words: readonly Said[];
-  /** Empty for a user who may not see the list. */
+  /** The names of the users in the room. Empty if the current user has no permission to read the list. */
   readonly here: readonly string[];
-  /** `null` while the stream is open; else why it is not. */
+  /** The connection status or error to display, or `null` while the stream is open. */
   readonly trouble: string | null;
   readonly say: (text: string) => Promise<unknown>;
 }
 
-/** Subscribes anew when `rights` changes, since a refusal ends a subscription. */
+/**
+ * Subscribes to a chat room and returns its current state. Resubscribes when `rights` changes, because a
+ * permission error closes a subscription permanently.
+ */
 export function useRoom(room: string, name: string, rights: string): Room {
   const [words, setWords] = useState<readonly Said[]>([]);
   const [here, setHere] = useState<readonly string[]>([]);
@@ -40,7 +43,8 @@ export function useRoom(room: string, name: string, rights: string): Room {
     const onConnection = ({ state }: { readonly state: string }): void =>
       setTrouble(state === "open" ? null : "reconnecting");
     const listen = async (): Promise<void> => {
-      // Deleting the topic ends the subscription, but the next message creates the topic again.
+      // Resubscribe in a loop. Deleting the topic closes the subscription, but the next message recreates the
+      // topic.
       while (!signal.aborted) {
         const options = { last: LAST_MESSAGES.page, signal, onConnection };
         for await (const message of jangada.subscribe(saidTopic(room), options)) {
@@ -72,8 +76,8 @@ export function useRoom(room: string, name: string, rights: string): Room {
 }
 
 /**
- * Keeps `people` up to date, and holds the user's presence. A user who may not write it gets the list alone, and one who
- * may not read the list goes without.
+ * Keeps `people` up to date and announces the user's own presence. Without write permission, it only reads
+ * the presence list. Without read permission, it leaves the list empty.
  */
 async function meet(room: string, name: string, people: People, signal: AbortSignal): Promise<void> {
   const nameOf = ({ topic }: Presence): string => topic.slice(hereTopic(room, "").length);
@@ -83,7 +87,7 @@ async function meet(room: string, name: string, people: People, signal: AbortSig
       for await (const list of jangada.presences(hereTopic(room, "+"), { ...own, signal })) {
         people.keep(new Set(list.map(nameOf)));
         for (const one of list) {
-          // Hearing it again would renew an entry that expires.
+          // Apply each presence only once, because applying it again would restart its expiry timer.
           if (!heard.has(one)) people.hear(nameOf(one), one.info || "here");
           heard.add(one);
         }

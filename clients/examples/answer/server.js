@@ -1,9 +1,15 @@
-/** A streamed answer. The back end queues the question, and worker.js writes the answer to a topic. */
+/**
+ * The back end of the streamed-answer example. It queues each question as a job, and worker.js publishes the
+ * answer to a topic.
+ */
 import { randomUUID } from "node:crypto";
 import { topic } from "jangada";
 import { file, jangada, serve } from "../back-end.js";
 
-/** @type {Map<string, string>} The questions by their ids, in place of your database. An id is its answer's secret. */
+/**
+ * The questions by id. This map stands in for your database. Anyone who knows an id can read its answer.
+ * @type {Map<string, string>}
+ */
 const questions = new Map();
 
 serve({

@@ -1,4 +1,7 @@
-/** Writes the answers. Any number of these workers can run, and each may die or stall at any word. */
+/**
+ * The worker that generates answers and publishes them word by word. Any number of workers can run, and it is
+ * safe for one to crash or stall at any point.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Jangada } from "jangada";
 
@@ -7,7 +10,7 @@ const jangada = new Jangada(JANGADA_URL, { user: JANGADA_USER, password: JANGADA
 const ANSWERS_AT_A_TIME = 4;
 
 /**
- * This stands in for a language model, or for any job that reports as it goes.
+ * Yields an answer word by word. This simulates a language model, or any job that streams its output.
  * @param {string} question
  * @param {AbortSignal} signal
  */
@@ -26,15 +29,18 @@ and goes on with the next word. The last message is marked as the end, and there
 async function write(job) {
   const { topic, question } = JSON.parse(job.text());
   console.log(`Worker ${process.pid} begins attempt ${job.attempt}`);
-  // The page drops the words of earlier attempts here. None can follow, because job.publish needs the lease.
+  // The "start" event makes the page discard the words of earlier attempts. Those attempts cannot publish any
+  // more words, because `job.publish` requires the current lease.
   await job.publish(topic, job.attempt, { event: "start" });
   for await (const word of model(question, job.signal)) await job.publish(topic, word);
-  // One transaction, so a job whose answer has ended never comes again.
+  // Publish the end marker and acknowledge the job in one transaction, so that a completed answer is never
+  // generated again.
   await job.done({ publish: [{ topic, payload: "", end: true }] });
 }
 
 /**
- * A question whose attempts have all failed needs its end too, or the page waits for ever.
+ * Publishes an end marker for a question whose attempts have all failed. Otherwise the page would wait
+ * forever.
  * @param {import("jangada").Job} job
  */
 async function giveUp(job) {
@@ -44,6 +50,7 @@ async function giveUp(job) {
 }
 
 /**
+ * Runs `handle` for each job of a consumer, and schedules a retry if it throws.
  * @param {string} consumer
  * @param {(job: import("jangada").Job) => Promise<void>} handle
  */

@@ -1,16 +1,21 @@
-/** A board in htmx. The back end publishes pieces of HTML, and one stream brings each to its list by the event's name. */
+/**
+ * A message board built with htmx. The back end publishes HTML fragments, and the page receives them on one
+ * SSE stream. The event name selects the list that a fragment is added to.
+ */
 import { readFile } from "node:fs/promises";
 import { file, jangada, jangadaUrl, serve } from "../back-end.js";
 
 const STREAM = `${jangadaUrl}/stream?topic=board/questions&topic=board/news&event=name&format=raw&last=20`;
 
 /**
- * htmx puts a message into the page as HTML. So users' text is escaped, and only the back end may write to the topics.
+ * Escapes text for HTML. htmx inserts each message into the page as HTML, so user input must be escaped, and
+ * only the back end may publish to the topics.
  * @param {string} text
  */
 const escaped = (text) => text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 
 /**
+ * Returns a route that publishes the submitted text as an HTML list item.
  * @param {string} topic
  * @param {string} event
  * @returns {import("../back-end.js").Route}

@@ -1,9 +1,15 @@
-/** Private notifications with presence. Jangada knows only this back end, which gives each of its users a ticket. */
+/**
+ * The back end of the example with private notifications and presence. Only the back end has a Jangada
+ * account. It gives each of its own users a ticket, which is a signed URL for one stream.
+ */
 import { randomUUID } from "node:crypto";
 import { topic } from "jangada";
 import { file, jangada, serve } from "../back-end.js";
 
-/** These ids go into topics, where the tag `topic` refuses one that has `/`, `+` or `#`. */
+/**
+ * The display names by user id. The ids become topic levels, so the `topic` template tag rejects any id that
+ * contains `/`, `+` or `#`.
+ */
 const NAMES = new Map([
   ["ana", "Ana"],
   ["bia", "Bia"],
@@ -13,6 +19,7 @@ const NAMES = new Map([
 const sessions = new Map();
 
 /**
+ * Wraps a route so that it receives the logged-in user. Responds with 401 if there is no session.
  * @param {(user: string, form: URLSearchParams) => Promise<Response>} route
  * @returns {import("../back-end.js").Route}
  */
@@ -24,7 +31,7 @@ const loggedIn = (route) => (form, cookies) => {
 serve({
   "GET /": file(new URL("index.html", import.meta.url)),
 
-  // This stands in for your own login, and asks for no password.
+  // This route stands in for your own authentication. It does not check a password.
   "POST /login": (form) => {
     const user = form.get("user") ?? "";
     if (!NAMES.has(user)) return new Response("There is no such user.", { status: 400 });
@@ -34,7 +41,7 @@ serve({
     return new Response(null, { status: 303, headers: { Location: "/", "Set-Cookie": cookie } });
   },
 
-  // The session decides what the ticket may read. The page has no say in it.
+  // Derive the ticket's topics from the server-side session, so that the page cannot choose what it may read.
   "POST /ticket": loggedIn(async (user) => {
     const name = NAMES.get(user);
     const ticket = {

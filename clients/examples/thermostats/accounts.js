@@ -1,8 +1,11 @@
-/** Who may log in, and with which rights. The broker enforces them, so no other file checks a customer. */
+/**
+ * The example's accounts and their permissions. The broker enforces the permissions, so no other file needs
+ * to check which customer a user belongs to.
+ */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { topicOf } from "./model.js";
 
-/** Each person's customer. */
+/** Maps each user name to the customer that the user belongs to. */
 export const PEOPLE = new Map([
   ["ana", "bakery"],
   ["rui", "hotel"],
@@ -12,7 +15,8 @@ export const THERMOSTATS = ["bakery/shop", "bakery/store", "hotel/lobby", "hotel
 const SECRET = randomBytes(32);
 
 /**
- * Passwords follow from one secret, which is new at each start, so none has to be stored.
+ * Returns a user's password. Passwords are derived from a secret that is generated at startup, so they need
+ * not be stored.
  * @param {string} user
  */
 export const passwordOf = (user) => createHmac("sha256", SECRET).update(user).digest("hex").slice(0, 16);
@@ -32,6 +36,7 @@ export function authenticate({ user, password }) {
 }
 
 /**
+ * Returns read and write grants for the given kinds of topic of one or more thermostats.
  * @param {string} thermostats
  * @param {Parameters<typeof topicOf>[1][]} read
  * @param {Parameters<typeof topicOf>[1][]} write

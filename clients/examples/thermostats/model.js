@@ -2,7 +2,8 @@
 import { z } from "zod";
 
 /**
- * A thermostat writes `reading` and `status`, its customer `target` and `reboot`, and the back end `report`.
+ * Returns one of a thermostat's topics. The thermostat publishes to `reading` and `status`, the customer to
+ * `target` and `reboot`, and the back end to `report`.
  * @param {string} thermostat A customer and a room, as in "bakery/shop".
  * @param {"reading" | "status" | "target" | "reboot" | "report"} kind
  */

@@ -1,6 +1,9 @@
 /// <reference lib="dom" />
 /// <reference lib="dom.iterable" />
-/** The page talks to the broker itself. It asks for the topics of all customers, and gets those that its login may read. */
+/**
+ * The customer's web page, which connects directly to the broker. It subscribes to the topics of all
+ * customers, and the broker delivers only those that the logged-in user may read.
+ */
 import { Jangada, JangadaError, onLoginChange } from "jangada";
 
 const MONTH_MS = 30 * 86_400_000;
@@ -43,7 +46,7 @@ async function follow(user) {
     onConnection: ({ state }) => tell(state === "open" ? `You are ${user}.` : "Reconnecting…"),
   });
   for await (const message of messages) {
-    // An alarm's topic ends with the topic that it is about.
+    // Use the last three levels. This also works for an alarm, whose topic ends with the monitored topic.
     const [customer, room = "", kind = ""] = message.topic.split("/").slice(-3);
     const path = `customers/${customer}/${room}`;
     const show = cards.get(path) ?? addCard(path, room);
@@ -53,7 +56,7 @@ async function follow(user) {
 }
 
 /**
- * Returns the function that shows a message of this thermostat.
+ * Adds a thermostat's card to the page, and returns a function that updates the card from a message.
  * @param {string} path
  * @param {string} room
  */
@@ -70,9 +73,9 @@ function addCard(path, room) {
 
   const topic = `${path}/target`;
   const field = find("input", card);
-  /** @type {string | null} The version on the screen. */
+  /** @type {string | null} The version of the target that is currently displayed. */
   let shown = null;
-  /** @type {string | null | undefined} The version that was there when the user began to type. */
+  /** @type {string | null | undefined} The version of the target when the user started typing. */
   let edited;
   field.oninput = () => {
     if (field.value === "") edited = undefined;
@@ -85,7 +88,7 @@ function addCard(path, room) {
     field.value = "";
     edited = undefined;
   };
-  // `update` starts again if another tab was faster, so every click counts.
+  // `update` retries if another tab changed the target first, so no click is lost.
   /** @type {(by: number) => Promise<string>} */
   const step = (by) =>
     jangada
@@ -118,7 +121,7 @@ function addCard(path, room) {
       write(".celsius", degrees(celsius));
       write(".heating", heating ? "heating" : "");
     }
-    // Only a retained message is the value. An empty one clears it.
+    // Only a retained message changes the stored target. An empty retained message clears it.
     if (kind === "target" && message.retain) {
       write(".target", degrees(celsius));
       shown = message.version ?? null;
@@ -148,7 +151,8 @@ async function drawChart(card, topic) {
 }
 
 /**
- * A payload that is not JSON must not stop the page.
+ * Parses a message as JSON. Returns an empty object for invalid JSON, so that a bad payload cannot break the
+ * page.
  * @param {import("jangada").TopicMessage} message
  */
 function fieldsOf(message) {

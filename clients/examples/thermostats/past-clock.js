@@ -1,4 +1,7 @@
-/** Loaded into the broker of past.js. Its clocks begin `?agoMs=` in the past, and each message from the parent brings them nearer. */
+/**
+ * A fake clock, preloaded into the broker process that generates the example's history. The clock starts
+ * `?agoMs=` milliseconds behind real time, and each message from the parent process moves it forward.
+ */
 const firstAgoMs = Number(new URL(import.meta.url).searchParams.get("agoMs"));
 const wallMs = Date.now;
 const monotonicMs = performance.now.bind(performance);

@@ -1,6 +1,7 @@
 /**
- * Gives the demonstration a month of readings; a real product just waits for them. A broker dates each message itself, so
- * this runs one whose clock begins a month ago and hurries.
+ * Generates a month of historical readings for the demo. A real product does not need this. The broker
+ * assigns message timestamps itself, so this module runs a broker with a fake clock that starts a month ago
+ * and advances in large steps.
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
@@ -20,7 +21,7 @@ export async function writePast(dataDir) {
   const flags = ["--data-dir", dataDir, "--http-port", "0", "--mqtt-port", "0"];
   const node = fork(new URL(import.meta.resolve("jangada/dist/jangada.js")), ["serve", ...flags], {
     execArgv: ["--import", new URL(`past-clock.js?agoMs=${MONTH_MS}`, import.meta.url).href],
-    // JANGADA_ variables may name a real cluster.
+    // Use an empty environment, because `JANGADA_*` variables may point to a real cluster.
     env: {},
     stdio: ["ignore", "pipe", "inherit", "ipc"],
   });
@@ -28,7 +29,7 @@ export async function writePast(dataDir) {
   try {
     const ready = await readyLineOf(node);
     await keepReadings(new Jangada(`http://${ready.http}`));
-    // Without a keep-alive, which each step of the clock would break.
+    // Disable the MQTT keep-alive, because each jump of the fake clock would make it time out.
     const sender = await mqtt.connectAsync(`mqtt://${ready.mqtt}`, { keepalive: 0, reconnectPeriod: 0 });
     for (let agoMs = MONTH_MS - STEP_MS; agoMs > 0; agoMs -= STEP_MS) {
       node.send(agoMs);
@@ -57,7 +58,7 @@ function readyLineOf(node) {
 }
 
 /**
- * Warm days, cool nights and slow weather.
+ * Returns a simulated reading for each thermostat: a daily cycle, plus a slower weather cycle and some noise.
  * @param {number} time
  */
 function readingsAt(time) {

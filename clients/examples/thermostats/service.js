@@ -10,7 +10,8 @@ export const NIGHTLY = "jobs/nightly";
 export const keepReadings = (jangada) => jangada.retention.set(topicOf("+/+", "reading"), { age: "31d" });
 
 /**
- * Makes what the service needs, which is safe to repeat, and starts its worker, which ends when the client closes.
+ * Creates the service's rules, consumer and schedule, which is idempotent. Then starts the report worker,
+ * which runs until the client closes.
  * @param {Jangada} jangada An administrator's client.
  * @param {{ alarmAfter?: string }} options
  */
@@ -33,6 +34,7 @@ async function work(jangada) {
 }
 
 /**
+ * Publishes each thermostat's temperature range over the last 24 hours, and acknowledges the job.
  * @param {Jangada} jangada
  * @param {Job} job
  */
@@ -41,7 +43,7 @@ async function writeReports(jangada, job) {
     const { points } = await jangada.series(topic, { field: "celsius", since: "24h", step: "1h" });
     const min = Math.min(...points.map((hour) => hour.min));
     const max = Math.max(...points.map((hour) => hour.max));
-    // A thermostat that was silent all day must not keep an older day's report.
+    // If the thermostat sent no readings all day, publish an empty payload to clear its outdated report.
     await job.publish(topicOf(thermostatOf(topic), "report"), points.length > 0 ? { min, max } : "", {
       retain: true,
     });

@@ -29,7 +29,7 @@ for (const thermostat of thermostats) {
   await broker.client.publish(topicOf(thermostat.name, "target"), { celsius: 20 }, { retain: true });
   await thermostat.plugIn();
 }
-// The first report should not have to wait for the night.
+// Trigger the nightly job now, so that the page has a report from the start.
 await broker.client.publish(NIGHTLY, "");
 
 console.log(`Jangada runs at ${broker.url}`);
@@ -44,14 +44,15 @@ createInterface(process.stdin).on("line", (line) => {
   else void thermostat.plugIn();
 });
 
-// The page has no bundler, so it loads the client's modules as they are.
+// Serve the client library's modules individually, because the page does not use a bundler.
 const client = new URL(".", import.meta.resolve("jangada"));
 const modules = readdirSync(client).filter((name) => name.endsWith(".js"));
 serve({
   "GET /": file(new URL("index.html", import.meta.url)),
   "GET /page.js": file(new URL("page.js", import.meta.url)),
   "GET /page.css": file(new URL("page.css", import.meta.url)),
-  // Browsers send the login's cookie only within one site, so the page and the broker need the same host name.
+  // Give the broker the same host name as the page, because browsers send the session cookie only within one
+  // site.
   "GET /broker": () => new Response(`http://localhost:${new URL(broker.url).port}`),
   "GET /eventsource-parser.js": file(import.meta.resolve("eventsource-parser")),
   ...Object.fromEntries(modules.map((name) => [`GET /jangada/${name}`, file(new URL(name, client))])),

@@ -1,4 +1,4 @@
-/** A simulated thermostat. It is an ordinary MQTT 5 client, and knows nothing of Jangada. */
+/** A simulated thermostat. It is an ordinary MQTT 5 client with no Jangada-specific code. */
 import mqtt from "mqtt";
 import { Target, topicOf } from "./model.js";
 
@@ -15,6 +15,7 @@ export class Thermostat {
   #timer;
 
   /**
+   * Creates a thermostat, which stays offline until `plugIn` is called.
    * @param {string} url
    * @param {string} name
    * @param {string} password
@@ -29,7 +30,7 @@ export class Thermostat {
     return this.#client !== undefined;
   }
 
-  /** Resolves when the thermostat is online. It reconnects by itself. */
+  /** Connects to the broker, and resolves when the thermostat is online. Reconnection is automatic. */
   async plugIn() {
     this.unplug();
     const { url, name, password } = this;
@@ -58,7 +59,10 @@ export class Thermostat {
     });
   }
 
-  /** Drops the connection without a goodbye, as a power cut does, so the broker publishes the will. */
+  /**
+   * Simulates a power cut: drops the connection without a DISCONNECT packet, so the broker publishes the will
+   * message.
+   */
   unplug() {
     clearTimeout(this.#timer);
     this.#client?.end(true);
@@ -80,13 +84,15 @@ export class Thermostat {
     try {
       this.target = Target.parse(JSON.parse(payload)).celsius;
     } catch {
-      // A customer can write anything here, and the last good target stays.
+      // Ignore an invalid payload and keep the last valid target. A customer can publish anything to this
+      // topic.
     }
   }
 
   /** @param {mqtt.IPublishPacket["properties"]} properties */
   #reboot({ responseTopic, correlationData } = {}) {
-    // The caller names this topic, and must not get the thermostat to write its own status or readings.
+    // Reply only under `$reply/`. The requester chooses the response topic, and could otherwise make the
+    // thermostat overwrite its own status or readings.
     if (!responseTopic?.startsWith("$reply/")) return;
     const answer = `Rebooting, back in ${REBOOT_MS / 1_000} seconds.`;
     const client = this.#client;

@@ -1,4 +1,4 @@
-/** A React hook: the newest messages of a topic or filter, and the state of the connection. */
+/** A React hook that returns the newest messages of a topic or filter, and the connection state. */
 import { Jangada, type TopicMessage } from "@jangada/client";
 import { useEffect, useState } from "react";
 

@@ -1,4 +1,4 @@
-/** Manages grants, limits and the issuers of tokens, one by one or as one document. */
+/** Manages grants, user limits and token issuers, individually or as one document. */
 import type { Optional } from "./consumer-types.js";
 import { CANCELLABLE, type Cancellable, json, removed, rowsIn, type Send, signalOf } from "./managing.js";
 import { checkOptions } from "./options.js";
@@ -14,9 +14,9 @@ export interface Granted extends Wire.Granted {}
 export interface GrantReason extends Wire.GrantReason {}
 
 export interface WhyOptions extends Cancellable {
-  /** For `%c`. */
+  /** The MQTT client id to substitute for `%c` in the grants' topic filters. */
   readonly clientId?: string;
-  /** Those that a token would give. */
+  /** Groups to assume for the user, as if a token had supplied them. */
   readonly groups?: readonly string[];
 }
 
@@ -29,7 +29,10 @@ export class Grants {
     this.#send = send;
   }
 
-  /** Gives a user or a `@group` rights on a filter. A grant that exists stays as it is. */
+  /**
+   * Grants a user or `@group` the permissions in `rights` on a topic filter. An existing grant is left
+   * unchanged.
+   */
   async add(
     to: string,
     rights: Right | readonly Right[],
@@ -42,7 +45,10 @@ export class Grants {
     return shaped<Granted>(answer, { grants: "object" });
   }
 
-  /** Revokes a grant as it was given, and ends the subscriptions that need it. Throws `grant_not_found`. */
+  /**
+   * Revokes a grant, and closes the subscriptions that depend on it. The filter must be exactly the one that
+   * was granted. Throws `grant_not_found`.
+   */
   async delete(
     to: string,
     rights: Right | readonly Right[],
@@ -54,13 +60,16 @@ export class Grants {
     return removed(this.#send({ method: "DELETE", path: GRANTS, query, signal }), "grant_not_found");
   }
 
-  /** All grants, or those given to one user or `@group`. */
+  /** Returns all grants, or only the grants of one user or `@group`. */
   async list(to?: string, { signal }: Cancellable = {}): Promise<Grant[]> {
     const answer = await this.#send({ method: "GET", path: GRANTS, query: { to }, signal });
     return rowsIn<Grant>(answer, "grants", { to: "string", filter: "string" });
   }
 
-  /** Whether a user has a right, and why. `null` stands for a client without a login. */
+  /**
+   * Explains whether a user has a permission on a topic, and why. Pass `null` as `user` for an
+   * unauthenticated client.
+   */
   async why(
     user: string | null,
     right: Right,
@@ -73,7 +82,7 @@ export class Grants {
   }
 }
 
-/** For each user at each node. 0 stands for no limit. */
+/** Connection, subscription and rate limits, enforced per user on each node. 0 means unlimited. */
 export interface UserLimits extends Wire.UserLimits {}
 
 export interface ListedLimits extends Wire.ListedLimits {}
@@ -88,7 +97,7 @@ export class Limits {
     this.#send = send;
   }
 
-  /** Replaces the limits of a user, or of each member of a `@group`. A limit that is left out does not apply. */
+  /** Replaces the limits of a user, or of each member of a `@group`. Omitted limits do not apply. */
   async set(to: string, limits: Optional<UserLimits>, options: Cancellable = {}): Promise<ListedLimits> {
     const signal = signalOf("limits.set", options);
     const given = Object.entries(limits).filter(([, limit]) => limit !== undefined);
@@ -110,7 +119,10 @@ export class Limits {
 export interface IssuerSettings
   extends Pick<Wire.Issuer, "audience" | "algorithms">,
     Optional<Omit<Wire.Issuer, "name" | "audience" | "algorithms" | "keys">> {
-  /** JSON Web Keys; either these or `jwksUrl`. Answers leave out shared secrets. */
+  /**
+   * The JSON Web Keys that verify the issuer's tokens. Set either `keys` or `jwksUrl`. Responses omit shared
+   * secrets.
+   */
   readonly keys?: readonly object[] | undefined;
 }
 
@@ -125,13 +137,19 @@ export class Issuers {
     this.#send = send;
   }
 
-  /** Trusts the tokens whose `iss` is `name`. Like the first user, the first issuer closes the cluster. */
+  /**
+   * Adds or replaces an issuer, so that the cluster trusts tokens whose `iss` claim is `name`. Like the first
+   * user, the first issuer permanently turns on access control.
+   */
   async set(name: string, settings: IssuerSettings, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("issuers.set", options);
     await this.#send({ method: "PUT", path: ISSUERS, query: { name }, ...json(settings), signal });
   }
 
-  /** Ends the logins of its tokens. Throws `issuer_not_found`. */
+  /**
+   * Removes an issuer, and revokes the access of clients that authenticated with its tokens. Throws
+   * `issuer_not_found`.
+   */
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("issuers.delete", options, "removes");
     const removal = this.#send({ method: "DELETE", path: ISSUERS, query: { name }, signal });
@@ -149,7 +167,10 @@ export interface AccessDocument extends Pick<Wire.AccessDocument, "users" | "gra
   readonly issuers?: readonly Issuer[];
 }
 
-/** A document may have hundreds of thousands of entries. */
+/**
+ * The response timeout for exporting or applying the access document, which may have hundreds of thousands of
+ * entries.
+ */
 const DOCUMENT_MS_MAX = 120_000;
 
 export class Access {
@@ -159,13 +180,19 @@ export class Access {
     this.#send = send;
   }
 
-  /** All users, grants, limits and issuers, with the hashes of passwords and without shared secrets. */
+  /**
+   * Returns all users, grants, limits and issuers. The result includes password hashes, but no shared
+   * secrets.
+   */
   async export({ signal }: Cancellable = {}): Promise<Required<AccessDocument>> {
     const answer = await this.#send({ method: "GET", path: "access", signal, answerMsMax: DOCUMENT_MS_MAX });
     return shaped<Required<AccessDocument>>(answer, { users: "object", grants: "object" });
   }
 
-  /** Replaces all rules in one step, and so removes those that the document lacks. Resolves with the changes in words. */
+  /**
+   * Atomically replaces all access rules, removing any that are not in the document. Resolves with a
+   * human-readable list of the changes.
+   */
   async apply(
     document: AccessDocument,
     options: Cancellable & { readonly dryRun?: boolean | undefined } = {},

@@ -1,38 +1,47 @@
 /** Builds the URLs of a node's routes. */
 import { JangadaError } from "./errors.js";
 
-/** Names and values of a query; `undefined` and `false` are left out, an array gives a name several times. */
+/**
+ * URL query parameters. `undefined` and `false` values are omitted, and an array repeats the parameter for
+ * each element.
+ */
 export type Query = Readonly<Record<string, string | number | boolean | undefined | readonly string[]>>;
 
-/** The address of a path below a node's own. */
+/** Returns the URL of `path` relative to a node's base URL, with the query parameters added. */
 export function addressAt(node: URL, path: string, query: Query = {}): URL {
   const url = new URL(path, node);
   for (const [name, given] of Object.entries(query)) {
     if (given === undefined || given === false) continue;
     for (const value of [given].flat()) url.searchParams.append(name, String(value));
   }
-  // A space as "+" could be taken for a wildcard where it is a whole level.
+  // Encode spaces as "%20", because a "+" that fills a whole topic level could be mistaken for a wildcard.
   url.search = url.search.replaceAll("+", "%20");
   return url;
 }
 
 /**
- * `topics/NAME` followed by `rest`. A topic with slashes is repeated in the query, because many proxies
- * decode a path and merge its slashes. Throws `invalid_request` for the empty name.
+ * Returns the path `topics/NAME` followed by `rest`. A topic name with slashes is repeated in the query,
+ * because many proxies decode the path and merge its slashes. Throws `invalid_request` if the name is empty.
  */
 export function topicPath(topic: string, rest = ""): string {
-  // In plain JavaScript, a missing name would become the topic "undefined".
+  // Also reject a missing name, which in plain JavaScript would become the topic "undefined".
   if ((topic ?? "") === "") throw new JangadaError("invalid_request", "the topic is empty");
   const name = encodeURIComponent(topic);
-  // URLs take these two for steps in the path (RFC 3986, 5.2.4).
+  // Send "." and ".." in the query, because URL resolution removes them from a path (RFC 3986, 5.2.4).
   if (topic === "." || topic === "..") return `topic${rest}?topic=${name}`;
   return `topics/${name}${rest}${name.includes("%2F") ? `?topic=${name}` : ""}`;
 }
 
-/** The errors that result when a proxy or firewall refuses or decodes an escaped slash. */
+/**
+ * Matches the error codes that result when a proxy or firewall rejects or decodes an escaped slash in a URL
+ * path.
+ */
 export const ESCAPED_SLASH_ERRORS = /^(?:http_40[034]|not_found)$/;
 
-/** The same path with the topic in the query alone, where a proxy may have refused the escaped slash in it. */
+/**
+ * Rewrites a topic path so that the topic name appears only in the query. This is the fallback for proxies
+ * that reject escaped slashes.
+ */
 export function withoutSlashes(path: string): string {
   return path.replace(/^topics\/[^/?]*%2F[^/?]*/, "topic");
 }

@@ -1,4 +1,7 @@
-/** Alarm rules, which tell when a topic falls silent or has a wrong value. */
+/**
+ * Manages alarm rules, which raise an alarm when a topic stops receiving messages or its value meets a
+ * condition.
+ */
 
 import type { Optional, Settable } from "./consumer-types.js";
 import { CANCELLABLE, type Cancellable, json, removed, rowsIn, type Send, signalOf } from "./managing.js";
@@ -7,7 +10,10 @@ import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
 import type * as Wire from "./wire.js";
 
-/** A rule has `silent` or `when`. Times have a unit, such as `"10m"`, and conditions read like `"temperature > -15"`. */
+/**
+ * The settings of an alarm rule. Set either `silent`, a duration such as `"10m"`, or `when`, a condition such
+ * as `"temperature > -15"`. All durations need a unit.
+ */
 export interface AlarmSettings
   extends Pick<Wire.AlarmSettings, "filter">,
     Optional<Omit<Wire.AlarmSettings, "filter" | "where">>,
@@ -18,11 +24,14 @@ export interface AlarmRule extends Wire.AlarmRule {}
 /** The payload of a message on `$alarms/NAME/TOPIC`. */
 export interface AlarmMessage {
   readonly state: "raised" | "cleared";
-  /** A sentence for a person. */
+  /** A human-readable description of the alarm. */
   readonly text: string;
   readonly topic: string;
   readonly value: number | string | null;
-  /** When the silence or the condition began, or when it ended, in milliseconds since 1970. */
+  /**
+   * The time at which the silence or condition began (for a raised alarm) or ended (for a cleared one), in
+   * Unix milliseconds.
+   */
   readonly since: number;
 }
 
@@ -33,23 +42,29 @@ export interface Alarm extends Wire.Alarm {}
 export interface AlarmChange extends Wire.AlarmChange {}
 
 export interface SetAlarmOptions extends Cancellable {
-  /** Only tells which alarms would be raised now. */
+  /** Whether to only report which alarms the rule would raise now, without saving it. */
   readonly dryRun?: boolean | undefined;
 }
 
 export interface ListAlarmOptions extends Cancellable {
-  /** The most topics that are listed for a rule. */
+  /** The maximum number of topics to list for each rule. */
   readonly limit?: number | undefined;
 }
 
 const SET: Declared<SetAlarmOptions> = { ...CANCELLABLE, dryRun: "true or false" };
 const ALARM = { name: "string", filter: "string", raised: "number", topics: "object" } as const;
-/** The node reads the last message of every topic that matches. */
+/**
+ * The response timeout for setting a rule. It is long because the node reads the last message of every
+ * matching topic.
+ */
 const SET_MS_MAX = 300_000;
 
 const pathOf = (name: string): string => `alarms/${encodeURIComponent(name)}`;
 
-/** All calls are for administrators. Those that name a rule throw `alarm_not_found`. */
+/**
+ * Manages alarm rules. All methods require an administrator. Methods that need an existing rule throw
+ * `alarm_not_found` if it is missing.
+ */
 export class Alarms {
   readonly #send: Send;
 
@@ -57,7 +72,7 @@ export class Alarms {
     this.#send = (request) => send(request).catch(orUnsupported("alarms"));
   }
 
-  /** Adds a rule, or replaces it whole. */
+  /** Creates an alarm rule, or replaces all settings of an existing one. */
   async set(name: string, settings: AlarmSettings, options: SetAlarmOptions = {}): Promise<AlarmChange> {
     checkOptions("alarms.set", options, SET);
     const { dryRun, signal } = options;
@@ -86,13 +101,16 @@ export class Alarms {
     );
   }
 
-  /** Clears the rule's alarms too. */
+  /** Deletes an alarm rule and clears its alarms. */
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("alarms.delete", options, "removes");
     await removed(this.#send({ method: "DELETE", path: pathOf(name), signal }), "alarm_not_found");
   }
 
-  /** Raises nothing for a time such as `"8h"`; `"0"` ends the muting. What is still wrong afterwards is raised then. */
+  /**
+   * Stops a rule from raising alarms for a duration such as `"8h"`. Pass `"0"` to unmute. Alarms whose cause
+   * persists are raised when the duration ends.
+   */
   async mute(name: string, time: string, options: Cancellable = {}): Promise<Alarm> {
     const signal = signalOf("alarms.mute", options);
     const answer = await this.#send({

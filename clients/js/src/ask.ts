@@ -1,4 +1,7 @@
-/** Sends a request to the current node, then to the others in turn, until one answers or the timeout passes. */
+/**
+ * Sends a request with failover: tries the current node, then the others in turn, until one responds or the
+ * timeout expires.
+ */
 import { ESCAPED_SLASH_ERRORS, withoutSlashes } from "./address.js";
 import { isRetryable, JangadaError } from "./errors.js";
 import { Exchange, type Request } from "./exchange.js";
@@ -12,21 +15,25 @@ const USER_LIMITS: ReadonlySet<string> = new Set(["rate_limited", "quota_exceede
 export interface Attempts {
   readonly signal?: AbortSignal | undefined;
   readonly pauseMsMax?: number;
-  /** Ends the attempts at a failure that would otherwise be retried. */
+  /** Returns true to stop retrying after an error that would normally be retried. */
   readonly isFinal?: (failure: JangadaError) => boolean;
-  /** The code of a refusal that is worth retrying for this request. */
+  /** An additional error code to treat as retryable for this request. */
   readonly temporaryCode?: string;
 }
 
 /**
- * The JSON of the first successful answer; `undefined` without a body. No attempt starts after `timeoutMs`.
- * Throws the signal's reason on abort, else `JangadaError`, whose `mayBeDone` covers all attempts.
+ * Sends a request with retries and failover. Returns the parsed JSON of the first successful response, or
+ * `undefined` if its body is empty. No attempt starts after `timeoutMs`. Throws the signal's reason on abort,
+ * and otherwise a `JangadaError` whose `mayBeDone` covers all attempts.
  */
 export function ask(nodes: Nodes, request: Request & Attempts, timeoutMs = TIMEOUT_MS): Promise<unknown> {
   return atAnyNode(nodes, (node) => askAt(node, request), request, timeoutMs);
 }
 
-/** As `ask`, for an answer that `attemptAt` reads in its own way. */
+/**
+ * Calls `attemptAt` with one node after another, with backoff, until it succeeds, fails permanently or
+ * `timeoutMs` expires.
+ */
 export function atAnyNode<Result>(
   nodes: Nodes,
   attemptAt: (node: URL) => Promise<Result>,
@@ -40,7 +47,8 @@ export function atAnyNode<Result>(
     return attemptAt(node);
   };
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
-    // One node's Retry-After does not delay trying the others, unless it is about the user's limits.
+    // Honor Retry-After only once all nodes have been tried, or if the user's own rate limit or quota caused
+    // the error.
     const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
     const wantedMs = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
     const ms = Math.min(wantedMs, pauseMsMax ?? wantedMs);
@@ -52,7 +60,10 @@ export function atAnyNode<Result>(
   return retrying(askCurrent, { waitMs }, signal);
 }
 
-/** One attempt at one node. */
+/**
+ * Sends a request to one node, and returns the parsed JSON response. If a proxy may have rejected an escaped
+ * slash in the path, retries once with the topic in the query.
+ */
 export async function askAt(node: URL, request: Request): Promise<unknown> {
   try {
     return await answerOf(node, request);

@@ -110,31 +110,34 @@ import {
   update,
 } from "./values.js";
 
-/** How the client logs in. A web page without a token or a password uses the cookie of `logIn`. */
+/**
+ * The client's authentication options. In a browser, a client without a token or password uses the session
+ * cookie set by `logIn`.
+ */
 export interface ClientOptions extends Omit<Credentials, "isTicket"> {}
 
 type AnyBatch = BatchOptions & (DelayOptions | NoDelay) & AnySchema;
 
 export class Jangada {
-  /** The topics themselves: list, create, change, delete. */
+  /** Lists, creates, updates and deletes topics. */
   readonly topics: Topics;
-  /** The retention rules: set, list, delete, why. */
+  /** Sets, lists, deletes and explains retention rules. */
   readonly retention: RetentionRules;
-  /** The alarm rules. Alarms themselves are messages under `$alarms/`. */
+  /** Manages alarm rules. The alarms themselves are published as messages under `$alarms/`. */
   readonly alarms: Alarms;
-  /** Consumers, including webhooks and bridges, and their failed jobs. */
+  /** Manages consumers, including webhooks and bridges, and their failed jobs. */
   readonly consumers: Consumers;
-  /** The delayed messages and schedules that wait. */
+  /** Lists and cancels pending delayed messages and schedules. */
   readonly delayed: DelayedMessages;
-  /** Users, with their passwords and groups. */
+  /** Manages users, with their passwords and groups. */
   readonly users: Users;
-  /** The rights of users and groups to read and write topics. */
+  /** Manages the permissions of users and groups to read and write topics. */
   readonly grants: Grants;
-  /** The limits on a user's connections and publishes. */
+  /** Manages per-user limits on connections, subscriptions and publish rates. */
   readonly limits: Limits;
-  /** The issuers of tokens. */
+  /** Manages the issuers whose tokens (JWTs) the cluster trusts. */
   readonly issuers: Issuers;
-  /** All users, grants, limits and issuers as one document. */
+  /** Exports and applies all users, grants, limits and issuers as one document. */
   readonly access: Access;
   readonly #replyTopics: ReplyTopics;
   readonly #nodes: Nodes;
@@ -145,8 +148,9 @@ export class Jangada {
   #knowsDelays = false;
 
   /**
-   * Takes the HTTP address of one node or of several: all serve the same, and when one dies the client goes on with the next. Left out: the
-   * node that the page comes from, or the one on this machine. Throws `invalid_request`.
+   * Creates a client from the HTTP URLs of one or more nodes. All nodes serve the same data, so the client
+   * fails over to the next node when one is down. `nodes` defaults to the page's origin in a browser, and to
+   * `http://127.0.0.1:8080` elsewhere. Throws `invalid_request` for an invalid URL or malformed credentials.
    */
   constructor(nodes?: string | URL | readonly (string | URL)[], options: ClientOptions = {}) {
     this.#nodes = new Nodes([nodes ?? page.location?.origin ?? "http://127.0.0.1:8080"].flat());
@@ -167,60 +171,76 @@ export class Jangada {
   }
 
   /**
-   * Ends the client's subscriptions, consumers and responders, and gives what is under way two seconds to finish. Then
-   * nothing of it keeps a process alive, and calls throw `client_closed`. It can be repeated, and never rejects.
+   * Stops the client's subscriptions, `consume` loops and responders, and waits for in-flight work to finish
+   * (two seconds by default). Afterwards the client no longer keeps the process alive, and calls throw
+   * `client_closed`. This method is idempotent and never rejects.
    */
   close(options: CloseOptions = {}): Promise<void> {
     return this.#lifetime.close(options);
   }
 
-  /** For `await using`. */
+  /** Closes the client at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
 
-  /** Logs a web page in, with a cookie that counts for all its tabs and for `EventSource`. Throws `login_failed`, `cookie_refused`. */
+  /**
+   * Logs in from a browser by setting a session cookie, which applies to all tabs and to `EventSource`.
+   * Throws `login_failed` or `cookie_refused`.
+   */
   logIn(user: string, password: string, options: Cancellable = {}): Promise<Identity> {
     return this.#change("logIn", options, CANCELLABLE, ({ signal }) =>
       logIn(this.#nodes, { credentials: this.#credentials, signal }, user, password),
     );
   }
 
-  /** Removes the cookie. Subscriptions that need it end, in all tabs. Throws if a host cannot be reached: its cookie then stays. */
+  /**
+   * Removes the session cookie, which closes the subscriptions that depend on it in all tabs. Throws if a
+   * host is unreachable, in which case that host's cookie remains.
+   */
   logOut(options: Cancellable = {}): Promise<void> {
     return this.#change("logOut", options, CANCELLABLE, ({ signal }) =>
       logOut(this.#nodes, { credentials: this.#credentials, signal }),
     );
   }
 
-  /** The user and the rights that the nodes see in this client. */
+  /** Returns the user that this client is authenticated as, with that user's groups and permissions. */
   whoAmI(options: Cancellable = {}): Promise<Identity> {
     return this.#run(options, ({ signal }) =>
       identityAt(this.#nodes, { credentials: this.#credentials, signal }),
     );
   }
 
-  /** Checks a payload against the schema, and stores it as a delayed message or a schedule. Throws `JangadaError`. */
+  /**
+   * Validates a payload against the schema, and stores it as a delayed message or a schedule. Throws
+   * `JangadaError`.
+   */
   publish<Of extends Schema>(
     topic: string,
     payload: InputOf<Of>,
     options: PublishOptions & DelayOptions & WithSchema<Of>,
   ): Promise<Delayed>;
-  /** Checks a payload against the schema, and publishes it. Throws `JangadaError`, such as `invalid_payload`. */
+  /**
+   * Validates a payload against the schema, and publishes it. Throws `JangadaError`, for example with the
+   * code `invalid_payload`.
+   */
   publish<Of extends Schema>(
     topic: string,
     payload: InputOf<Of>,
     options: PublishOptions & Conditional & NoDelay & WithSchema<Of>,
   ): Promise<Published>;
-  /** Stores a message that is published exactly once when it is due, or at each time of a schedule. Throws `JangadaError`. */
+  /**
+   * Stores a delayed message, which is published exactly once when it is due, or a schedule, which publishes
+   * the message at each occurrence. Throws `JangadaError`.
+   */
   publish(
     topic: string,
     payload: Payload,
     options: PublishOptions & DelayOptions & NoSchema,
   ): Promise<Delayed>;
   /**
-   * Publishes a message, and resolves once it is on the disks of a majority. Retries never publish it twice.
-   * Throws `JangadaError`.
+   * Publishes a message, and resolves once a majority of the cluster has written it to disk. Automatic
+   * retries are deduplicated, so they never publish it twice. Throws `JangadaError`.
    */
   publish(
     topic: string,
@@ -240,19 +260,25 @@ export class Jangada {
     return publishedIn(await this.#ask(request, options.timeoutMs));
   }
 
-  /** Stores payloads that are published together when they are due, if all fit the schema. Throws `JangadaError`. */
+  /**
+   * Validates all payloads against the schema, and stores them to be published together when they are due.
+   * Throws `JangadaError`.
+   */
   publishBatch<Of extends Schema>(
     topic: string,
     payloads: readonly InputOf<Of>[],
     options: BatchOptions & DelayOptions & WithSchema<Of>,
   ): Promise<Delayed>;
-  /** Publishes payloads atomically and in order, if all fit the schema. Throws `JangadaError`. */
+  /**
+   * Validates all payloads against the schema, and publishes them atomically and in order. Throws
+   * `JangadaError`.
+   */
   publishBatch<Of extends Schema>(
     topic: string,
     payloads: readonly InputOf<Of>[],
     options: BatchOptions & NoDelay & WithSchema<Of>,
   ): Promise<PublishedBatch>;
-  /** Stores payloads that are published together when they are due. Throws `JangadaError`. */
+  /** Stores a delayed batch, whose payloads are published together when it is due. Throws `JangadaError`. */
   publishBatch(
     topic: string,
     payloads: readonly Payload[],
@@ -294,8 +320,9 @@ export class Jangada {
   }
 
   /**
-   * Cancels a delayed message or a schedule. Resolves with false if none waits under this topic and key. Throws `JangadaError`, with
-   * `mayBeDone` if the message is gone and a lost answer leaves open whether this call removed it.
+   * Cancels a delayed message or a schedule. Resolves with `false` if nothing is pending for this topic and
+   * key. Throws `JangadaError`. Its `mayBeDone` is set if the message is gone but a response was lost, so
+   * that it is unknown whether this call removed it.
    */
   async cancelDelayed(topic: string, key: string, options: Cancellable = {}): Promise<boolean> {
     const signal = signalOf("cancelDelayed", options, "removes");
@@ -309,15 +336,18 @@ export class Jangada {
     }
   }
 
-  /** A consumer's jobs that fit the schema, each with its `value`. One that does not fit becomes a dead letter. */
+  /**
+   * Yields a consumer's jobs that match the schema, with the parsed payload in `value`. A job that does not
+   * match becomes a dead letter.
+   */
   consume<Of extends Schema>(
     consumer: string,
     options: ConsumeOptions & WithSchema<Of> & InvalidOptions,
   ): AsyncGenerator<Checked<Job, OutputOf<Of>>, void, void>;
   /**
-   * The jobs of a consumer, shared with its other workers. The loop survives lost connections and dead nodes, and extends
-   * a job's lease until the job is answered or the loop goes on. A job without an answer is never done: it comes again.
-   * Throws `JangadaError` for a permanent refusal.
+   * Yields jobs from a consumer, which distributes them among its workers. The loop reconnects and fails over
+   * automatically. It extends a job's lease until you call `done`, `retry` or `dead`, or move on to the next
+   * job. An unacknowledged job is redelivered. Throws `JangadaError` on a non-retryable error.
    */
   consume(consumer: string, options?: ConsumeOptions): AsyncGenerator<Job, void, void>;
   consume(consumer: string, options: ConsumeOptions = {}): AsyncGenerator<Job, void, void> {
@@ -330,16 +360,19 @@ export class Jangada {
     return consume(worker, consumer, options);
   }
 
-  /** The messages that fit the schema, each with its `value`. The others go to `onInvalid`. */
+  /**
+   * Subscribes and yields the messages that match the schema, with the parsed payload in `value`. Invalid
+   * messages are passed to `onInvalid`.
+   */
   subscribe<Of extends Schema>(
     filters: Subscribed,
     options: SubscribeOptions & WithSchema<Of> & InvalidOptions,
   ): PendingSubscription<Checked<TopicMessage, OutputOf<Of>>>;
   /**
-   * The messages of one or more topics or filters (`+` for one level, `#` for all below). Await it to be sure that it
-   * gets what is published next. The subscription survives lost connections and dead nodes without gaps or duplicates.
-   * It ends with `break`, `close`, `signal`, `until`, or the deletion of its only topic. Throws `JangadaError` for a
-   * permanent refusal.
+   * Subscribes to one or more topics or filters (`+` matches one level, `#` all remaining levels). Await the
+   * result to be sure that it receives everything published afterwards. The subscription reconnects and fails
+   * over without gaps or duplicates. It ends on `break`, `close`, `signal` or `until`, or when its only topic
+   * is deleted. Throws `JangadaError` on a non-retryable error.
    */
   subscribe(filters: Subscribed, options?: SubscribeOptions): PendingSubscription<TopicMessage>;
   subscribe(filters: Subscribed, options: SubscribeOptions = {}): PendingSubscription<TopicMessage> {
@@ -348,12 +381,14 @@ export class Jangada {
   }
 
   /**
-   * Who is present on the topics of the filters: the whole list at first, and again after each change, oldest first. It is
-   * right after lost connections and gaps too. Once it is awaited, its own presence is held. Throws `JangadaError` for a
-   * permanent refusal.
+   * Tracks who is online on the matching presence topics. Yields the full list, oldest first, at the start
+   * and after each change. The list stays correct across reconnects and gaps. If the `presence` option is
+   * set, awaiting the result also waits until the client's own presence is registered. Throws `JangadaError`
+   * on a non-retryable error.
    */
   presences(filters: Subscribed, options: PresencesOptions = {}): PendingSubscription<readonly Presence[]> {
-    // The connection that holds the presence is made after the first list.
+    // Read up to two items ahead when awaited, because the connection that registers the client's own
+    // presence opens only after the first list has been yielded.
     const steps = 2;
     return subscription(
       (own) => this.#presences(filters, { ...options, ...own }),
@@ -363,26 +398,35 @@ export class Jangada {
     );
   }
 
-  /** The id after which a subscription with these options would begin now. Throws `JangadaError`. */
+  /**
+   * Returns the event id after which a subscription with these options would start if it were opened now.
+   * Throws `JangadaError`.
+   */
   position(filters: string | readonly string[], options: PositionOptions = {}): Promise<string> {
     return this.#run(options, (own) => position(this.#nodes, this.#credentials, [filters].flat(), own));
   }
 
-  /** Makes a ticket, with which `subscribe` or an `EventSource` reads these filters without a login. Throws `JangadaError`. */
+  /**
+   * Creates a ticket: a signed URL that lets `subscribe` or an `EventSource` read these filters without other
+   * credentials. Throws `JangadaError`.
+   */
   createTicket(filters: string | readonly string[], options: TicketOptions = {}): Promise<Ticket> {
     return this.#change("createTicket", options, TICKET_OPTIONS, (own) =>
       createTicket(this.#nodes, this.#credentials, [filters].flat(), own),
     );
   }
 
-  /** The stored messages that fit the schema, each with its `value`. The others go to `onInvalid`. */
+  /**
+   * Yields the stored messages that match the schema, with the parsed payload in `value`. Invalid messages
+   * are passed to `onInvalid`.
+   */
   history<Of extends Schema>(
     filters: string | readonly string[],
     options: HistoryOptions & WithSchema<Of> & InvalidOptions,
   ): AsyncGenerator<Checked<TopicMessage, OutputOf<Of>>, void, void>;
   /**
-   * The stored messages of topics or filters, oldest first. Throws `invalid_cursor`, and `topic_not_found` for a single
-   * topic without `last` and `since`.
+   * Yields the stored messages of topics or filters, oldest first. Throws `invalid_cursor` for an invalid
+   * event id. Throws `topic_not_found` only when reading a single topic without `last` or `since`.
    */
   history(
     filters: string | readonly string[],
@@ -400,22 +444,31 @@ export class Jangada {
     return onlyValid(messages, { ...options, throwsOnAbort: true });
   }
 
-  /** A topic's numbers by steps of time, for a chart. Throws `topic_not_found` and `invalid_request`. */
+  /**
+   * Returns a time series of a topic's numeric values, aggregated per time step, for example for a chart.
+   * Throws `topic_not_found` or `invalid_request`.
+   */
   series(topic: string, options: SeriesOptions = {}): Promise<Series> {
     return askSeries(this.#ask, topic, options).catch(orUnsupported("series"));
   }
 
-  /** A line for each readable topic of the filters and each field, all with one step. Throws `invalid_request`. */
+  /**
+   * Returns one time series per field for each readable topic that matches the filters. All series use the
+   * same time step. Throws `invalid_request`.
+   */
   seriesList(filters: string | readonly string[], options: SeriesListOptions = {}): Promise<SeriesList> {
     return askList(this.#ask, [filters].flat(), options).catch(orUnsupported("several series"));
   }
 
-  /** The retained messages that fit the schema, each with its `value`. The others go to `onInvalid`. */
+  /**
+   * Yields the retained messages that match the schema, with the parsed payload in `value`. Invalid messages
+   * are passed to `onInvalid`.
+   */
   retainedMessages<Of extends Schema>(
     filters: string | readonly string[],
     options: Cancellable & WithSchema<Of> & InvalidOptions,
   ): AsyncGenerator<Checked<TopicMessage, OutputOf<Of>>, void, void>;
-  /** The retained messages of topics or filters. */
+  /** Yields the retained messages of the matching topics. */
   retainedMessages(
     filters: string | readonly string[],
     options?: Cancellable,
@@ -430,12 +483,18 @@ export class Jangada {
     );
   }
 
-  /** A topic's retained message with its `value`, if it has one. Throws `invalid_payload`. */
+  /**
+   * Returns a topic's retained message with the validated payload in `value`, or `undefined` if there is
+   * none. Throws `invalid_payload` if the payload does not match the schema.
+   */
   retained<Of extends Schema>(
     topic: string,
     options: Cancellable & WithSchema<Of>,
   ): Promise<Checked<TopicMessage, OutputOf<Of>> | undefined>;
-  /** A topic's retained message with its `version`, if it has one. */
+  /**
+   * Returns a topic's retained message, or `undefined` if there is none. Pass its `version` as `ifVersion`
+   * for a compare-and-swap.
+   */
   retained(topic: string, options?: Cancellable): Promise<TopicMessage | undefined>;
   retained(topic: string, options: Cancellable & AnySchema = {}): Promise<TopicMessage | undefined> {
     return this.#run(options, async (own) => {
@@ -456,21 +515,28 @@ export class Jangada {
     );
   }
 
-  /** Merges `changes` into a topic's retained JSON (RFC 7396), and resolves with the result. Throws `JangadaError`. */
+  /**
+   * Applies `changes` to a topic's retained message as a JSON Merge Patch (RFC 7396), and resolves with the
+   * resulting message. Throws `JangadaError`.
+   */
   async patch(topic: string, changes: object, options: PatchOptions = {}): Promise<TopicMessage> {
     checkOptions("patch", options, PATCH_OPTIONS);
     return new TopicMessage(await sendPatch(this.#ask, topic, jsonOf(changes), options), true);
   }
 
-  /** As `update`, and both the old and the new value must fit the schema. `change` gets its output, and returns its input. */
+  /**
+   * Updates a topic's retained JSON value, validating both the old and the new value against the schema.
+   * `change` receives the schema's output type and returns its input type.
+   */
   update<Of extends Schema, const Stored extends Returned<InputOf<Of>>>(
     topic: string,
     change: Change<OutputOf<Of>, Stored>,
     options: UpdateOptions & WithSchema<Of>,
   ): Promise<Updated<OutputOf<Of>>>;
   /**
-   * Replaces a topic's retained JSON value by the result of `change`, exactly once. `change` runs again whenever another
-   * writer was faster. Throws what `change` throws, and `JangadaError`.
+   * Replaces a topic's retained JSON value with the result of `change`, using compare-and-swap. `change` runs
+   * again after each conflict with another writer, but the update is applied exactly once. Throws
+   * `JangadaError`, or whatever `change` throws.
    */
   update<Value>(
     topic: string,
@@ -487,7 +553,10 @@ export class Jangada {
     );
   }
 
-  /** Does all of its parts, once, or none. Throws `JangadaError`, whose `part` names the one that failed. */
+  /**
+   * Checks conditions, publishes messages and acknowledges jobs atomically: either all parts take effect
+   * exactly once, or none does. Throws `JangadaError`, whose `part` identifies the part that failed.
+   */
   transaction<const Schemas extends readonly unknown[]>(
     parts: Transaction<Schemas>,
     options?: CallOptions,
@@ -500,15 +569,18 @@ export class Jangada {
     return commit(this.#ask, await transactionRequest(parts, options), options.timeoutMs);
   }
 
-  /** A request whose payload, whose reply, or both are checked against schemas. */
+  /**
+   * Publishes a request and resolves with its reply, validating the request against `schema` and the reply
+   * against `replySchema`. Both schemas are optional.
+   */
   request<Asked extends Schema | undefined = undefined, Answered extends Schema | undefined = undefined>(
     topic: string,
     payload: Written<Asked, Payload | undefined>,
     options: RequestOptions & RequestSchemas<Asked, Answered>,
   ): Promise<Read<Reply, Answered>>;
   /**
-   * Publishes a request at most once, and resolves with its reply. Throws `JangadaError`, such as `no_reply`; with
-   * `mayBeDone`, a responder may have carried the request out.
+   * Publishes a request at most once, and resolves with its reply. Throws `JangadaError`, for example with
+   * the code `no_reply`. If the error's `mayBeDone` is set, a responder may have processed the request.
    */
   request(
     topic: string,
@@ -522,8 +594,9 @@ export class Jangada {
   }
 
   /**
-   * Answers each request under the filters with the result of `handler`, until it is closed or `signal` is aborted.
-   * Await its `ready` before the first request. Throws `JangadaError` if the subscription is refused for good.
+   * Starts a responder that replies to each request on the matching topics with the result of `handler`. It
+   * runs until it is closed or `signal` is aborted. Await its `ready` promise before sending the first
+   * request. Rejects with `JangadaError` if the subscription fails with a non-retryable error.
    */
   respond<
     Asked extends Schema | undefined = undefined,
@@ -539,7 +612,7 @@ export class Jangada {
     handler: RequestHandler<never>,
     options: RespondOptions & RequestSchemas = {},
   ): Responder {
-    // A request that does not fit the schema is answered, so the subscription must not skip it.
+    // Subscribe without the schema, so that an invalid request gets an error reply instead of being skipped.
     const { schema: _, ...subscribing } = options;
     const topicOf = (request: TopicMessage): Promise<string> => this.#replyTopics.of(request, options);
     return respond(
@@ -551,7 +624,10 @@ export class Jangada {
     );
   }
 
-  /** Answers one request, which came as a message or as a job. Throws `JangadaError`, such as `reply_topic_refused`. */
+  /**
+   * Replies to a request that was received as a message or a job. Throws `JangadaError`, for example with the
+   * code `reply_topic_refused`.
+   */
   reply<Of extends Schema | undefined = undefined>(
     request: TopicMessage,
     payload: Written<Of, Payload>,
@@ -598,7 +674,10 @@ export class Jangada {
     return this.#ask({ method: "DELETE", path: "delayed", query: { topic, key }, signal }, timeoutMs);
   }
 
-  /** An older node would ignore `event` and `end`. Delays came with them, so their check tells. */
+  /**
+   * Throws `unsupported` if `event` or `end` is set and the cluster is too old and would ignore it. Both
+   * options were introduced together with delayed messages, so the same feature probe covers them.
+   */
   async #checkMarks(topic: string, { event, end, signal, timeoutMs }: BatchOptions): Promise<void> {
     if (this.#knowsDelays || (event === undefined && end !== true)) return;
     await checkMarks((key) => this.#cancel(topic, key, signal, timeoutMs));
@@ -612,7 +691,10 @@ export class Jangada {
   readonly #ask = (request: Request & Attempts, timeoutMs?: number): Promise<unknown> =>
     this.#run(request, (own) => ask(this.#nodes, { credentials: this.#credentials, ...own }, timeoutMs));
 
-  /** `close` waits for the call, and then ends it by the signal in its options. */
+  /**
+   * Runs `call` as in-flight work of this client. `close` waits for it, and aborts it through the signal in
+   * its options if the wait times out.
+   */
   #run<Options extends Cancellable, Result>(
     options: Options,
     call: (own: Options) => Promise<Result>,
@@ -620,7 +702,7 @@ export class Jangada {
     return this.#lifetime.run(options.signal, (signal) => call({ ...options, signal }));
   }
 
-  /** As `#run`, for a call that changes something. */
+  /** Validates the options of a call that modifies state, and then runs the call with `#run`. */
   async #change<Options extends Cancellable, Result>(
     name: string,
     options: Options,

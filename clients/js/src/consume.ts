@@ -1,4 +1,4 @@
-/** `Jangada.consume`: a consumer's jobs from any of the client's nodes. */
+/** Implements `Jangada.consume`, which pulls a consumer's jobs from any of the client's nodes. */
 import { askAt } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { Crew } from "./crew.js";
@@ -33,11 +33,14 @@ import {
 } from "./transactions.js";
 
 export interface ConsumeOptions {
-  /** How many jobs are pulled at a time (1), up to 1,000. More is faster, but other workers cannot take those that wait here. */
+  /**
+   * The maximum number of jobs to pull at a time, up to 1,000. Defaults to 1. A higher value increases
+   * throughput, but prefetched jobs are unavailable to other workers.
+   */
   readonly max?: number;
-  /** Ends the loop before the next job. The present one keeps its lease and can be answered. */
+  /** Stops the loop before the next job. The current job keeps its lease and can still be acknowledged. */
   readonly signal?: AbortSignal;
-  /** A node serves the loop, or has failed; the loop goes on by itself. */
+  /** Called when the loop connects to a node or loses its connection. The loop reconnects automatically. */
   readonly onConnection?: (state: ConnectionState) => void;
 }
 
@@ -55,9 +58,14 @@ export type DoneOptions<Schemas extends readonly unknown[] = readonly (Schema | 
 >;
 
 export interface RetryOptions {
-  /** The wait before the next attempt, in place of the consumer's `backoffSeconds`; at most 7 days. */
+  /**
+   * The delay before the next attempt, in seconds, up to 7 days. Overrides the consumer's `backoffSeconds`.
+   */
   readonly afterSeconds?: number;
-  /** A text or an error. It becomes the consumer's last error, and stands in the dead letter. */
+  /**
+   * Why the job failed, as a string or an error. It is recorded as the consumer's last error and in the dead
+   * letter.
+   */
   readonly reason?: unknown;
 }
 
@@ -65,14 +73,19 @@ const FIRST_WAIT_MS_MAX = 1_000;
 const AFTER_SECONDS_MAX = 7 * 24 * 3_600;
 
 /**
- * A message that is leased to this worker. Each answer resolves once it is committed: with true, or with false if the
- * receipt was stale, so that the job may run again. Only the first answer is sent. While the cluster is away it is repeated.
- * It throws `JangadaError` if a node refuses it, or if none takes it within a minute of the loop's end.
+ * A message that is leased to this worker. Acknowledge it with `done`, `retry` or `dead`; only the first
+ * acknowledgement is sent. These methods resolve with `true` once the acknowledgement is committed, or with
+ * `false` if the lease was already lost, in which case the job may run again. They retry while the cluster is
+ * unavailable. They throw `JangadaError` if a node rejects the acknowledgement, or if no node accepts it
+ * within a minute after the loop ends.
  */
 export class Job extends TopicMessage {
-  /** From 1. */
+  /** The number of this delivery attempt, starting at 1. */
   readonly attempt: number;
-  /** Aborted when the lease turns out to be lost, so that long work can stop. */
+  /**
+   * A signal that is aborted when the client detects that the job's lease is lost, so that long-running work
+   * can stop.
+   */
   readonly signal: AbortSignal;
   readonly #calls: JobCalls;
 
@@ -83,27 +96,33 @@ export class Job extends TopicMessage {
     this.#calls = calls;
   }
 
-  /** Stores a delayed message or a schedule that fits the schema, if this worker still has the job. */
+  /**
+   * Validates a payload against the schema and stores it as a delayed message or a schedule, provided that
+   * this worker still holds the job's lease.
+   */
   publish<Of extends Schema>(
     topic: string,
     payload: InputOf<Of>,
     options: PublishOptions & DelayOptions & WithSchema<Of>,
   ): Promise<Delayed>;
-  /** Publishes a message that fits the schema, if this worker still has the job. */
+  /**
+   * Validates a payload against the schema and publishes it, provided that this worker still holds the job's
+   * lease.
+   */
   publish<Of extends Schema>(
     topic: string,
     payload: InputOf<Of>,
     options: PublishOptions & Conditional & NoDelay & WithSchema<Of>,
   ): Promise<Published>;
-  /** Stores a delayed message or a schedule, if this worker still has the job. */
+  /** Stores a delayed message or a schedule, provided that this worker still holds the job's lease. */
   publish(
     topic: string,
     payload: Payload,
     options: PublishOptions & DelayOptions & NoSchema,
   ): Promise<Delayed>;
   /**
-   * Publishes a message if this worker still has the job. Otherwise it throws `lease_lost` and aborts `signal`. A job's
-   * publishes and its answer are sent in the order of the calls.
+   * Publishes a message, provided that this worker still holds the job's lease. Otherwise throws `lease_lost`
+   * and aborts `signal`. A job's publishes and its acknowledgement are sent in call order.
    */
   publish(
     topic: string,
@@ -116,26 +135,31 @@ export class Job extends TopicMessage {
   }
 
   /**
-   * The job is finished and never comes again. The messages of `publish` are part of the same transaction, so they are
-   * published exactly once. If that throws, as with `precondition_failed`, the job still needs an answer.
+   * Acknowledges the job as completed, so that it is never redelivered. Messages in the `publish` option are
+   * part of the same transaction, so they are published exactly once. If the transaction fails, for example
+   * with `precondition_failed`, the job remains unacknowledged.
    */
   done<const Schemas extends readonly unknown[]>(options?: DoneOptions<Schemas>): Promise<boolean>;
   done(options?: DoneOptions): Promise<boolean> {
     return options === undefined ? this.#calls.answer({ outcome: "done" }) : this.#calls.finish(options);
   }
 
-  /** The job comes again later, or becomes a dead letter if this was its last attempt. */
+  /**
+   * Marks this attempt as failed. The job is redelivered later, or becomes a dead letter if this was its last
+   * attempt.
+   */
   async retry(options: RetryOptions = {}): Promise<boolean> {
     checkOptions("job.retry", options, { afterSeconds: "any", reason: "any" });
     const { afterSeconds, reason } = options;
-    // A node would refuse the whole batch, with the answers for other jobs.
+    // Validate the delay here, because a node would reject the whole batch, including other jobs'
+    // acknowledgements.
     if (afterSeconds !== undefined && !(afterSeconds >= 0 && afterSeconds <= AFTER_SECONDS_MAX))
       refuse(`afterSeconds is a number from 0 to ${AFTER_SECONDS_MAX}`);
     const seconds = afterSeconds === undefined ? undefined : Number(afterSeconds);
     return this.#calls.answer({ outcome: "retry", afterSeconds: seconds, reason: textOf(reason) });
   }
 
-  /** The job becomes a dead letter now, whatever attempts it has left. */
+  /** Turns the job into a dead letter immediately, even if it has attempts left. */
   async dead(options: Pick<RetryOptions, "reason"> = {}): Promise<boolean> {
     checkOptions("job.dead", options, { reason: "any" });
     return this.#calls.answer({ outcome: "dead", reason: textOf(options.reason) });
@@ -146,7 +170,10 @@ function textOf(reason: unknown): string | undefined {
   return reason === undefined ? undefined : String(reason);
 }
 
-/** Each client's loops, by consumer. */
+/**
+ * The objects that coordinate concurrent `consume` loops, keyed by the client's node list and then by
+ * consumer name.
+ */
 const CREWS = new WeakMap<Nodes, Map<string, Crew>>();
 
 function crewOf(nodes: Nodes, name: string): Crew {
@@ -156,7 +183,7 @@ function crewOf(nodes: Nodes, name: string): Crew {
   return crew;
 }
 
-/** The client of a loop. */
+/** The parts of a client that a `consume` loop needs. */
 interface Worker {
   readonly nodes: Nodes;
   readonly credentials: Credentials;
@@ -170,9 +197,11 @@ export function consume(
   options: ConsumeOptions & AnySchema & InvalidOptions,
 ): AsyncGenerator<Job, void, void> {
   const all = jobs(worker, name, options, worker.lifetime.isClosing);
-  // Not the loop's signal, which ends it between jobs: a check that is cut short would cost the job its lease.
+  // Validate under the job's signal, not the loop's. The loop's signal should take effect only between jobs,
+  // and interrupting validation would drop the job's lease.
   const checking = { ...options, signalOf: (job: Job) => job.signal };
-  // A payload that the schema refuses would be refused again. A schema that has failed may work next time.
+  // Dead-letter a job whose payload is invalid, because it would fail again. Retry if the validator itself
+  // failed, because it may work next time.
   return onlyValid(all, checking, ({ issues, message: reason }, job) =>
     issues === undefined ? job.retry({ reason }) : job.dead({ reason }),
   );

@@ -1,17 +1,22 @@
-/** The settings and the state of a consumer, with the names that the nodes' routes give them. */
+/** Types for a consumer's settings and state. The field names match the HTTP API. */
 import type * as Wire from "./wire.js";
 
-/** Every field may be left out, or `undefined`. */
+/** Makes every field of `Fields` optional, and allows it to be `undefined`. */
 export type Optional<Fields> = { readonly [Name in keyof Fields]?: Fields[Name] | undefined };
-/** The same without `null`, where that would mean no more than leaving the field out. */
+/**
+ * Makes every field of `Fields` optional and non-null. Used where `null` would mean the same as omitting the
+ * field.
+ */
 export type Settable<Fields> = { readonly [Name in keyof Fields]?: NonNullable<Fields[Name]> | undefined };
 
 export interface BridgeMapping extends Wire.BridgeMapping {}
 
-/** A setting that is left out has its default. */
+/** The settings of a consumer. Omitted settings get their default values. */
 export interface ConsumerSettings extends Settable<Omit<Wire.ConsumerSettings, "ownRetries">> {}
 
-/** A setting that is left out stays, and `null` gives it its default. */
+/**
+ * A partial update of a consumer. Omitted settings are unchanged, and `null` resets a setting to its default.
+ */
 export interface ConsumerChange extends Optional<Omit<Wire.ConsumerChange, "ownRetries">> {}
 
 type Retries = "maxAttempts" | "backoffSeconds";

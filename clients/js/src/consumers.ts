@@ -19,59 +19,69 @@ export class Consumers {
     this.#send = send;
   }
 
-  /** Makes a consumer, or replaces all its settings. Its progress, its pause and its secret stay. */
+  /**
+   * Creates a consumer, or replaces all its settings. An existing consumer keeps its progress, paused state
+   * and webhook secret.
+   */
   async set(name: string, settings: ConsumerSettings, options: Cancellable = {}): Promise<Consumer> {
     const signal = signalOf("consumers.set", options);
     return this.#write(name, { method: "PUT", ...json(settings), signal });
   }
 
-  /** Changes only the given settings, or pauses, resumes or moves the consumer. Throws `consumer_not_found`. */
+  /**
+   * Updates only the given settings of a consumer. Can also pause it, resume it or move its cursor. Throws
+   * `consumer_not_found`.
+   */
   async change(name: string, changes: ConsumerChange, options: Cancellable = {}): Promise<Consumer> {
     const signal = signalOf("consumers.change", options);
     return this.#write(name, { method: "PATCH", ...json(changes), signal });
   }
 
-  /** Throws `consumer_not_found`. */
+  /** Returns a consumer's settings and state. Throws `consumer_not_found`. */
   async get(name: string, { signal }: Cancellable = {}): Promise<Consumer> {
     return shaped<Consumer>(await this.#send({ method: "GET", path: consumerPath(name), signal }), CONSUMER);
   }
 
-  /** All consumers, oldest first. */
+  /** Yields all consumers, oldest first. */
   list({ signal }: Cancellable = {}): AsyncGenerator<Consumer, void, void> {
     return paged<Consumer>(this.#send, { path: "consumers", signal }, "consumers", CONSUMER);
   }
 
-  /** Its topics and its dead letters stay. Throws `consumer_not_found`. */
+  /** Deletes a consumer, but not its topics or dead letters. Throws `consumer_not_found`. */
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("consumers.delete", options, "removes");
     await removed(this.#send({ method: "DELETE", path: consumerPath(name), signal }), "consumer_not_found");
   }
 
-  /** Gives a webhook a new secret. For `graceSeconds` (a day), its requests are signed with the old one too. */
+  /**
+   * Generates and returns a new signing secret for a webhook. For `graceSeconds` (one day by default),
+   * requests are also signed with the old secret.
+   */
   async rotateSecret(
     name: string,
     options: Cancellable & { readonly graceSeconds?: number } = {},
   ): Promise<string> {
     checkOptions("consumers.rotateSecret", options, { ...CANCELLABLE, graceSeconds: "a number" });
     const { graceSeconds, signal } = options;
-    // A second rotation would end the secret that the receiver still uses.
+    // Do not retry if the rotation may have succeeded. A second rotation would invalidate the secret that the
+    // receiver still uses.
     const isFinal = ({ mayBeDone }: JangadaError): boolean => mayBeDone;
     const request = { path: consumerPath(name, "/rotate"), ...json({ graceSeconds }), signal, isFinal };
     const answer = await this.#send({ method: "POST", ...request });
     return shaped<{ secret: string }>(answer, { secret: "string" }).secret;
   }
 
-  /** The jobs that have failed and will be tried again, oldest first. */
+  /** Yields the jobs that have failed and will be retried, oldest first. */
   async *failing(name: string, { signal }: Cancellable = {}): AsyncGenerator<FailedJob, void, void> {
     yield* paged<FailedJob>(this.#send, { path: consumerPath(name, "/failing"), signal }, "jobs", JOB);
   }
 
-  /** The dead letters that were neither redriven nor discarded, oldest first. */
+  /** Yields the dead letters that have not been redriven or discarded, oldest first. */
   async *dead(name: string, { signal }: Cancellable = {}): AsyncGenerator<FailedJob, void, void> {
     yield* paged<FailedJob>(this.#send, { path: consumerPath(name, "/dead"), signal }, "jobs", JOB);
   }
 
-  /** A failing or open job, or a dead letter, with its message. Throws `job_not_found`. */
+  /** Returns a failing, in-progress or dead-lettered job, with its message. Throws `job_not_found`. */
   async job(
     name: string,
     id: string,
@@ -82,26 +92,26 @@ export class Consumers {
     return { ...job, message: new TopicMessage(checkedRecord(job.message)) };
   }
 
-  /** Offers a dead letter again, or tries a failing job now. Throws `job_not_found`. */
+  /** Requeues a dead letter, or retries a failing job immediately. Throws `job_not_found`. */
   async redrive(name: string, id: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("consumers.redrive", options, "removes");
     await removed(this.#post(jobPath(name, id, "/redrive"), signal), "job_not_found");
   }
 
-  /** Gives up a failing job or a dead letter for good. Throws `job_not_found`. */
+  /** Permanently discards a failing job or a dead letter. Throws `job_not_found`. */
   async discard(name: string, id: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("consumers.discard", options, "removes");
     await removed(this.#post(jobPath(name, id, "/discard"), signal), "job_not_found");
   }
 
-  /** Offers all dead letters again, and resolves with their number. */
+  /** Requeues all dead letters of a consumer, and resolves with their count. */
   async redriveAll(name: string, options: Cancellable = {}): Promise<number> {
     const signal = signalOf("consumers.redriveAll", options, "takes many");
     const answer = await this.#post(consumerPath(name, "/redrive"), signal);
     return shaped<Wire.Redriven>(answer, { redriven: "number" }).redriven;
   }
 
-  /** Gives up all dead letters for good, and resolves with their number. */
+  /** Permanently discards all dead letters of a consumer, and resolves with their count. */
   async discardAll(name: string, options: Cancellable = {}): Promise<number> {
     const signal = signalOf("consumers.discardAll", options, "takes many");
     const answer = await this.#post(consumerPath(name, "/discard"), signal);
@@ -112,14 +122,20 @@ export class Consumers {
     return this.#send({ method: "POST", path, signal });
   }
 
-  /** Many copies of a program start at once, and a node gives up on a change that others keep overtaking. */
+  /**
+   * Sends a request that creates or updates a consumer. Retries on `consumer_changed`, which a node returns
+   * after repeated conflicts with concurrent updates, as when many instances of a program start at once.
+   */
   async #write(name: string, request: Omit<Request, "path">): Promise<Consumer> {
     const write = { ...request, path: consumerPath(name), temporaryCode: "consumer_changed" };
     return shaped<Consumer>(await this.#send(write), CONSUMER);
   }
 }
 
-/** A URL would drop the id `..`, and the request would act on all jobs. */
+/**
+ * Returns the URL path of a job. Rejects an empty id, `.` and `..`: URL resolution would remove `..`, and the
+ * request would then affect all jobs.
+ */
 function jobPath(name: string, id: string, rest = ""): string {
   if (typeof id !== "string" || /^\.{0,2}$/.test(id))
     throw new JangadaError("invalid_request", `${JSON.stringify(id)} is not the id of a job`);

@@ -1,6 +1,7 @@
 /**
- * A subscription of a page whose cookie may change under it. Tabs share a stream only if the node sees the same identity in them, and that is checked
- * before each connection. After a change the subscription goes on from its cursor, with the rights of the new login.
+ * A browser subscription that authenticates with the session cookie, which can change at any time. Tabs share
+ * a stream only if they have the same identity, which is checked before each connection. When the identity
+ * changes, the subscription resumes from its cursor with the new user's permissions.
  */
 import { isRetryable } from "./errors.js";
 import { type ConnectionState, follow } from "./follow.js";
@@ -13,20 +14,26 @@ import type { ReadFrom } from "./shared-stream.js";
 import { type Cursor, endsRetained, isLast, type StreamItem } from "./stream-item.js";
 import { streamName, type Tabs } from "./tabs.js";
 
-/** Nodes behind one address may disagree about an identity for a while. */
+/**
+ * The maximum random delay before resubscribing after an identity change. The delay is needed because nodes
+ * behind one address may briefly disagree about the identity.
+ */
 const RESTART_MS_MAX = 1_000;
 
 class IdentityChanged extends Error {}
 
 export interface CookieStream extends StreamRequest {
   readonly nodes: Nodes;
-  /** `undefined` for a connection of its own. */
+  /** The streams shared between browser tabs, or `undefined` to use a dedicated connection. */
   readonly tabs: Tabs | undefined;
   readonly signal: AbortSignal;
   readonly onConnection: (state: ConnectionState) => void;
 }
 
-/** As `follow`. */
+/**
+ * Yields the items of a cookie-authenticated stream from `start` on. Resumes from the last event id after a
+ * disconnect, a login or a logout.
+ */
 export async function* followWithCookie(
   stream: CookieStream,
   start: Cursor,
@@ -69,7 +76,8 @@ async function* underOneLogin(
 ): AsyncGenerator<StreamItem, void, void> {
   const { nodes, tabs, onConnection } = stream;
   if (tabs === undefined) return yield* follow(nodes, stream, start, onConnection);
-  // While the identity is unknown the stream is not shared: the node is down, or a proxy passes on streams only.
+  // If the identity lookup fails, do not share the stream with other tabs. This happens when the node is down
+  // or a proxy forwards only stream requests.
   const identity = await keyAt(nodes.current, stream).catch(() => undefined);
   const readFrom: ReadFrom = (cursor, signal, onState, retained = false) => {
     const request = { ...stream, signal, retained };
@@ -85,7 +93,10 @@ async function* underOneLogin(
   yield* tabs.read(streamName(nodes, identity, stream.filters, stream.more), readFrom, ...how, onStart);
 }
 
-/** Equal for logins that get the same messages. */
+/**
+ * Fetches the client's identity, and returns a key that is equal for identities that receive the same
+ * messages. Returns `null` if the cluster has no access control.
+ */
 async function keyAt(node: URL, { credentials, signal }: StreamRequest): Promise<string | null> {
   const { open, user, admin, read } = await identityAt(new Nodes([node]), { credentials, signal }, 0);
   return open ? null : JSON.stringify([user, admin, [...read].sort()]);

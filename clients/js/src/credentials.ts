@@ -1,9 +1,9 @@
-/** How a client proves its user, and the `Authorization` header for that. Pure. */
+/** The client's credential types, and pure functions that build the `Authorization` header from them. */
 import { JangadaError } from "./errors.js";
 
 /**
- * A token for `Authorization: Bearer`, or a function that gives one for each request. If the node refuses that token, the function is called once
- * more, with `{ isRefused: true }`, so that it can pass over its cache.
+ * A token for `Authorization: Bearer`, or a function that returns one for each request. If the node rejects
+ * the token, the function is called once more with `{ isRefused: true }`, so that it can bypass its cache.
  */
 export type Token = string | ((last?: { readonly isRefused: true }) => string | Promise<string>);
 
@@ -16,7 +16,7 @@ export interface Answer {
   } | null;
 }
 
-/** The standard `fetch`, or a function that does as much of its work as the client needs. */
+/** The subset of the standard `fetch` function that the client needs. */
 export type Fetch = (
   url: URL,
   init: {
@@ -30,18 +30,26 @@ export type Fetch = (
 
 export interface Credentials {
   readonly token?: Token | undefined;
-  /** With `password`, instead of a token. */
+  /**
+   * The user name for HTTP Basic authentication. Requires `password`, and cannot be combined with `token`.
+   */
   readonly user?: string | undefined;
   readonly password?: string | undefined;
-  /** The page's cookie also goes to nodes of another origin. They must name the page in `--cors-origins`: browsers refuse `*` here. */
+  /**
+   * Whether the browser also sends the session cookie to nodes on another origin. Those nodes must list the
+   * page's origin in `--cors-origins`, because browsers reject `*` for requests with credentials.
+   */
   readonly withCredentials?: boolean | undefined;
-  /** Sends the requests, in place of the global `fetch`. */
+  /** A custom function for sending requests. Defaults to the global `fetch`. */
   readonly fetch?: Fetch | undefined;
-  /** The token is a ticket, which goes in the query. */
+  /** Whether `token` is a stream ticket, which is sent as a query parameter instead of a header. */
   readonly isTicket?: boolean;
 }
 
-/** A copy. Throws `invalid_request` for credentials that cannot be sent. */
+/**
+ * Validates the credentials and returns a copy. Throws `invalid_request` if they are incomplete, conflicting
+ * or cannot be sent over HTTP.
+ */
 export function checkedCredentials({
   token,
   user,
@@ -56,24 +64,31 @@ export function checkedCredentials({
   if (user !== undefined && token !== undefined) {
     throw new JangadaError("invalid_request", "give either a token, or user and password");
   }
-  // RFC 7617, 2: the first colon ends the name.
+  // In Basic authentication, the first colon ends the user name (RFC 7617, 2).
   if (user?.includes(":") === true) {
     throw new JangadaError("invalid_request", "HTTP cannot send a user name with a colon: use a token");
   }
   return { token, user, password, withCredentials, ...(typeof fetch === "function" && { fetch }) };
 }
 
-/** Whether requests have no `Authorization` header, so that a page's cookie decides. */
+/**
+ * Returns whether requests have no `Authorization` header, so that a browser authenticates with its session
+ * cookie.
+ */
 export function usesCookie({ token, user }: Credentials): boolean {
   return token === undefined && user === undefined;
 }
 
-/** In UTF-8 (RFC 7617, 2.1). */
+/** Returns the `Authorization` header value for Basic authentication, encoded as UTF-8 (RFC 7617, 2.1). */
 export function basic(user: string, password: string): string {
   return `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${user}:${password}`)))}`;
 }
 
-/** Drops the BOM and the line end of a token from a file. Throws `invalid_request` where `fetch` would fail as if the node were down. */
+/**
+ * Returns the `Authorization` header value for a token, trimming the BOM and newline that a token file may
+ * have. Throws `invalid_request` for characters that are illegal in a header, because the error from `fetch`
+ * would look like a network failure.
+ */
 export function bearer(token: string): string {
   const text = String(token).trim();
   if (/[^\t -~\xa0-\xff]/.test(text)) {

@@ -1,18 +1,22 @@
 /**
- * The loops of one worker. A job whose lease has run out before may be the one that crashes workers, so they let it run
- * alone: a further crash then costs no other job an attempt.
+ * Coordinates a worker's concurrent pull loops. A job whose lease has expired before may be what crashes
+ * workers, so it runs in isolation while the other loops wait. If it crashes the worker again, no other job
+ * loses an attempt.
  */
 import { Condition } from "./condition.js";
 import { pause } from "./retry.js";
 
-/** A pull that takes longer is waiting for a new job, and so has none that a crash could take with it. */
+/**
+ * How long a job that must run in isolation waits for in-flight pulls. A pull that takes longer is
+ * long-polling for new jobs, so it holds none that a crash could affect.
+ */
 const PULL_MS_MAX = 500;
 
-/** The jobs of one pull, from their arrival until their answers are sent. */
+/** Tracks the jobs of one pull, from their arrival until their acknowledgements are sent. */
 export interface Turn {
-  /** Another loop has a job that runs alone, so these must be given back. */
+  /** Whether these jobs must be released, because another loop has a job that runs in isolation. */
   readonly isUnwelcome: boolean;
-  /** Resolves when the jobs may begin, when the turn has ended, or when `signal` is aborted. */
+  /** Resolves when the jobs may start, when `end` has been called, or when `signal` is aborted. */
   ready(signal?: AbortSignal): Promise<void>;
   end(): void;
 }
@@ -23,7 +27,10 @@ export class Crew {
   readonly #changed = new Condition();
   #alone: Turn | undefined;
 
-  /** Pulls once no job runs alone. Throws what `request` throws, or the signal's reason. */
+  /**
+   * Waits until no job is running in isolation, and then calls `request` to pull jobs. Throws the error of
+   * `request`, or the signal's reason on abort.
+   */
   async pull(request: () => Promise<unknown>, signal?: AbortSignal): Promise<unknown> {
     await this.#until(() => this.#alone === undefined, signal);
     if (signal?.aborted === true) throw signal.reason;

@@ -1,20 +1,23 @@
-/** Lists and clears the delayed messages and schedules that wait. */
+/** Lists and cancels pending delayed messages and schedules. */
 import { CANCELLABLE, type Cancellable, paged, type Send } from "./managing.js";
 import { checkOptions } from "./options.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
 
-/** For a schedule, `due` is its next occurrence. */
+/** A pending delayed message or schedule. For a schedule, `due` is the time of the next occurrence. */
 export interface WaitingMessage extends Wire.DelayedMessage {}
 
 export interface DelayedSelection extends Cancellable {
-  /** Only those of this publisher. `@anonymous` stands for those without a login. */
+  /** Selects only the messages published by this user. Use `@anonymous` for unauthenticated publishers. */
   readonly user?: string | undefined;
 }
 
 export interface ClearedMessages extends Wire.ClearedDelayed {}
 
-/** A million messages are cancelled in small steps. */
+/**
+ * The response timeout for `clear`. It is long because the node may have a million messages to cancel in
+ * small batches.
+ */
 const CLEAR_MS_MAX = 600_000;
 
 export class DelayedMessages {
@@ -24,13 +27,19 @@ export class DelayedMessages {
     this.#send = send;
   }
 
-  /** Those of the topics that the client may read or write, beginning with the one that is due next. */
+  /**
+   * Yields the pending delayed messages and schedules on topics that the client may read or write, earliest
+   * due first.
+   */
   list(filter?: string, { user, signal }: DelayedSelection = {}): AsyncGenerator<WaitingMessage, void, void> {
     const request = { path: "delayed", query: { topic: filter, user }, signal };
     return paged<WaitingMessage>(this.#send, request, "delayed", { topic: "string", due: "number" });
   }
 
-  /** Cancels those of a filter that the client may write; `preview` only counts them. `cancelDelayed` cancels one. */
+  /**
+   * Cancels the delayed messages and schedules on all matching topics that the client may write. With
+   * `preview`, only counts them. To cancel a single message, use `cancelDelayed`.
+   */
   async clear(
     filter: string,
     options: DelayedSelection & { readonly preview?: boolean | undefined } = {},

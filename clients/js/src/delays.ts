@@ -1,4 +1,6 @@
-/** Delayed publishes: their options and answer, and the checks against a node that does not know delays. */
+/**
+ * The options and result of a delayed publish, and the checks that detect nodes too old to support delays.
+ */
 import type { Query } from "./address.js";
 import { JangadaError } from "./errors.js";
 import type { Declared } from "./options.js";
@@ -8,19 +10,22 @@ import type * as Wire from "./wire.js";
 
 type Start =
   | {
-      /** Seconds, or a time with a unit such as `"10m"`. */
+      /** How long to delay the message: a number of seconds, or a duration such as `"10m"`. */
       readonly delay: number | string;
       readonly at?: undefined;
     }
   | {
-      /** A date, milliseconds since 1970, or RFC 3339 with a zone. A time that has passed means now. */
+      /**
+       * When to publish the message: a `Date`, Unix milliseconds, or an RFC 3339 timestamp with a time zone.
+       * A time in the past means now.
+       */
       readonly at: Date | number | string;
       readonly delay?: undefined;
     };
 
 type Schedule =
   | {
-      /** Repeats the message at this interval: seconds, or a time with a unit such as `"1h"`. */
+      /** Repeats the message at this interval: a number of seconds, or a duration such as `"1h"`. */
       readonly every: number | string;
       readonly cron?: undefined;
       readonly zone?: undefined;
@@ -28,19 +33,25 @@ type Schedule =
   | {
       /** Repeats the message at the times of a cron expression, such as `"0 3 * * *"`. */
       readonly cron: string;
-      /** The time zone of `cron`, such as `"Europe/Berlin"` (UTC). */
+      /** The time zone of `cron`, such as `"Europe/Berlin"`. Defaults to UTC. */
       readonly zone?: string;
       readonly every?: undefined;
     };
 
 type Without<Options> = { readonly [Name in keyof Options & string]?: undefined };
 
-/** Beside a schedule, `delay` or `at` is its earliest time. */
+/**
+ * The options for a delayed or recurring publish. Combined with `every` or `cron`, `delay` or `at` sets the
+ * earliest time of the first occurrence.
+ */
 export type DelayOptions = (
   | (Start & Without<Schedule>)
   | (Schedule & (Start | Without<Start>) & { readonly key: string })
 ) & {
-  /** Replaces the waiting message of this topic and key. A schedule needs one; for a delay the node can make it. */
+  /**
+   * Identifies the delayed message within its topic. A pending message with the same key is replaced. A
+   * schedule requires a key; for a one-time delay, the node generates one by default.
+   */
   readonly key?: string;
 };
 
@@ -55,10 +66,13 @@ export const DELAY_OPTIONS: Declared<DelayOptions> = {
 
 export type NoDelay = Without<Start> & Without<Schedule>;
 
-/** A message that waits. It gets its id and offset when it is due. */
+/** The result of a delayed publish. The message gets its id and offset only when it becomes due. */
 export interface Delayed extends Wire.Delayed {}
 
-/** A `zone` alone counts too, so that it is refused and the message is not published at once. */
+/**
+ * Returns whether the options describe a recurring schedule. A `zone` without `cron` counts too, so that the
+ * call is rejected instead of publishing the message immediately.
+ */
 export function isScheduled({
   every,
   cron,
@@ -85,18 +99,25 @@ export function delayQuery({ delay, at, key, every, cron, zone }: DelayOptions):
   };
 }
 
-/** In milliseconds, since a tiny number of seconds would be written with an exponent. */
+/**
+ * Formats a duration for a request. A number of seconds is converted to whole milliseconds, because a tiny
+ * number would be printed in exponent notation.
+ */
 function durationOf(time: number | string | undefined): string | undefined {
   return typeof time === "number" ? `${Math.ceil(time * 1_000)}ms` : time;
 }
 
-/** Of a key that no waiting message has. */
+/**
+ * The number of random bytes in the key that `checkDelays` probes with, which must not match any pending
+ * message.
+ */
 const UNUSED_KEY_BYTES = 16;
 
 /**
- * An older node ignores `?delay=` and publishes at once. So `cancel` is first asked for a key that does not exist: the
- * answer `delayed_not_found` comes only from a cluster whose nodes all know delays, whichever of them a proxy picks next.
- * Throws `delay_unsupported`, or the failure of `cancel`.
+ * Checks that the cluster supports delayed messages, because an older node ignores `?delay=` and publishes
+ * immediately. The check cancels a key that does not exist. Only a cluster whose nodes all support delays
+ * responds with `delayed_not_found`, so the result holds for whichever node a proxy picks next. Throws
+ * `delay_unsupported`, or the error of `cancel`.
  */
 export async function checkDelays(cancel: (key: string) => Promise<unknown>): Promise<void> {
   const key = crypto.getRandomValues(new Uint8Array(UNUSED_KEY_BYTES)).join("-");
@@ -106,14 +127,17 @@ export async function checkDelays(cancel: (key: string) => Promise<unknown>): Pr
     if (!(failure instanceof JangadaError)) throw failure;
     const { code, message, status, retryAfterMs, cause } = failure;
     if (code === "delayed_not_found") return;
-    // Without `mayBeDone`: whatever became of this request, nothing was published.
+    // Rethrow without `mayBeDone`, because this request was only a probe and nothing was published.
     if (code !== "not_found") throw new JangadaError(code, message, { status, retryAfterMs, cause });
     const advice = "the node does not know delays, so nothing was published: upgrade all nodes";
     throw new JangadaError("delay_unsupported", advice, { status });
   }
 }
 
-/** The same check for `event` and `end`, which every node that knows delays knows too. Throws `unsupported`. */
+/**
+ * Checks that the cluster supports the `event` and `end` publish options. Every node that supports delays
+ * supports them too, so this reuses `checkDelays`. Throws `unsupported`.
+ */
 export function checkMarks(cancel: (key: string) => Promise<unknown>): Promise<void> {
   return checkDelays(cancel).catch((failure: unknown) => {
     const isOld =
@@ -122,7 +146,10 @@ export function checkMarks(cancel: (key: string) => Promise<unknown>): Promise<v
   });
 }
 
-/** Throws `delay_ignored` for the answer to an ordinary publish, and `bad_answer`. */
+/**
+ * Validates the response to a delayed publish. Throws `delay_ignored` if the message was published
+ * immediately, or `bad_answer` if the response is malformed.
+ */
 export function delayedIn(answer: unknown): Delayed {
   if (typeof answer === "object" && answer !== null && ("id" in answer || "firstId" in answer)) {
     const advice = "the message was published at once: an older node took it, or a proxy dropped the query";

@@ -1,44 +1,47 @@
-/** The client's error class, with a stable code for each kind of failure, and what a refusal or a system error means. */
+/**
+ * The client's error class, which has a stable code for each kind of failure, and helpers that classify HTTP
+ * and network errors.
+ */
 
 /** Codes that the client itself produces. All others come from a node and are listed in docs/reference/errors.md. */
 export type ClientErrorCode =
-  /** No node answers, or the connection broke. */
+  /** No node could be reached, or the connection was lost. */
   | "unreachable"
-  /** A node accepts the connection but does not answer. */
+  /** A node accepted the connection but did not respond in time. */
   | "no_answer"
-  /** The server is not a Jangada node, or a proxy has changed the answer. */
+  /** The response is malformed: the server is not a Jangada node, or a proxy changed the response. */
   | "bad_answer"
-  /** The browser did not keep the cookie of a login. */
+  /** The browser did not store the session cookie after `logIn`. */
   | "cookie_refused"
   /** The node is too old for `delay` and `at`. Nothing was published. */
   | "delay_unsupported"
   /** The node is too old for an option or a call, and would give a wrong result. Nothing was published. */
   | "unsupported"
-  /** A delayed message was published at once. */
+  /** The delay was ignored, and the message was published immediately. */
   | "delay_ignored"
-  /** Retention has removed the result of a repeated patch. */
+  /** A retried patch was already applied, but retention has removed the resulting message. */
   | "no_longer_kept"
   /** The reply to a request reports an error. */
   | "responder_failed"
-  /** A payload does not fit the user's schema, or the schema failed on it. */
+  /** A payload does not match the schema, or the validator threw or timed out. */
   | "invalid_payload"
   /** A request names a response topic that `replyTopics` does not allow. */
   | "reply_topic_refused"
-  /** The call came after `close`, or had no answer by then. */
+  /** The call was made after `close`, or was still in flight when the client closed. */
   | "client_closed"
-  /** The reason of a job's `signal`. */
+  /** The worker no longer holds the job's lease. This is the abort reason of the job's `signal`. */
   | "lease_lost"
   /** The arguments cannot be sent as a request. */
   | "invalid_request";
 
-/** What a node says about a condition that did not hold. */
+/** The fields of an error response that identify the failed condition or transaction part. */
 interface FailedPart {
   readonly topic?: string | undefined;
   readonly version?: string | null | undefined;
   readonly part?: string | undefined;
 }
 
-/** One complaint of a schema about a payload. */
+/** A validation error that a schema reported for a payload. */
 export interface SchemaIssue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
@@ -52,25 +55,34 @@ export interface JangadaErrorDetails extends FailedPart {
   readonly cause?: unknown;
 }
 
-/** An expected failure. `message` is for people; programs look at `code`. */
+/**
+ * The error that the client throws for expected failures. `message` is human-readable; programs should check
+ * `code`.
+ */
 export class JangadaError extends Error {
   readonly code: string;
-  /** HTTP status of the answer; `undefined` when there was none. */
+  /** The HTTP status of the response, or `undefined` if there was no response. */
   readonly status: number | undefined;
-  /** How long the node asked to wait before the next try, milliseconds. */
+  /** How long the node asked the client to wait before retrying, in milliseconds. */
   readonly retryAfterMs: number | undefined;
   /**
-   * Whether the request may have taken effect anyway. A publish with the same `idempotencyKey` is safe to
-   * repeat.
+   * Whether the request may have taken effect despite the error. It is safe to retry a publish with the same
+   * `idempotencyKey`.
    */
   readonly mayBeDone: boolean;
-  /** With `precondition_failed`: the topic whose condition did not hold. */
+  /** The topic whose condition failed. Set for `precondition_failed` errors. */
   readonly topic: string | undefined;
-  /** With `precondition_failed`: that topic's current version, or `null` if it has no retained message. */
+  /**
+   * The current version of `topic`, or `null` if it has no retained message. Set for `precondition_failed`
+   * errors.
+   */
   readonly version: string | null | undefined;
   /** The part of a transaction that failed, such as `if[1]` or `done[0]`. */
   readonly part: string | undefined;
-  /** With `invalid_payload`: the schema's complaints. `undefined` if the schema itself failed. */
+  /**
+   * The validation errors of an `invalid_payload` error, or `undefined` if the validator itself threw or
+   * timed out.
+   */
   readonly issues: readonly SchemaIssue[] | undefined;
 
   constructor(code: string, message: string, details: JangadaErrorDetails = {}) {
@@ -100,12 +112,13 @@ export function withUnknownOutcome(failure: JangadaError): JangadaError {
 }
 
 /**
- * 429 and 503 invite a retry (RFC 6585, 4; RFC 9110, 15.6.4). 502 and 504 come from a proxy whose node is
- * gone, and 504 also from a node that does not know the outcome of a write.
+ * The HTTP statuses that are retried. 429 and 503 are temporary by definition (RFC 6585, 4; RFC 9110,
+ * 15.6.4). A proxy returns 502 or 504 when its node is down, and a node returns 504 when the outcome of a
+ * write is unknown.
  */
 export const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([429, 502, 503, 504]);
 
-/** Whether a retry, at this node or the next, may succeed. */
+/** Returns whether a retry, on the same node or another, may succeed. */
 export function isRetryable(failure: unknown): failure is JangadaError {
   if (!(failure instanceof JangadaError)) return false;
   if (failure.status !== undefined) return RETRYABLE_STATUSES.has(failure.status);
@@ -122,13 +135,16 @@ export const NEVER_ARRIVED: ReadonlySet<string> = new Set([
   "UND_ERR_CONNECT_TIMEOUT",
 ]);
 
-/** The milliseconds of a `Retry-After` header, if it has a number of seconds. */
+/**
+ * Converts a `Retry-After` header to milliseconds. Returns `undefined` unless the header is a number of
+ * seconds.
+ */
 export function retryAfterMsIn(header: string | null | undefined): number | undefined {
   const seconds = Number(header ?? Number.NaN);
   return Number.isFinite(seconds) && seconds >= 0 ? seconds * 1_000 : undefined;
 }
 
-/** Reads problem+json (RFC 9457) as far as it is there. */
+/** Parses an `application/problem+json` body (RFC 9457), omitting fields that are missing or malformed. */
 export function problemIn(text: string): FailedPart & { readonly code?: string; readonly detail?: string } {
   try {
     const { code, detail, topic, version, part }: Readonly<Record<string, unknown>> = JSON.parse(text);

@@ -1,36 +1,36 @@
 /**
- * One request to one node, with a streamed answer. A refusal, a broken connection and a timeout each become a
- * `JangadaError`.
+ * One HTTP request to one node, with a streamed response. Error responses, connection failures and timeouts
+ * are all converted to `JangadaError`.
  */
 import { addressAt, type Query } from "./address.js";
 import { type Answer, basic, bearer, type Credentials, type Fetch } from "./credentials.js";
 import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn } from "./errors.js";
 import { WARNING_HEADER, warn } from "./warnings.js";
 
-/** One request, to whichever node. */
+/** An HTTP request that can be sent to any node. */
 export interface Request {
   readonly method: "GET" | "HEAD" | "POST" | "PUT" | "PATCH" | "DELETE";
-  /** Below the node's address, encoded. */
+  /** The percent-encoded path, relative to the node's base URL. */
   readonly path: string;
   readonly query?: Query;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
-  /** For a request that takes the node longer than usual. */
+  /** The response timeout in milliseconds, if it differs from the default. */
   readonly answerMsMax?: number;
   readonly credentials?: Credentials;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Above a node's own deadline of 10 s. */
+/** The default response timeout. It is longer than a node's own deadline of 10 s. */
 export const ANSWER_MS_MAX = 12_000;
-/** Extends the timeout for the upload, assuming 128 kbit/s. */
+/** The assumed upload speed (128 kbit/s), used to extend the response timeout for large request bodies. */
 const SENT_BYTES_PER_MS = 16;
 
 export class Exchange {
   readonly #node: URL;
   readonly #request: Request;
-  // Not AbortSignal.any: in some versions of Node and browsers its result leaks while the caller's signal
-  // lives.
+  // Aborts the request. The caller's signal is forwarded manually, because in some versions of Node and
+  // browsers the result of `AbortSignal.any` leaks for as long as the caller's signal exists.
   readonly #connection = new AbortController();
   #isSilent = false;
 
@@ -41,7 +41,10 @@ export class Exchange {
     if (request.signal?.aborted === true) this.#cut();
   }
 
-  /** Sends the request and gives the head of a good answer. Throws `JangadaError`. */
+  /**
+   * Sends the request, and resolves with a 2xx response as soon as its headers arrive. Throws `JangadaError`
+   * otherwise.
+   */
   async begin(): Promise<Answer> {
     const { token, user, password = "", isTicket } = this.#request.credentials ?? {};
     if (user !== undefined) return this.#send(basic(user, password));
@@ -91,7 +94,10 @@ export class Exchange {
     }
   }
 
-  /** The answer's body in chunks. The timeout applies between chunks. Throws `JangadaError`. */
+  /**
+   * Yields the response body in chunks. The timeout applies to the wait for each chunk. Throws
+   * `JangadaError`.
+   */
   async *bytesOf(
     { body }: Answer,
     silenceMsMax?: number,
@@ -104,7 +110,7 @@ export class Exchange {
     }
   }
 
-  /** The same as text. */
+  /** Yields the response body in chunks, decoded as UTF-8. */
   async *textOf(response: Answer, silenceMsMax?: number): AsyncGenerator<string, void, void> {
     const decoder = new TextDecoder();
     for await (const chunk of this.bytesOf(response, silenceMsMax))
@@ -118,7 +124,7 @@ export class Exchange {
     return text;
   }
 
-  /** Closes the connection, if it is still open, and lets go of the caller's signal. */
+  /** Closes the connection if it is still open, and removes the listener from the caller's signal. */
   end(): void {
     this.#request.signal?.removeEventListener("abort", this.#cut);
     this.#cut();
@@ -126,14 +132,18 @@ export class Exchange {
 
   readonly #cut = (): void => this.#connection.abort();
 
-  /** The token function may use the network, so its failures and timeouts are retried like a node's. */
+  /**
+   * Calls the user's token function with a timeout. The function may use the network, so its errors and
+   * timeouts become retryable `unreachable` errors.
+   */
   #given(token: () => string | Promise<string>): Promise<string> {
     const { signal } = this.#connection;
     return new Promise((resolve, reject) => {
       const fail = (cause: unknown): void => {
         clearTimeout(patience);
         const isTicket = this.#request.credentials?.isTicket;
-        // The refusal of a new ticket, or an answer that is no ticket, would be the same at every try.
+        // Keep the original error if the request for a new ticket was rejected or its result is not a ticket.
+        // Retrying would fail in the same way.
         if (isTicket && cause instanceof JangadaError) reject(cause);
         else
           reject(
@@ -165,7 +175,10 @@ export class Exchange {
   }
 }
 
-/** Whether a failed request certainly reached no server. Node reports the cause; browsers do not. */
+/**
+ * Returns whether a failed request certainly never reached a server. Only Node.js reports the cause, so this
+ * is always false in browsers.
+ */
 function neverArrived(failure: unknown): boolean {
   const cause = failure instanceof Error ? failure.cause : undefined;
   return cause instanceof Error && "code" in cause && NEVER_ARRIVED.has(String(cause.code));
@@ -177,7 +190,8 @@ function problemOf({ status, headers }: Answer, text: string, isWrite: boolean):
     ...failed,
     status,
     retryAfterMs: retryAfterMsIn(headers.get("retry-after")),
-    // A gateway that lost its node, or a node that lost its leader, does not know the outcome of a write.
+    // After a 502 or 504, the outcome of a write is unknown: a proxy lost its node, or the node lost the
+    // leader.
     mayBeDone: isWrite && (status === 502 || status === 504),
   });
 }

@@ -13,8 +13,10 @@ export type ConnectionState =
 const FIRST_WAIT_MS_MAX = 1_000;
 
 /**
- * Everything from `start` on, once and in order. Ends when the request's signal is aborted, the consumer stops, the only topic is deleted, or `until` is reached. Throws
- * `JangadaError` when it is refused for good. A failure of `beforeConnecting` counts as one of the connection.
+ * Yields every stream item from `start` on, exactly once and in order, reconnecting as needed. Ends when the
+ * request's signal is aborted, the caller stops iterating, the only topic is deleted, or `until` is reached.
+ * Throws `JangadaError` on a non-retryable error. An error from `beforeConnecting` is treated as a connection
+ * error.
  */
 export function follow(
   nodes: Nodes,
@@ -40,7 +42,8 @@ export function follow(
       attempt,
       failure = new JangadaError("unreachable", `the node at ${node.origin} ended the stream`),
     ) {
-      // During an upgrade another node will do, and so will the last one when it is back.
+      // During a rolling upgrade, only some nodes are too old. Retry `unsupported` if there are nodes left to
+      // try, or if a node has served this stream before and may come back.
       const isOneOld = failure.code === "unsupported" && (wasOpen || tooOld.add(node).size < nodes.count);
       if (!isOneOld && !isRetryable(failure)) throw failure;
       nodes.leave(node);
@@ -51,19 +54,26 @@ export function follow(
   });
 }
 
-/** Where `resuming` gets its connections. The command line has a source of its own, with its logins and TLS. */
+/**
+ * Opens the connections of a resumable stream, and decides when to retry. The CLI has its own implementation,
+ * with its own authentication and TLS settings.
+ */
 export interface StreamSource {
-  /** The items of one connection, of which the first is `open`. */
+  /** Opens one connection and returns its items. The first item is `open`. */
   connect(cursor: Cursor, retained: boolean): Promise<AsyncIterable<StreamItem>>;
   onOpen(): void;
   /**
-   * Returns the wait before the next connection in milliseconds, or throws to give up. `attempt` counts the
-   * connections since the last one that brought anything. There is no `failure` if the node ended the stream.
+   * Returns the delay before reconnecting in milliseconds, or throws to give up. `attempt` counts the
+   * connections since the last one that delivered an item. `failure` is `undefined` if the node closed the
+   * stream normally.
    */
   onLost(attempt: number, failure: JangadaError | undefined): number;
 }
 
-/** The items of a connection, and of those that renew it. No timer comes between them, since a hidden tab's timers can be a minute late. */
+/**
+ * Yields the items of a connection, and reconnects whenever the node asks for a renewal. It reconnects
+ * without a timer, because timers in a background tab can fire a minute late.
+ */
 async function* renewing(
   connect: () => Promise<AsyncIterable<StreamItem>>,
 ): AsyncGenerator<StreamItem, void, void> {
@@ -76,7 +86,10 @@ async function* renewing(
   }
 }
 
-/** Joins one connection after another into one stream, each from the cursor that the last has reached. */
+/**
+ * Joins successive connections into one stream. Each connection resumes from the cursor that the previous one
+ * reached.
+ */
 export async function* resuming(
   start: Cursor,
   request: Pick<StreamRequest, "retained" | "signal">,

@@ -1,4 +1,4 @@
-/** Reads stored and retained messages, page after page. */
+/** Reads stored and retained messages, with automatic pagination. */
 import { type Query, topicPath } from "./address.js";
 import type { Request } from "./exchange.js";
 import type { Cancellable } from "./managing.js";
@@ -16,7 +16,10 @@ import {
 import type * as Wire from "./wire.js";
 
 export interface RangeOptions extends PastOptions {
-  /** Ends before this event id, or before a time as in `since`. With `last` and an id, it pages backwards. */
+  /**
+   * The exclusive end of the range: an event id, or a time in the same formats as `since`. To page backwards,
+   * combine an event id with `last`.
+   */
   readonly before?: Date | number | string | undefined;
 }
 
@@ -25,9 +28,9 @@ export function rangeQuery(range: RangeOptions): Query {
 }
 
 export interface HistoryOptions extends RangeOptions, Cancellable {
-  /** An event id. */
+  /** The event id after which to start reading. */
   readonly after?: string;
-  /** Messages were trimmed before they could be read. */
+  /** Called when retention removed messages before they could be read. */
   readonly onGap?: (gap: Gap) => void;
 }
 
@@ -45,11 +48,12 @@ export async function* historyRecords(
 ): AsyncGenerator<MessageRecord, void, void> {
   let { after } = options;
   const before = timeInQuery(options.before);
-  // With `before` alone, a node would give only the newest page.
+  // If only `before` is set, start at time 0. Otherwise the node would return only the newest page.
   const first = before === undefined || isPast(options) ? pastQuery(options) : { since: 0 };
-  // A topic's own route at an older node would ignore `last` and `since`. That node does not have the other route.
+  // Use the single-topic route only without `last` and `since`, which an older node would silently ignore
+  // there. An older node lacks the `/messages` route, so that route fails with a clear error.
   const isOneTopic = typeof filters === "string" && !/[+#]/.test(filters) && !isPast(options);
-  // What is published while the pages are read must not make the last ten eleven.
+  // Yield at most `last` messages, even if more are published while the pages are being read.
   let left = (after === undefined ? options.last : undefined) ?? Number.POSITIVE_INFINITY;
   do {
     const query = { ...(after === undefined && first), after, before, limit: PAGE_MESSAGES };
@@ -60,7 +64,8 @@ export async function* historyRecords(
             orUnsupported('filters, "last" and "since" in history'),
           )),
     );
-    // An older node ignores `before`. Each page is checked, since each may come from another node.
+    // Detect an older node, which ignores `before` and omits `previous`. Check every page, because each may
+    // come from a different node.
     if (before !== undefined && !("previous" in page)) throw unsupported('"before"');
     if (page.gap !== undefined) options.onGap?.(page.gap);
     for (const record of page.messages.slice(0, left)) yield checkedRecord(record);

@@ -1,4 +1,7 @@
-/** What a worker sends for one job: publishes that need its lease, and its answer, in the order of the calls. */
+/**
+ * Sends a worker's requests for one job in call order: the publishes that require the job's lease, and the
+ * acknowledgement.
+ */
 import type { Delayed } from "./delays.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
@@ -20,7 +23,7 @@ export class JobCalls {
   readonly #receipt: Receipt;
   readonly #ask: Ask;
   readonly #stopping: AbortSignal | undefined;
-  /** The newest call, until it has ended. */
+  /** The most recent call, or `undefined` once it has settled. The next call waits for it. */
   #last: Promise<unknown> | undefined;
   #isAnswered = false;
   #isLeft = false;
@@ -39,7 +42,10 @@ export class JobCalls {
     );
   }
 
-  /** Answers `done` within a transaction. If that is refused, the job still has no answer. */
+  /**
+   * Acknowledges the job as done in one transaction with `parts`. If the transaction is rejected, the job
+   * remains unacknowledged.
+   */
   finish(parts: Omit<Transaction, "done">): Promise<boolean> {
     const isOver = (): boolean => this.#isLeft || this.#stopping?.aborted === true;
     const request = transactionRequest({ ...parts, done: [this.#receipt] }, {});
@@ -62,28 +68,39 @@ export class JobCalls {
       return this.#held.answer(answer);
     };
     if (this.#last === undefined) return send();
-    // A job whose publish has failed is not done, but it may be retried or given up.
+    // If the preceding publish fails, do not acknowledge the job as done. It may still be retried or
+    // dead-lettered.
     const onFailure = answer.outcome === "done" ? undefined : send;
     return this.#asLast(this.#last.then(send, onFailure)).catch(this.#falseIfLost);
   }
 
-  /** The loop goes on. Resolves when the calls that were not awaited have ended, since they need the lease. */
+  /**
+   * Called when the `consume` loop moves past this job. Waits for calls that the user did not await, because
+   * they still need the lease.
+   */
   async leave(): Promise<void> {
     this.#isLeft = true;
     await this.#last?.catch(() => undefined);
   }
 
-  /** `receiptPart` is where the request has this job's receipt. With `namesOthers`, a missing consumer may be another job's. */
+  /**
+   * Sends a transaction that is conditional on the job's lease, after all earlier calls. Marks the lease as
+   * lost if the node rejects the job's receipt or the consumer no longer exists.
+   *
+   * `receiptPart` is the transaction part that contains the receipt, such as `if[0]`. `namesOthers` means
+   * that the transaction also refers to other consumers, so `consumer_not_found` may be unrelated to this
+   * job.
+   */
   #fenced<Result>(
     request: Promise<Request>,
     receiptPart: string,
     send: (request: Request) => Promise<Result>,
     namesOthers = false,
   ): Promise<Result> {
-    // Its failure is reported when its turn comes.
+    // Prevent an unhandled rejection. The error is reported when `request` is awaited below.
     request.catch(() => undefined);
     const inTurn = async (): Promise<Result> => {
-      // A failure passes to the calls that wait behind it, so that they leave no hole in the job's messages.
+      // Wait for the previous call, and fail if it fails, so that the job's published messages have no gaps.
       await this.#last;
       this.#held.lost.throwIfAborted();
       if (this.#isAnswered)

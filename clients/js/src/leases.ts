@@ -1,4 +1,7 @@
-/** The jobs that a worker holds: extends their leases until they are answered, and sends the answers in batches. */
+/**
+ * Manages the jobs that a worker holds: extends their leases until they are acknowledged, and sends the
+ * acknowledgements in batches.
+ */
 import { hasCode, isRetryable, JangadaError } from "./errors.js";
 import type { MessageRecord } from "./message.js";
 import { pause } from "./retry.js";
@@ -13,52 +16,74 @@ export interface Answer {
   readonly reason?: string | undefined;
 }
 
-/** For a job that was not worked on. It spends no attempt. */
+/** The acknowledgement that releases an unprocessed job without using up an attempt. */
 export const GIVE_BACK: Answer = { outcome: "release" };
 
 /** The body of `POST /consumers/NAME/ack`. */
 export type Acks = Partial<Record<keyof Wire.Acknowledgement, unknown[]>>;
 
-/** Resolves with the node's answer. With `extension`, it should give up when the signal is aborted. */
+/**
+ * Sends acknowledgements or lease extensions, and resolves with the node's response. If `extension` is given,
+ * the function should stop retrying when its signal is aborted.
+ */
 export type SendAcks = (acks: Acks, extension?: Extension) => Promise<unknown>;
 
 export interface Extension {
   readonly signal: AbortSignal;
-  /** A silent node must be left while there is still time to ask another. */
+  /**
+   * The response timeout in milliseconds. It must leave time to try another node before the lease expires.
+   */
   readonly answerMsMax: number;
-  /** A lease runs on once the cluster is back, so the pauses between tries must stay shorter than it. */
+  /**
+   * The maximum delay between retries, in milliseconds. It must be shorter than the lease, which resumes
+   * counting down as soon as the cluster recovers.
+   */
   readonly pauseMsMax: number;
 }
 
-/** One attempt at one message. */
+/** A worker's lease on a message, for one delivery attempt. */
 export interface Lease {
   readonly record: MessageRecord;
   readonly receipt: string;
   readonly attempt: number;
-  /** Its lease has run out before, so it may be the job that crashes workers. */
+  /**
+   * Whether the job must run in isolation. Its lease has expired before, so it may be what crashes workers.
+   */
   readonly isAlone: boolean;
-  /** Aborted when an extension or a transaction finds the receipt stale. */
+  /** The controller that is aborted when an extension or a transaction reveals that the lease is lost. */
   readonly lost: AbortController;
-  /** The result of its first answer. */
+  /**
+   * The result of the job's first acknowledgement: true if it was accepted, false if the lease was already
+   * lost.
+   */
   counted?: Promise<boolean>;
-  /** A transaction with its `done` is under way, so a stale receipt may mean success. */
+  /**
+   * Whether a transaction that acknowledges the job is in flight. During that time, a stale receipt may just
+   * mean that the transaction succeeded.
+   */
   isFinishing?: boolean;
 }
 
 interface Batch {
   readonly acks: Acks;
-  /** The stale receipts. */
+  /** Resolves with the receipts in this batch that the node rejected because their leases had ended. */
   readonly stale: Promise<ReadonlySet<unknown>>;
   size: number;
 }
 
-/** Far below a node's limits for one request, also with the longest reasons. */
+/**
+ * The maximum number of acknowledgements per request. It stays far below a node's request limits, even if
+ * every failure reason has the maximum length.
+ */
 const BATCH_ANSWERS_MAX = 250;
-/** A node keeps no more of a reason. */
+/** The length to which a job's failure reason is truncated, because a node stores no more than this. */
 const REASON_LENGTH_MAX = 500;
-/** Two extensions may fail before a lease ends. */
+/** The number of extensions sent per lease period, so that a lease expires only after two have failed. */
 export const EXTENSIONS_PER_LEASE = 3;
-/** Also a long lease is extended this often, so that the worker soon learns of a seek or a removal. */
+/**
+ * The maximum interval between lease extensions. Even long leases are extended this often, so that the worker
+ * soon notices if the consumer was deleted or its cursor was moved.
+ */
 const EXTEND_MS_MAX = 10_000;
 const ANSWER_MS_MIN = 1_000;
 const ANSWER_AGAIN_MS = 1_000;
@@ -67,25 +92,28 @@ export class Leases {
   readonly #send: SendAcks;
   readonly #isOver: () => boolean;
   readonly #held = new Set<Lease>();
-  /** Ends the extension under way when nothing is held any more. */
+  /** Aborts the in-flight extension request once no leases are held. */
   #holding = new AbortController();
   #everyMs = EXTEND_MS_MAX;
   #extendAtMs = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #extending: Promise<void> | undefined;
-  /** Collects answers while the batch before it is under way. */
+  /** The batch that collects new acknowledgements while the previous batch is in flight. */
   #filling: Batch | undefined;
   #sent: Promise<unknown> = Promise.resolve();
 
-  /** Answers are repeated through an outage of any length, until `isOver` says that the worker wants to stop. */
+  /**
+   * Acknowledgements are sent with `send`, and retried through an outage of any length until `isOver` reports
+   * that the worker is stopping.
+   */
   constructor(send: SendAcks, isOver: () => boolean) {
     this.#isOver = isOver;
     this.#send = send;
   }
 
   /**
-   * Takes the leases of one pull. Those of the pull before must have been answered or dropped. Resolves when none is held
-   * any more, and their answers have arrived or failed.
+   * Starts extending the leases of one pull. All leases of the previous pull must have been acknowledged or
+   * dropped. Resolves when no lease is held any more and all acknowledgements have completed or failed.
    */
   async hold(leases: readonly Lease[], ackWaitSeconds: number): Promise<void> {
     for (const lease of leases) this.#held.add(lease);
@@ -101,30 +129,40 @@ export class Leases {
     return this.#held.has(lease);
   }
 
-  /** The lease is not extended any more. */
+  /** Stops extending a lease, without acknowledging its job. */
   drop(lease: Lease): void {
     if (!this.#held.delete(lease) || this.#held.size > 0) return;
     clearTimeout(this.#timer);
     this.#holding.abort();
   }
 
-  /** Work that never yields to the event loop keeps the timer from firing, so the loop calls this between jobs. */
+  /**
+   * Extends the held leases if an extension is due. The pull loop calls this between jobs, because work that
+   * never yields to the event loop prevents the extension timer from firing.
+   */
   async extendIfDue(): Promise<void> {
     if (performance.now() >= this.#extendAtMs) await this.#extend();
   }
 
-  /** Resolves with false for a stale receipt. Only a lease's first answer is sent. */
+  /**
+   * Acknowledges a job. Resolves with false if the lease was already lost. Only the first acknowledgement of
+   * a lease is sent.
+   */
   answer(lease: Lease, answer: Answer): Promise<boolean> {
     if (lease.counted === undefined) {
       this.drop(lease);
       lease.counted = this.#queue(lease.receipt, answer).then((stale) => !stale.has(lease.receipt));
-      // A worker need not await its answers. If one fails, the job comes again.
+      // Prevent an unhandled rejection, since a worker need not await its acknowledgements. If one fails, the
+      // job is redelivered.
       lease.counted.catch(() => undefined);
     }
     return lease.counted;
   }
 
-  /** Answers by a transaction, which `commit` sends. The lease is extended meanwhile, and goes on if that throws. */
+  /**
+   * Acknowledges a job through the transaction that `commit` sends. The lease is extended in the meantime,
+   * and stays held if `commit` throws.
+   */
   async finish(lease: Lease, commit: () => Promise<unknown>): Promise<void> {
     lease.isFinishing = true;
     try {
@@ -141,13 +179,18 @@ export class Leases {
     lease.lost.abort(new JangadaError("lease_lost", "the job's lease has ended: another worker may get it"));
   }
 
-  /** Gives back what is still held, and resolves when all answers have arrived or failed. */
+  /**
+   * Releases all jobs that are still held, and resolves when all acknowledgements have completed or failed.
+   */
   async giveBack(): Promise<void> {
     for (const lease of this.#held) void this.answer(lease, GIVE_BACK);
     await this.#sent;
   }
 
-  /** Gives back even the job that is being worked on, whose answer then counts as too late. */
+  /**
+   * Releases all jobs, including the one being processed, and marks their leases as lost. Acknowledging them
+   * later resolves with false.
+   */
   abandon(): Promise<void> {
     const leases = [...this.#held];
     const givenBack = this.giveBack();
@@ -203,20 +246,24 @@ export class Leases {
     const extend = leases.map(({ receipt }) => receipt);
     const stale = await this.#send({ extend }, extension)
       .then(staleIn)
-      // After any other failure the leases may still hold, and the next extension tries again.
+      // If the consumer was deleted, all leases are lost. After any other error they may still be valid, and
+      // the next extension tries again.
       .catch((failure: unknown) => new Set<unknown>(hasCode(failure, "consumer_not_found") ? extend : []));
     for (const lease of leases)
       if (stale.has(lease.receipt) && this.#held.has(lease) && !lease.isFinishing) this.lose(lease);
   }
 }
 
-/** Time without a leader does not count against a lease, so an answer is worth sending however late it is. */
+/**
+ * Retries `send` until it succeeds, fails permanently, or `isOver` returns true. There is no deadline: leases
+ * do not count down while the cluster has no leader, so even a very late acknowledgement can succeed.
+ */
 export async function throughOutage(send: () => Promise<unknown>, isOver: () => boolean): Promise<unknown> {
   for (;;) {
     try {
       return await send();
     } catch (failure) {
-      // An upgrade can take days, and waits for an operator who has to be told.
+      // Do not retry `upgrade_pending`. An upgrade can take days, and an operator needs to see the error.
       if (!isRetryable(failure) || failure.code === "upgrade_pending" || isOver()) throw failure;
       await pause(ANSWER_AGAIN_MS, undefined);
     }

@@ -1,25 +1,31 @@
-/** What a client has under way, so that closing it leaves no connection and no timer behind. */
+/**
+ * Tracks a client's loops and in-flight calls, so that closing the client leaves no connections or timers
+ * behind.
+ */
 import { JangadaError } from "./errors.js";
 import { pause } from "./retry.js";
 
 export interface CloseOptions {
-  /** How long calls, jobs and replies that are under way may take to finish, in milliseconds (2,000). */
+  /** How long to wait for in-flight calls, jobs and replies to finish, in milliseconds. Defaults to 2,000. */
   readonly timeoutMs?: number;
 }
 
 const CLOSE_MS = 2_000;
 const GIVE_UP_MS_MAX = 1_000;
-/** A timer takes a longer wait for none. */
+/** The longest delay that `setTimeout` supports. A timer with a longer delay fires immediately. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** Work that `close` waits for. */
+/** An in-flight operation that `close` waits for. */
 interface Work {
   readonly cut: AbortController;
-  /** Its last request, once the wait is over. */
+  /**
+   * Sends a final cleanup request, such as releasing jobs, if `close` times out waiting for the operation.
+   */
   readonly giveUp: (() => Promise<void>) | undefined;
 }
 
-// Sets, because Node warns of a leak when one signal has more than ten listeners.
+// Tracks the loops and calls that `close` must stop. They are kept in sets instead of listening to one
+// `AbortSignal`, because Node warns of a leak when a signal has more than ten listeners.
 export class Lifetime {
   readonly #loops = new Set<() => void>();
   readonly #works = new Set<Work>();
@@ -31,7 +37,7 @@ export class Lifetime {
     return this.#isClosing;
   }
 
-  /** Calls `end` when the client begins to close. Returns a function that stops this. */
+  /** Registers `end` to be called when the client starts closing. Returns a function that unregisters it. */
   onClosing(end: () => void): () => void {
     if (this.#isClosing) end();
     else this.#loops.add(end);
@@ -39,8 +45,9 @@ export class Lifetime {
   }
 
   /**
-   * Runs `task` with a signal that follows the caller's, and is aborted when the client has closed. A closing client
-   * still takes work, because a job or a reply may need it to finish. Throws `client_closed`.
+   * Runs `task` with a signal that is aborted when the caller's signal is aborted or the client has closed.
+   * New tasks are still accepted while the client is closing, because a job or reply may need them to finish.
+   * Throws `client_closed` once the client has closed.
    */
   async run<Result>(
     signal: AbortSignal | undefined,
@@ -62,7 +69,9 @@ export class Lifetime {
     }
   }
 
-  /** Never rejects. */
+  /**
+   * Stops all loops, waits up to `timeoutMs` for in-flight operations, and aborts the rest. Never rejects.
+   */
   close({ timeoutMs = CLOSE_MS }: CloseOptions): Promise<void> {
     if (this.#isClosing) return Promise.resolve().then(() => this.#closed);
     this.#isClosing = true;

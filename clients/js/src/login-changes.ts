@@ -1,9 +1,12 @@
-/** Tells all tabs of an origin, this one too, that a client has logged in or out. A script cannot watch an HttpOnly cookie. */
+/**
+ * Notifies all tabs of an origin, including this one, when a client logs in or out. This is needed because
+ * scripts cannot observe an HttpOnly cookie.
+ */
 import type { Channel } from "./page.js";
 import { channel } from "./tabs.js";
 
 const listeners = new Set<() => void>();
-/** Open while there are listeners. */
+/** The broadcast channel to the other tabs. It is open only while there are listeners. */
 let others: Channel | undefined;
 
 function tellListeners(): void {
@@ -14,12 +17,15 @@ function join(): Channel | undefined {
   try {
     return channel("jangada login", tellListeners);
   } catch {
-    // A browser that blocks a site's storage blocks its cookies too.
+    // The browser blocks site storage. It then blocks cookies too, so there are no logins to report.
     return undefined;
   }
 }
 
-/** Calls `listener` after `logIn` and `logOut` in any tab of this origin. Returns a function that stops this. */
+/**
+ * Calls `listener` after `logIn` or `logOut` in any tab of this origin. Returns a function that removes the
+ * listener.
+ */
 export function onLoginChange(listener: () => void): () => void {
   listeners.add(listener);
   others ??= join();

@@ -1,4 +1,4 @@
-/** The login of a web page, which is a cookie that the browser keeps, and the identity that a node sees. */
+/** Logs a browser in and out with a session cookie, and fetches the client's identity from a node. */
 import { ask } from "./ask.js";
 import { type Credentials, usesCookie } from "./credentials.js";
 import { JangadaError } from "./errors.js";
@@ -10,7 +10,7 @@ import { page } from "./page.js";
 import { type Shape, shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
 
-/** The client's user and rights. */
+/** The user that a client is authenticated as, with that user's groups and permissions. */
 export interface Identity extends Wire.Identity {}
 
 const IDENTITY: Shape<Identity> = {
@@ -22,10 +22,13 @@ const IDENTITY: Shape<Identity> = {
   write: "object",
 };
 
-/** At a node from before there were logins. */
+/** The unrestricted identity that is assumed when a node is too old to support authentication. */
 const OPEN: Identity = { open: true, user: null, groups: [], admin: true, read: ["#"], write: ["#"] };
 
-/** Short, because a person waits for the answer. */
+/**
+ * How long login, logout and identity requests are retried. It is short because a person is waiting for the
+ * result.
+ */
 const TIMEOUT_MS = 5_000;
 
 interface Caller extends Cancellable {
@@ -52,7 +55,8 @@ export async function logIn(nodes: Nodes, caller: Caller, user: string, password
     body: JSON.stringify({ user, password }),
   };
   await ask(nodes, request, TIMEOUT_MS);
-  // Browsers keep a cookie for each host. A host that is down must not prevent the login.
+  // Log in to every host, because browsers store cookies per host. Ignore failures, so that a host that is
+  // down does not prevent the login.
   const hosts = nodes.byHost();
   if (hosts.length > 1) await Promise.allSettled(hosts.map((host) => ask(host, request, 0)));
   announceLoginChange();

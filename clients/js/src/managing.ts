@@ -1,4 +1,4 @@
-/** What the calls that manage a cluster have in common: JSON bodies, pages, and repeats after a lost answer. */
+/** Helpers for the management API: JSON bodies, pagination, and retries after a lost response. */
 import type { Attempts } from "./ask.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
@@ -9,21 +9,34 @@ export interface Cancellable {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Sends a request, with the client's login unless it has its own, and gives the JSON of the answer. */
+/**
+ * Sends a request and returns the parsed JSON response. Uses the client's credentials unless the request has
+ * its own.
+ */
 export type Send = (request: Request & Attempts) => Promise<unknown>;
 
 export const CANCELLABLE: Declared<Cancellable> = { signal: "an AbortSignal" };
 
-/** For a call that changes something and has no other option. Throws like `checkOptions`. */
+/**
+ * Validates the options of a modifying call whose only option is `signal`, and returns that signal. Throws
+ * `invalid_request` for invalid options.
+ */
 export function signalOf(call: string, options: Cancellable, effect?: Effect): AbortSignal | undefined {
   checkOptions(call, options, CANCELLABLE, effect);
   return options.signal;
 }
 
-/** For these `null` means no limit, as Infinity does. For the others it means the default. */
+/**
+ * Matches the settings that accept `Infinity`. It is sent as `null`, which means "unlimited" for these
+ * settings but "default" for all others.
+ */
 const MAY_BE_INFINITE = /^(?:last|maxRate|bytes)$/;
 
-/** Throws `invalid_request` for a number that JSON would turn into `null`, which removes a setting. */
+/**
+ * Returns the headers and body of a JSON request. Throws `invalid_request` for a non-finite number, which
+ * JSON would encode as `null` and so reset a setting. Settings that match `MAY_BE_INFINITE` may be
+ * `Infinity`.
+ */
 export function json(value: object): Pick<Request, "headers" | "body"> {
   const body = JSON.stringify(value, (name, field: unknown) => {
     if (typeof field !== "number" || Number.isFinite(field)) return field;
@@ -34,7 +47,9 @@ export function json(value: object): Pick<Request, "headers" | "body"> {
   return { headers: { "content-type": "application/json" }, body };
 }
 
-/** The list in one field of an answer. Throws `bad_answer`. */
+/**
+ * Returns the array in one field of a response, validating each element against `shape`. Throws `bad_answer`.
+ */
 export function rowsIn<Row extends object>(
   answer: unknown,
   field: string,
@@ -45,7 +60,10 @@ export function rowsIn<Row extends object>(
   return rows.map((row) => shaped<Row>(row, shape));
 }
 
-/** The rows of all pages. `cursorName` is the parameter that takes a page's `next`. */
+/**
+ * Yields the rows of all pages of a paginated route. `cursorName` is the query parameter in which the
+ * previous page's `next` value is sent.
+ */
 export async function* paged<Row extends object>(
   send: Send,
   request: Omit<Request, "method">,
@@ -61,12 +79,18 @@ export async function* paged<Row extends object>(
   } while (cursor !== undefined);
 }
 
-/** Whether an earlier attempt of the same request may have caused this refusal. */
+/**
+ * Returns whether `failure` has the given code and may have been caused by an earlier attempt of the same
+ * request whose response was lost.
+ */
 export function mayFollowOwnAttempt(failure: unknown, code: string): boolean {
   return failure instanceof JangadaError && failure.code === code && failure.mayBeDone;
 }
 
-/** Awaits a removal, whose repeat after a lost answer finds nothing and is refused with `code`. */
+/**
+ * Awaits a delete request. Ignores the not-found error `code` if an earlier attempt, whose response was lost,
+ * may already have deleted the item.
+ */
 export async function removed(removal: Promise<unknown>, code: string): Promise<void> {
   try {
     await removal;

@@ -1,38 +1,53 @@
-/** A published message as its readers get it, from the record that streams and history give. */
+/**
+ * The message class that subscribers receive, and the parsing of message records from streams and history.
+ */
 import { JangadaError } from "./errors.js";
 import type * as Wire from "./wire.js";
 
-/** The record as a node sends it. */
+/** A message in the JSON format that a node sends. */
 export interface MessageRecord extends Wire.Envelope {}
 
-/** A message. Its payload is bytes; `text()` and `json()` read them. */
+/** A message received from a topic. Read its payload with `bytes()`, `text()` or `json()`. */
 export class TopicMessage {
-  /** The event id: opaque, and valid as `from` at every node. */
+  /** The message's opaque event id. Pass it as `from` to resume a subscription on any node. */
   readonly id: string;
   readonly topic: string;
-  /** The message's number in its topic: 0, 1, 2 and so on, without holes. */
+  /** The message's sequence number within its topic. Offsets start at 0 and have no gaps. */
   readonly offset: number;
-  /** The commit time. */
+  /** The time at which the message was committed. */
   readonly publishedAt: Date;
-  /** When it expires; `undefined` for never, and from a node that is too old to say. */
+  /**
+   * The time at which the message expires, or `undefined` if it never expires or the node is too old to
+   * report it.
+   */
   readonly expiresAt: Date | undefined;
-  /** Media type, where the publisher gave one. */
+  /** The payload's media type, if the publisher set one. */
   readonly contentType: string | undefined;
-  /** Names and values in their order; a name may come several times (MQTT 5.0, 3.3.2.3.7). */
+  /**
+   * The user properties, as ordered name-value pairs. A name may appear more than once (MQTT 5.0, 3.3.2.3.7).
+   */
   readonly userProperties: readonly (readonly [name: string, value: string])[];
-  /** Where an answer is expected (MQTT 5.0, 3.3.2.3.5). */
+  /** The topic on which the publisher expects a reply (MQTT 5.0, 3.3.2.3.5). */
   readonly responseTopic: string | undefined;
-  /** Data for the response to carry back (MQTT 5.0, 3.3.2.3.6). */
+  /**
+   * The data that a reply must include so that the requester can match it to the request (MQTT 5.0,
+   * 3.3.2.3.6).
+   */
   readonly correlationData: Uint8Array<ArrayBuffer> | undefined;
-  /** The name that the publisher gave it. */
+  /** The event name, if the publisher set one. */
   readonly event: string | undefined;
-  /** The publisher marked it as the last. */
+  /** Whether the publisher marked this message as the end of the stream. */
   readonly end: boolean;
-  /** The publisher set the retain flag. */
+  /** Whether the publisher set the retain flag. */
   readonly retain: boolean;
-  /** The message was sent as its topic's retained message, not as a new one. */
+  /**
+   * Whether the message was delivered as its topic's stored retained message, rather than as a new publish.
+   */
   readonly isRetained: boolean;
-  /** For conditions: the `id` of a retained message. `null` for one that clears its topic's, or is not retained. */
+  /**
+   * The version to pass as `ifVersion` for a compare-and-swap, which is the `id` of a retained message. It is
+   * `null` if the message is not retained, or clears its topic's retained message.
+   */
   readonly version: string | null;
   readonly #text: string | undefined;
   readonly #base64: string;
@@ -57,19 +72,19 @@ export class TopicMessage {
     this.#base64 = record.payloadBase64 ?? "";
   }
 
-  /** The payload byte for byte. */
+  /** Returns the payload as raw bytes. */
   bytes(): Uint8Array<ArrayBuffer> {
     return this.#text === undefined ? bytesOf(this.#base64) : new TextEncoder().encode(this.#text);
   }
 
-  /** The payload as text; invalid UTF-8 becomes U+FFFD. */
+  /** Returns the payload as text. Invalid UTF-8 is replaced with U+FFFD. */
   text(): string {
     return this.#text ?? new TextDecoder().decode(this.bytes());
   }
 
   /**
-   * The payload parsed as JSON. Throws a `SyntaxError` that names the message: nodes do not validate
-   * payloads.
+   * Parses the payload as JSON. Nodes do not validate payloads, so this may throw a `SyntaxError`, which
+   * includes the message's id and topic.
    */
   json(): unknown {
     try {
@@ -80,10 +95,13 @@ export class TopicMessage {
   }
 }
 
-/** Names that a node does not pass on. */
+/** Matches reserved and malformed event names, which a node does not deliver to subscribers. */
 const NO_NAME = /^(?:gap|deleted|binary|position|end|error|open|\s.*|.*\s|)$|[\p{Cc}\u2028\u2029]/u;
 
-/** An older node gives the name only as the user property that stores it. */
+/**
+ * Returns a message's event name. Falls back to the `jangada-event` user property, because an older node
+ * sends the name only there.
+ */
 export function eventOf(record: Partial<MessageRecord>): string | undefined {
   const stored = propertyOf(record, "jangada-event");
   return record.event ?? (stored === undefined || NO_NAME.test(stored) ? undefined : stored);
@@ -97,18 +115,18 @@ function bytesOf(base64: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
 }
 
-/** Parses an event's data. Throws `bad_answer`. */
+/** Parses the data of an SSE event as a JSON object. Throws `bad_answer` for anything else. */
 export function objectIn(data: string): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(data);
     if (typeof value === "object" && value !== null) return { ...value };
   } catch {
-    // Reported below, like any data that is not an object.
+    // Invalid JSON falls through to the error below.
   }
   throw new JangadaError("bad_answer", "an event is not what a Jangada node sends");
 }
 
-/** Checks the required fields of a record. Throws `bad_answer`. */
+/** Returns `value` if it has the required fields of a message record. Throws `bad_answer` otherwise. */
 export function checkedRecord(value: unknown): MessageRecord {
   if (isRecord(value)) return value;
   throw new JangadaError("bad_answer", "a message is not what a Jangada node sends");

@@ -1,4 +1,7 @@
-/** The nodes that a client knows, and which of them it uses now. All of them serve the same topics, so any will do. */
+/**
+ * A client's list of nodes, and the node that it currently uses. All nodes serve the same topics, so the
+ * client can fail over to any of them.
+ */
 import { JangadaError } from "./errors.js";
 
 export class Nodes {
@@ -28,13 +31,16 @@ export class Nodes {
     if (failed === this.current) this.#place = (this.#place + 1) % this.#urls.length;
   }
 
-  /** Grouped by host name, as browsers keep cookies (RFC 6265, 8.5). */
+  /**
+   * Returns the nodes grouped by host name, because browsers store cookies per host regardless of port (RFC
+   * 6265, 8.5).
+   */
   byHost(): readonly Nodes[] {
     const names = new Set(this.#urls.map(({ hostname }) => hostname));
     return [...names].map((name) => new Nodes(this.#urls.filter(({ hostname }) => hostname === name)));
   }
 
-  /** The same for the same nodes, in whatever order they were given. */
+  /** A string that identifies this set of nodes, regardless of their order. */
   get key(): string {
     return this.#urls
       .map(({ href }) => href)

@@ -1,13 +1,17 @@
 /**
- * Checks the options of the calls that change something. In plain JavaScript nothing else notices `{ expires: 30 }`, and the
- * lock would never end. Other unknown names pass, since programs spread their own settings into the options.
+ * Validates the options of calls that modify state. In plain JavaScript, a mistake such as `{ expires: 30 }`
+ * for `expiresSeconds` would otherwise go unnoticed and create a lock that never expires. Unknown names that
+ * do not look like such mistakes are allowed, because programs spread their own settings into the options.
  */
 import { JangadaError } from "./errors.js";
 import { warn } from "./warnings.js";
 
 const typed = (value: unknown, ...types: readonly string[]): boolean => types.includes(typeof value);
 
-/** Numbers and booleans may be text, as they come from the environment, and a number may stand for a name. */
+/**
+ * The validator for each option type. Numbers and booleans may be given as strings, as they come from
+ * environment variables, and a number is accepted as text.
+ */
 const KINDS = {
   "a number": (value) => typed(value, "number", "string") && !Number.isNaN(Number(value)),
   "true or false": (value) => typed(value, "boolean") || value === "true" || value === "false",
@@ -16,32 +20,48 @@ const KINDS = {
   "a date": (value) => typed(value, "string") || !Number.isNaN(Number(value)),
   "a list": (value) => Array.isArray(value) || String(JSON.stringify(value)) === "{}",
   "an AbortSignal": (value) => typed((value as AbortSignal).addEventListener, "function"),
-  /** For a value that is checked where it is used. */
+  /** Accepts any value. Used for options that are validated elsewhere. */
   any: () => true,
 } satisfies Record<string, (value: unknown) => boolean>;
 
-/** All such values would be sent as the same text, or as none. An id of a database has a text of its own. */
+/**
+ * Returns whether a value converts to a meaningless string: `[object ...]` or the empty string. Different
+ * values would then be sent as the same text. Objects with their own `toString`, such as database ids, are
+ * not opaque.
+ */
 function isOpaque(value: unknown): boolean {
   return /^(?:\[object |$)/.test(String(value));
 }
 
-/** Every option of a type with its kind, so that one which is added to the type alone does not compile. */
+/**
+ * Maps every option in `Options` to its runtime type check, so that adding an option without a check is a
+ * compile error.
+ */
 export type Declared<Options> = {
   readonly [Name in Options extends unknown ? keyof Options : never]: keyof typeof KINDS;
 };
 
-/** What a call does, which decides what an option could have meant. */
+/**
+ * The kind of operation that a call performs, which determines what an unknown option may have been meant to
+ * do. `"takes many"` is a bulk operation.
+ */
 export type Effect = "writes" | "removes" | "takes many";
 
-/** A meaning that an option may have here or in other libraries. The names are in lower case, without `-` and `_`. */
+/**
+ * A group of option names that mean the same thing here or in other libraries, used to detect mistaken names.
+ * The patterns match lowercase names without `-` and `_`.
+ */
 interface Meaning {
-  /** These names are refused. */
+  /** Matches the unknown option names that are certainly mistakes, and so are rejected. */
   readonly sure?: RegExp;
-  /** A program may have these for its own ends, so they get a warning. */
+  /**
+   * Matches the unknown option names that a program may use for its own purposes, and so normally cause only
+   * a warning.
+   */
   readonly maybe?: RegExp;
-  /** The options that have this meaning. The error names the one that the call takes. */
+  /** The correct option names for this meaning. The error message suggests the one that the call supports. */
   readonly options?: readonly string[];
-  /** Left out, it matters to every call. */
+  /** The kinds of operation that this entry applies to. Defaults to all. */
   readonly of?: readonly Effect[];
 }
 
@@ -93,7 +113,10 @@ const plain = (name: string): string => name.toLowerCase().replace(/[-_]/g, "");
 const letters = (name: string): string => [...plain(name)].sort().join("");
 const EVENT_ID = /^\d+-\d+-\w{4}$/;
 
-/** Throws `invalid_request` for an option of the wrong type, and for an unknown one that would have narrowed, guarded, timed or rehearsed the change. */
+/**
+ * Validates a call's options. Throws `invalid_request` if an option has the wrong type, or if an unknown
+ * option is unsafe to ignore because it looks like a filter, a precondition, a delay, an expiry or a dry run.
+ */
 export function checkOptions<Options extends object>(
   call: string,
   options: Options,
@@ -106,7 +129,7 @@ export function checkOptions<Options extends object>(
   const given = options as Readonly<Record<string, unknown>>;
   for (const name in given) {
     const value = given[name];
-    // `cond && value` gives false, and asks for nothing.
+    // Treat `false` as unset, because callers write `option: condition && value`.
     if (value === undefined || value === false) continue;
     const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
     if (kind === undefined) checkUnknown(call, name, given, Object.keys(kinds), effect);
@@ -123,7 +146,7 @@ function checkUnknown(
   known: readonly string[],
   effect: Effect,
 ): void {
-  // A message that is passed on brings its own fields along.
+  // Allow `version` and `expiresAt` if the caller spread a received message into the options to forward it.
   if ("id" in given && "offset" in given && /^(version|expiresAt)$/.test(name)) return;
   const misspelt = known.find((option) => letters(option) === letters(name));
   const word = plain(misspelt ?? name);
@@ -132,7 +155,8 @@ function checkUnknown(
   );
   const right = misspelt ?? meaning?.options?.find((option) => known.includes(option));
   if (meaning === undefined && right === undefined) return;
-  // Only a condition can mean something by null.
+  // Ignore an unknown option that is `null`, unless it looks like a precondition, where `null` means "only if
+  // absent".
   if (given[name] === null && meaning !== MEANINGS[0]) return;
   const remedy = right === undefined ? `it takes ${known.join(", ")}` : `use ${right}`;
   if (meaning?.sure?.test(word) || isMeant(right, given[name], given))
@@ -140,7 +164,10 @@ function checkUnknown(
   warn(`${call} ignores the option ${name}: ${remedy}`);
 }
 
-/** Whether the rest of the call shows that a doubtful name stands for the option `right`. */
+/**
+ * Returns whether the value and the other options show that an ambiguous option name is a mistake for the
+ * option named by `right`.
+ */
 function isMeant(
   right: string | undefined,
   value: unknown,

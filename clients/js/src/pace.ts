@@ -1,21 +1,34 @@
 /**
- * When a client tries to change a value for which writers compete. If only losers waited, and longer each time, the last
- * winner would begin its next change at once and keep winning. So the wait belongs to the topic, and outlasts a call.
+ * Backoff for compare-and-swap updates of a contended topic. Before each attempt, a writer waits for a random
+ * time within a backoff window. The window is kept per topic and across calls. If only failed attempts backed
+ * off, the last successful writer would start its next update immediately and starve the others.
  */
 import { pause } from "./retry.js";
 
 const WINDOW_MS_MIN = 20;
 const WINDOW_MS_MAX = 10_000;
-/** Together they settle where about one try in three fails. */
+/**
+ * The factors that scale the backoff window after a conflict and after a success. With these values, the
+ * window settles where about one attempt in three fails.
+ */
 const AFTER_LOSS = 1.25;
 const AFTER_WIN = 0.9;
-/** A writer that waits longer than the others loses more of its window meanwhile, so the windows approach each other. */
+/**
+ * The half-life with which the backoff window decays. A writer that waits longer sees more decay, so the
+ * windows of competing writers converge.
+ */
 const HALF_LIFE_MS = 3_000;
-/** While others write too, a writer leaves the value alone for twice as long as it needs itself, on average. */
+/**
+ * The minimum backoff window after a successful update of a contended topic, as a multiple of that attempt's
+ * duration. On average, the writer then waits twice as long as its attempt took.
+ */
 const TRIES_IN_WINDOW_MIN = 4;
-/** A topic without a conflict for so long is forgotten. */
+/** How long a topic's backoff state is kept after its last conflict. */
 const MEMORY_MS = 5_000;
-/** A `change` that hangs, or that waits for another update of its topic, must not hold up the client's other calls. */
+/**
+ * The longest time for which one update blocks the client's next update of the same topic. Without this
+ * limit, a `change` callback that hangs, or awaits another update of the topic, would stall the queue.
+ */
 const TURN_MS_MAX = 1_000;
 
 const ignore = (): void => undefined;
@@ -27,13 +40,19 @@ interface Contest {
 }
 
 export class Pace {
-  /** In the order of their last conflicts. */
+  /** The backoff state of each contended topic, ordered by the time of its last conflict. */
   readonly #contests = new Map<string, Contest>();
 
-  /** The end of each topic's newest turn. */
+  /**
+   * Maps each topic to a promise that resolves when its most recently queued update stops blocking the next
+   * one.
+   */
   readonly #turns = new Map<string, Promise<void>>();
 
-  /** Runs one client's calls for a topic in their order, since they would only defeat each other. */
+  /**
+   * Runs this client's updates of a topic one after another, because concurrent updates would only conflict
+   * with each other.
+   */
   async inTurn<Result>(
     topic: string,
     waitMsMax: number,
@@ -53,7 +72,10 @@ export class Pace {
     }
   }
 
-  /** The wait before a call's next try, in milliseconds. It is shorter for a call that has lost more often. */
+  /**
+   * Returns the delay before an update's next attempt, in milliseconds. The more conflicts (`losses`) the
+   * update has had, the shorter the delay.
+   */
   waitMs(topic: string, losses: number): number {
     for (const [name, { lostAtMs }] of this.#contests) {
       if (performance.now() - lostAtMs < MEMORY_MS) break;
@@ -68,7 +90,10 @@ export class Pace {
     this.#contests.set(topic, { windowMs, triedAtMs: performance.now(), lostAtMs: performance.now() });
   }
 
-  /** `tookMs` is the time from the read to the answer of the write. */
+  /**
+   * Adjusts a topic's backoff window after a successful update. `tookMs` is the time from the start of the
+   * read to the acknowledgement of the write.
+   */
   won(topic: string, tookMs: number): void {
     const contest = this.#contests.get(topic);
     if (contest === undefined) return;

@@ -21,5 +21,8 @@ interface Page {
   readonly navigator?: { readonly locks?: Locks };
 }
 
-/** This page; empty in Node. */
+/**
+ * The global object, typed with the browser globals that the client uses. Node has no `location` or
+ * `document`.
+ */
 export const page = globalThis as Page;

@@ -1,4 +1,4 @@
-/** Asks a node where a stream would begin, without reading it. */
+/** Asks a node for the event id at which a stream would start, without reading the stream. */
 import { atAnyNode, TIMEOUT_MS } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
@@ -17,7 +17,10 @@ import {
 
 export interface PositionOptions extends PastOptions, Cancellable {}
 
-/** A node has the newest position in memory. One that is silent for so long is frozen, and a reader waits for the answer. */
+/**
+ * The response timeout when asking for the newest position. It is short because a node has that position in
+ * memory: a slower node is stalled, and a subscriber is waiting.
+ */
 const NEWEST_MS_MAX = 3_000;
 
 export function position(
@@ -37,7 +40,8 @@ export function position(
     signal,
   };
   const attemptAt = async (node: URL): Promise<string> => {
-    // A HEAD keeps its connection, but does not look for the past, and its refusal has no body to tell why.
+    // Prefer HEAD, which leaves the connection reusable. Use GET for `last` and `since`, which HEAD does not
+    // evaluate, and after an error status, because a HEAD response has no body that explains the error.
     if (isPast(options)) return positionAt(node, get);
     return positionAt(node, { ...get, method: "HEAD", answerMsMax: NEWEST_MS_MAX }).catch(
       (failure: unknown) => {

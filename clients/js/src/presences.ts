@@ -1,4 +1,4 @@
-/** The list of who is present: the retained messages of some filters, kept up to date. */
+/** Maintains the list of who is online, based on the retained messages that match a set of filters. */
 
 import type { ConnectionState } from "./follow.js";
 import { type MessageRecord, TopicMessage } from "./message.js";
@@ -7,15 +7,21 @@ import type { Cursor, StreamItem } from "./stream-item.js";
 
 export interface Presence {
   readonly topic: string;
-  /** Empty without a login. */
+  /** The name of the user who is present, or an empty string for an unauthenticated client. */
   readonly user: string;
   readonly since: Date;
-  /** Of a retained message that no node has made, such as that of a device with a will: its text. */
+  /**
+   * The `info` that the client attached to its presence. If a client published the retained message itself,
+   * such as a device with a last will, this is the payload as text.
+   */
   readonly info: string | null;
 }
 
 export interface PresenceSource {
-  /** Gives each retained message to `onRetained`, and resolves with the place after them; with nothing once aborted. */
+  /**
+   * Passes each retained message to `onRetained`, and resolves with the cursor that follows them, or with
+   * `undefined` if aborted.
+   */
   snapshot(onRetained: (record: MessageRecord) => void, onOpen: () => void): Promise<Cursor | undefined>;
   changes(
     cursor: Cursor,
@@ -25,8 +31,8 @@ export interface PresenceSource {
 }
 
 /**
- * The whole list at first and after each change, oldest first. It is read anew after a lost connection or a gap, since
- * the message of a departure may have been removed by then.
+ * Yields the full presence list, oldest first, at the start and after each change. The list is reloaded after
+ * a disconnect or a gap, because retention may have removed a message that announced a departure.
  */
 export async function* presenceLists(
   source: PresenceSource,
@@ -75,7 +81,8 @@ function presenceIn(message: TopicMessage): Presence {
     if (typeof user === "string" && typeof since === "number" && (typeof info === "string" || info === null))
       return { topic, user, since: new Date(since), info };
   } catch {
-    // Any client with the right may publish here.
+    // Any client with write permission can publish to this topic, so fall back to treating the payload as
+    // text.
   }
   return { topic, user: "", since: message.publishedAt, info: message.text() };
 }

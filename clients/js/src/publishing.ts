@@ -1,4 +1,4 @@
-/** Turns a payload and its options into a request. Pure, except for reading files. */
+/** Builds publish requests from payloads and options. Does no I/O except for reading file payloads. */
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 import type { Declared } from "./options.js";
@@ -6,21 +6,24 @@ import { type AnySchema, outputOf, type Schema, valueIn } from "./schema.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
 
-/** Text, bytes and files are sent unchanged, anything else as JSON (`application/json`). */
+/**
+ * A message payload. Strings, bytes and files are sent unchanged, and any other value as JSON
+ * (`application/json`).
+ */
 export type Payload = string | number | boolean | object | null;
 
-/** The position of a published message. */
+/** The result of a publish: the message's topic, event id, offset and timestamp. */
 export interface Published extends Wire.Published {}
 
-/** Throws `bad_answer`. */
+/** Validates the response to a publish. Throws `bad_answer` if it is malformed. */
 export function publishedIn(answer: unknown): Published {
   return shaped<Published>(answer, { topic: "string", id: "string", offset: "number", timestamp: "number" });
 }
 
-/** The positions of messages that were committed together. */
+/** The result of a batch publish: the range of event ids and offsets that the messages were given. */
 export interface PublishedBatch extends Wire.PublishedBatch {}
 
-/** Throws `bad_answer`. */
+/** Validates the response to a batch publish. Throws `bad_answer` if it is malformed. */
 export function batchIn(answer: unknown): PublishedBatch {
   return shaped<PublishedBatch>(answer, {
     topic: "string",
@@ -33,23 +36,26 @@ export function batchIn(answer: unknown): PublishedBatch {
 }
 
 export interface MessageOptions {
-  /** Keeps the message for later subscribers; an empty payload deletes the topic's retained message. */
+  /**
+   * Whether to store the message as the topic's retained message, for later subscribers. An empty payload
+   * deletes the retained message.
+   */
   readonly retain?: boolean;
-  /** The message's name, by which an `EventSource` can listen. */
+  /** The SSE event name, which an `EventSource` can listen for. */
   readonly event?: string;
-  /** Marks the message, or the last of a batch, as the one that ends subscriptions with `until: "end"`. */
+  /** Whether this message, or the last message of a batch, ends subscriptions that use `until: "end"`. */
   readonly end?: boolean;
-  /** Seconds after which the message is no longer delivered. */
+  /** The message's time to live (TTL) in seconds, after which it is no longer delivered. */
   readonly expiresSeconds?: number;
-  /** The QoS that MQTT subscribers see at most (1). */
+  /** The maximum QoS with which MQTT subscribers receive the message. Defaults to 1. */
   readonly qos?: 0 | 1 | 2;
   /**
-   * Media type; by default a file's own, or `application/json` for a JSON value. `application/x-ndjson` is
-   * refused, since nodes take it for a batch.
+   * The payload's media type. Defaults to the file's type for a file, and to `application/json` for a JSON
+   * value. `application/x-ndjson` is rejected, because nodes interpret it as a batch.
    */
   readonly contentType?: string;
   readonly userProperties?: readonly (readonly [name: string, value: string])[];
-  /** The topic for a response, which should carry `correlationData` back. */
+  /** The topic on which a reply is expected. The reply should include this message's `correlationData`. */
   readonly responseTopic?: string;
   readonly correlationData?: Uint8Array;
 }
@@ -69,13 +75,13 @@ export const MESSAGE_OPTIONS: Declared<MessageOptions & AnySchema> = {
 
 export interface CallOptions {
   /**
-   * A repeat with the same key publishes nothing. Each call generates a key for its own retries; pass one to
-   * make separate calls idempotent too.
+   * The key for deduplication: repeating a call with the same key publishes nothing. Each call generates a
+   * key for its own retries. Pass one to make separate calls idempotent too.
    */
   readonly idempotencyKey?: string;
   /** Aborts the call; the message may be published anyway. */
   readonly signal?: AbortSignal;
-  /** How long the client retries, milliseconds (60,000). */
+  /** How long the client keeps retrying, in milliseconds. Defaults to 60,000. */
   readonly timeoutMs?: number;
 }
 
@@ -87,20 +93,26 @@ export const CALL_OPTIONS: Declared<CallOptions> = {
 
 export interface PublishOptions extends MessageOptions, CallOptions {}
 
-/** A batch has no media type: each payload is a line of text. */
+/** The options of `publishBatch`. There is no `contentType`, because each payload is a line of text. */
 export type BatchOptions = Omit<PublishOptions, "contentType">;
 
-/** A request that lacks only its path. */
+/** A publish request without its URL path, which the caller adds. */
 export type Publish = Omit<Request, "path">;
 
 const KEY_BYTES = 16;
-/** A whole payload as the arguments of one call would overflow the stack. */
+/**
+ * The number of bytes passed to each `String.fromCharCode` call. Spreading a whole payload into one call
+ * would overflow the stack.
+ */
 const ARGUMENTS_MAX = 8_192;
 const LINES_TYPE = "application/x-ndjson";
-/** A line of its own that nodes do not leave out as blank. */
+/** Matches a single non-blank line. Nodes skip blank lines in a batch. */
 const ONE_LINE = /^(?=.*[^ \t])[^\n]*[^\r\n]$/;
 
-/** Throws `invalid_request` for a value that JSON cannot represent, and for the media type of batches; and `invalid_payload`. */
+/**
+ * Builds the request that publishes one payload. Throws `invalid_request` if the value cannot be encoded as
+ * JSON or the content type is `application/x-ndjson`, and `invalid_payload` if it does not match the schema.
+ */
 export async function publishOne(payload: unknown, options: PublishOptions & AnySchema): Promise<Publish> {
   const { bytes, type } = await written(payload, options);
   const contentType = options.contentType ?? type;
@@ -113,7 +125,10 @@ export async function publishOne(payload: unknown, options: PublishOptions & Any
   return publish(bytes, contentType, options);
 }
 
-/** Publishes several payloads that are committed together. Throws `invalid_request` for bytes and files, and for text that is not one line. */
+/**
+ * Builds the request that publishes several payloads atomically, one per line. Throws `invalid_request` for
+ * bytes, files, and text that is not a single line.
+ */
 export async function publishLines(
   payloads: readonly unknown[],
   options: BatchOptions & AnySchema,
@@ -173,7 +188,10 @@ interface Written {
   readonly type?: string;
 }
 
-/** With a schema, text that its readers would take for another value, such as "12", goes as JSON. */
+/**
+ * Serializes a payload as text. With a schema, a string that subscribers would parse as another value, such
+ * as "12", is JSON-encoded.
+ */
 function textOf(payload: unknown, schema: Schema | undefined): string {
   if (schema !== undefined && payload === undefined) return "";
   const isText = typeof payload === "string" && (schema === undefined || valueIn(payload) === payload);
@@ -181,8 +199,9 @@ function textOf(payload: unknown, schema: Schema | undefined): string {
 }
 
 /**
- * A schema checks the payload as its readers will get it, in which a date has become text. Its output is not sent,
- * because readers would transform it a second time.
+ * Encodes a payload as bytes, and validates it if there is a schema. The schema checks the serialized form
+ * that subscribers will receive, in which a `Date` is a string. The schema's output is not sent, because
+ * subscribers would transform it a second time.
  */
 export async function written(
   payload: unknown,
@@ -200,7 +219,7 @@ export async function written(
   return bytes === undefined ? { bytes: asBytes(jsonOf(payload)), type: "application/json" } : { bytes };
 }
 
-/** `undefined` unless the payload is text or bytes. */
+/** Returns a copy of a string or binary payload as bytes, or `undefined` for any other type. */
 function bytesOf(payload: unknown): Uint8Array<ArrayBuffer> | undefined {
   if (typeof payload === "string") return asBytes(payload);
   if (payload instanceof ArrayBuffer) return new Uint8Array(payload).slice();
@@ -224,7 +243,7 @@ export function jsonOf(payload: unknown): string {
     const json: string | undefined = isJsonValue ? JSON.stringify(payload) : undefined;
     if (json !== undefined) return json;
   } catch (error) {
-    // A circular structure, or a bigint.
+    // `JSON.stringify` throws on circular structures and bigints.
     cause = error;
   }
   const message = "a payload is neither text nor anything that JSON can say";
@@ -239,8 +258,8 @@ export function base64Of(bytes: Uint8Array): string {
 }
 
 /**
- * `fetch` sends each character as one byte, so the text is encoded as UTF-8 first. Throws `invalid_request`
- * for characters that a header cannot carry.
+ * Encodes text as a UTF-8 header value with one character per byte, which is how `fetch` sends it. Throws
+ * `invalid_request` for control characters, which a header cannot carry.
  */
 function headerOf(text: string): string {
   if (/\p{Cc}/u.test(text)) {
@@ -252,7 +271,10 @@ function headerOf(text: string): string {
   return String.fromCharCode(...asBytes(text));
 }
 
-/** Not crypto.randomUUID, which pages have on https and localhost alone. */
+/**
+ * Returns a random idempotency key. Avoids `crypto.randomUUID`, which browsers provide only on HTTPS and
+ * localhost.
+ */
 export function randomKey(): string {
   return base64Of(crypto.getRandomValues(new Uint8Array(KEY_BYTES)));
 }

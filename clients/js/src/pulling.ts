@@ -1,4 +1,7 @@
-/** A worker's loop: pulls a consumer's jobs across lost connections, and holds their leases while it has them. */
+/**
+ * A worker's pull loop. It pulls a consumer's jobs, reconnects after failures, and extends the leases of the
+ * jobs that it holds.
+ */
 import { Crew, type Turn } from "./crew.js";
 import { JangadaError } from "./errors.js";
 import { type Answer, EXTENSIONS_PER_LEASE, GIVE_BACK, type Lease, Leases, type SendAcks } from "./leases.js";
@@ -7,42 +10,65 @@ import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
 
-/** Where `pulling` gets its jobs. The command line has a source of its own, with its logins and TLS. */
+/**
+ * The requests and callbacks that the pull loop uses. The CLI has its own implementation, with its own
+ * authentication and TLS settings.
+ */
 export interface JobSource {
-  /** One request, which the node may hold for `waitSeconds`. Resolves with the answer's JSON. */
+  /** Long-polls for jobs for up to `waitSeconds`. Resolves with the parsed JSON response. */
   pull(waitSeconds: number): Promise<unknown>;
   readonly ack: SendAcks;
-  /** Shared by the loops of one worker. */
+  /**
+   * The coordinator that all pull loops of one worker share, so that a job suspected of causing crashes can
+   * run in isolation.
+   */
   readonly crew?: Crew;
   onOpen(): void;
-  /** A pull has brought jobs, which are held until `held` resolves. `abandon` gives them back. */
+  /**
+   * Called when a pull returns jobs. Their leases are held until `held` resolves, and `abandon` releases them
+   * early.
+   */
   onHold?(held: Promise<void>, abandon: () => Promise<void>): void;
-  /** A pull has found no job. */
+  /** Called when a pull returns no jobs. */
   onEmpty?(): void;
-  /** Returns the wait before the next pull in milliseconds, or throws to give up. `attempt` counts failures in a row. */
+  /**
+   * Called when a pull fails. Returns the delay before the next pull in milliseconds, or throws to give up.
+   * `attempt` counts consecutive failures.
+   */
   onLost(attempt: number, failure: JangadaError): number;
 }
 
-/** A job in the hands of the loop's body. */
+/** A leased job that the pull loop has yielded for processing. */
 export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
   readonly lost: AbortSignal;
-  /** Resolves with false for a stale receipt. */
+  /** Acknowledges the job. Resolves with false if the lease was already lost. */
   answer(answer: Answer): Promise<boolean>;
-  /** Answers by a transaction, which `commit` sends. */
+  /** Acknowledges the job through the transaction that `commit` sends. */
   finish(commit: () => Promise<unknown>): Promise<void>;
-  /** A node has refused the receipt. */
+  /** Marks the lease as lost. Called when a node has rejected the job's receipt. */
   lose(): void;
-  /** The job keeps its lease, but nothing works on it, so no other loop needs to wait for it. */
+  /**
+   * Marks the job as not being processed, so that the worker's other loops need not wait for it. The job
+   * keeps its lease.
+   */
   setAside(): void;
 }
 
-/** Below the 30 s after which many proxies end a silent request. */
+/**
+ * The maximum duration of a long poll. It is below the 30 s after which many proxies close an idle request.
+ */
 const WAIT_SECONDS_MAX = 25;
-/** A node that stops, or a proxy, may end each wait at once. */
+/**
+ * The minimum interval between empty pulls. It prevents a busy loop when a proxy, or a node that is shutting
+ * down, ends every long poll immediately.
+ */
 const EMPTY_PULL_MS_MIN = 250;
 const LEFT: Answer = { outcome: "retry", reason: "the worker left its loop without an answer" };
 
-/** `consumers/NAME` followed by `rest`. Throws `invalid_request` for a name that a URL would drop. */
+/**
+ * Returns the path `consumers/NAME` followed by `rest`. Throws `invalid_request` for an empty name, `.` or
+ * `..`, which would disappear from the URL.
+ */
 export function consumerPath(name: string, rest = ""): string {
   if (/^\.{0,2}$/.test(name ?? ""))
     throw new JangadaError("invalid_request", "a consumer's name begins with a letter or a digit");
@@ -50,8 +76,9 @@ export function consumerPath(name: string, rest = ""): string {
 }
 
 /**
- * Ends when `signal` is aborted or the caller leaves, after all answers were sent. A job is extended until it is
- * answered or the next one is asked for.
+ * Pulls jobs and yields them one at a time. A job's lease is extended until the job is acknowledged or the
+ * caller asks for the next one. When `signal` is aborted or the caller stops iterating, the generator sends
+ * all pending acknowledgements and ends.
  */
 export async function* pulling(source: JobSource, signal?: AbortSignal): AsyncGenerator<HeldJob, void, void> {
   const { crew = new Crew() } = source;
@@ -96,7 +123,10 @@ interface Pull {
   readonly ackWaitSeconds: number;
 }
 
-/** Gives back the jobs of a pull that may not run now, and waits until the others may. */
+/**
+ * Releases the pulled jobs that cannot run now because another job must run in isolation, and waits until the
+ * remaining jobs may start.
+ */
 async function admit(
   pulled: readonly Lease[],
   held: Promise<void>,
@@ -130,7 +160,8 @@ async function* pulls(
     const wasOpen = isOpen;
     let pull: Pull;
     try {
-      // The first pull at a node does not wait, so that the caller learns at once that the node serves it.
+      // Do not long-poll on the first pull from a node, so that the caller learns immediately that it is
+      // connected.
       pull = pullIn(await crew.pull(() => source.pull(wasOpen ? waitSeconds : 0), signal));
     } catch (failure) {
       if (isOver()) return;
@@ -154,15 +185,16 @@ async function* pulls(
 }
 
 /**
- * The pulls of a frozen worker must end before its leases do. Otherwise each of its idle loops would get the job in turn,
- * and use up the attempts while a healthy worker waits.
+ * Returns how long a pull may long-poll. If a worker stalls, its pending pulls must time out before its
+ * leases expire. Otherwise the job would be redelivered to each of its idle loops in turn, using up the
+ * attempts while a healthy worker waits.
  */
 function waitSecondsFor({ ackWaitSeconds }: Pull): number {
   const leftAtExtension = ackWaitSeconds - ackWaitSeconds / EXTENSIONS_PER_LEASE;
   return Math.min(WAIT_SECONDS_MAX, Math.max(1, Math.floor(leftAtExtension)));
 }
 
-/** Throws `bad_answer`. */
+/** Validates a pull response and converts its jobs to leases. Throws `bad_answer` if it is malformed. */
 function pullIn(answer: unknown): Pull {
   const { messages, ackWaitSeconds } = shaped<Wire.Pulled>(answer, {
     messages: "object",

@@ -1,4 +1,6 @@
-/** One connection to a node's event stream (WHATWG HTML, 9.2), read at the consumer's pace. */
+/**
+ * Reads one Server-Sent Events connection to a node (WHATWG HTML, 9.2), with backpressure from the caller.
+ */
 import { createParser, type EventSourceMessage, type ParseError } from "eventsource-parser";
 import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
@@ -15,36 +17,52 @@ import {
 } from "./stream-options.js";
 
 export interface StreamRequest {
-  /** Topics, or filters with `+` and `#`. */
+  /** The topics to subscribe to, or topic filters with the wildcards `+` and `#`. */
   readonly filters: readonly string[];
   /** Whether matching retained messages come first. */
   readonly retained: boolean;
   readonly more?: StreamOptions;
-  /** Whether items of the kind `place` come too. */
+  /** Whether to also yield `place` items, which advance the cursor without carrying a message. */
   readonly tellsPlaces?: boolean;
   readonly credentials: Credentials;
   readonly signal: AbortSignal | undefined;
 }
 
-/** For `Accept`. A node reports temporary refusals only to clients that accept the second type, unlike EventSource. */
+/**
+ * The `Accept` header of stream requests. A node reports temporary errors only to clients that accept
+ * `application/problem+json`, which `EventSource` does not.
+ */
 export const STREAM_TYPES = "text/event-stream, application/problem+json";
 /**
- * Lets a node end a stream with a presence now and then, to see whether the reader is still there. Only pages ask for that: a
- * program that works on one message for long would come back too late.
+ * The `Accept` header of stream requests from browsers. `renew=true` lets a node periodically close a stream
+ * that has a presence, to check that the client is alive and reconnects. Other programs do not opt in,
+ * because one that spends a long time on a message would reconnect too late.
  */
 const RENEWED_STREAM_TYPES = "text/event-stream;renew=true, application/problem+json";
-/** A node announces a renewal by this `retry:`. */
+/**
+ * The SSE `retry:` value with which a node signals a renewal: it closes the stream and expects an immediate
+ * reconnect.
+ */
 const RENEWAL_RETRY_MS = 250;
-/** Has the newest event id at the time that the stream opens; with `last` or `since`, the id after which it begins. */
+/**
+ * The response header with the newest event id at the time the stream opens. With `last` or `since`, it has
+ * the id after which the stream starts.
+ */
 export const POSITION_HEADER = "jangada-position";
-/** The status for a stream that starts after its end. */
+/** The HTTP status that a node returns if a stream with `until` would start after its end marker. */
 export const NOTHING_FOLLOWS = 204;
-/** A node sends a comment every 15 s; three missed ones mean that the connection is dead. */
+/**
+ * The idle timeout of a stream. A node sends a heartbeat comment every 15 s, and three missed heartbeats mean
+ * that the connection is dead.
+ */
 export const SILENCE_MS_MAX = 45_000;
-/** The largest payload there can be, escaped as JSON in the worst way. */
+/** The maximum length of an SSE event. It fits the largest possible payload with worst-case JSON escaping. */
 const EVENT_LENGTH_MAX = 64 * 1024 * 1024;
 
-/** Ends when the node ends the stream, or the consumer does. Throws `JangadaError`. */
+/**
+ * Opens one stream connection and yields its items, until the node closes it or the caller stops iterating.
+ * Throws `JangadaError`.
+ */
 export async function* readStream(
   node: URL,
   request: StreamRequest,
@@ -67,24 +85,32 @@ export async function* readStream(
   }
 }
 
-/** An older node does not see the ticket, and asks for filters instead. */
+/**
+ * Converts the error of a node that is too old for tickets to `unsupported`. That node ignores the ticket and
+ * reports a missing `topic` parameter. Other errors are returned unchanged.
+ */
 export function ticketFailure(failure: unknown): unknown {
   const isOld = failure instanceof JangadaError && failure.message.includes("?topic= is missing");
   return isOld ? unsupported("tickets") : failure;
 }
 
-/** An id that ends its block, and so belongs to no event. */
+/**
+ * Matches an SSE `id:` line at the end of a block. A node sends this to advance the cursor without an event.
+ */
 const PLACE = /\nid: ([^\n]+)\n\n$/;
 const PLACE_LENGTH_MAX = 200;
 
-/** A function that takes a stream's text piece by piece, and gives the items that each completes. It throws `bad_answer`. */
+/**
+ * Returns an incremental SSE parser: a function that accepts a chunk of text and returns the items that the
+ * chunk completes. The parser throws `bad_answer` on malformed events.
+ */
 export function streamParser(tellsPlaces = false): (text: string) => StreamItem[] {
   const ready: StreamItem[] = [];
   const parser = createParser({
     maxBufferSize: EVENT_LENGTH_MAX,
     onError: refuseEndless,
-    // The opening comment is empty. Later ones mean that the node has nothing to send, retained messages
-    // included.
+    // Skip the empty SSE comment that opens the stream. Later comments are heartbeats, which mean that the
+    // node has nothing more to send, including retained messages.
     onComment: (upTo) => {
       if (upTo !== "") ready.push({ kind: "idle", upTo });
     },
@@ -93,7 +119,7 @@ export function streamParser(tellsPlaces = false): (text: string) => StreamItem[
     },
     onEvent: (event) => ready.push(...itemsOf(event)),
   });
-  // The parser does not report such an id.
+  // Keep the most recent text to detect ids without an event, which the SSE parser does not report.
   let recent = "\n";
   const feedLine = (line: string): void => {
     parser.feed(line);
@@ -108,7 +134,10 @@ export function streamParser(tellsPlaces = false): (text: string) => StreamItem[
   };
 }
 
-/** The cursor is in the query: a header would cost a CORS preflight for every cross-origin connection. */
+/**
+ * Builds the HTTP request for a stream. The cursor is sent in the query, because a header would require a
+ * CORS preflight for every cross-origin connection.
+ */
 function httpRequest(
   { filters, retained, more = {}, credentials, signal }: StreamRequest,
   cursor: Cursor,
@@ -125,7 +154,8 @@ function httpRequest(
 }
 
 /**
- * A node announces where a live stream begins, so that a stream lost before its first event can resume there.
+ * Returns the event id after which a stream starts. A live stream uses the id that the node announced
+ * (`newest`), so that it can resume there if it is disconnected before its first event.
  */
 export function startOf(
   { retained }: Pick<StreamRequest, "retained">,

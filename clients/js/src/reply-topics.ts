@@ -1,6 +1,7 @@
 /**
- * Where a responder may answer. The caller chooses the response topic, but the reply is published with the responder's
- * rights, so an unchecked one would let a caller write whatever the responder may write.
+ * Restricts the topics on which a responder may reply. The requester chooses the response topic, but the
+ * reply is published with the responder's permissions. Without this check, a requester could write to any
+ * topic that the responder may write to.
  */
 import { hasCode, JangadaError } from "./errors.js";
 import type { Send } from "./managing.js";
@@ -8,11 +9,17 @@ import type { TopicMessage } from "./message.js";
 import { shaped } from "./shape.js";
 
 export interface ReplyTopicOptions {
-  /** Where callers may ask for replies besides `$reply/` and `_response/`: filters, or a function that decides. */
+  /**
+   * The response topics to allow in addition to those under `$reply/` and `_response/`: topic filters, or a
+   * predicate function.
+   */
   readonly replyTopics?: string | readonly string[] | ((topic: string, request: TopicMessage) => boolean);
 }
 
-/** The topics of `request`, and those that nodes offer MQTT 5 clients as Response Information. Both hold only replies. */
+/**
+ * Matches the topic prefixes that carry only replies: `$reply/`, which `request` uses, and `_response/`,
+ * which nodes offer to MQTT 5 clients as Response Information.
+ */
 const FOR_REPLIES = /^(?:\$reply|_response)\//;
 
 export class ReplyTopics {
@@ -23,7 +30,10 @@ export class ReplyTopics {
     this.#send = send;
   }
 
-  /** The request's response topic. Throws `reply_topic_refused`, and `invalid_request` if it has none. */
+  /**
+   * Returns the request's response topic. Throws `reply_topic_refused` if the topic is not allowed, or
+   * `invalid_request` if there is none.
+   */
   async of(request: TopicMessage, { replyTopics }: ReplyTopicOptions): Promise<string> {
     const topic = request.responseTopic;
     if (topic === undefined)
@@ -36,10 +46,13 @@ export class ReplyTopics {
     );
   }
 
-  /** In a cluster without users, the caller may write any topic itself. A cluster that is closed stays so. */
+  /**
+   * Returns whether the cluster has no access control, in which case a requester could write to any topic
+   * anyway. A negative result is cached, because access control cannot be turned off again.
+   */
   async #isOpen(): Promise<boolean> {
     if (this.#isClosed) return false;
-    // A proxy may hide the route, which says nothing about the cluster.
+    // Assume that access control is on after a 404, because a proxy may simply be hiding the route.
     const identity = await this.#send({ method: "GET", path: "login" }).catch((failure: unknown) => {
       if (hasCode(failure, "not_found", "http_404")) return {};
       throw failure;
@@ -54,12 +67,12 @@ function allows(
   topic: string,
   request: TopicMessage,
 ): boolean {
-  // The promise of an async function must not pass for a yes.
+  // Require exactly `true`, so that the promise returned by an async predicate does not count as approval.
   if (typeof allowed === "function") return allowed(topic, request) === true;
   return [allowed].flat().some((filter) => matches(filter, topic));
 }
 
-/** MQTT 5.0, 4.7. */
+/** Returns whether a topic matches a topic filter (MQTT 5.0, 4.7). */
 function matches(filter: string, topic: string): boolean {
   if (topic.startsWith("$") && !filter.startsWith("$")) return false;
   const wanted = filter.split("/");

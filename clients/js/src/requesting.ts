@@ -1,4 +1,7 @@
-/** Publishes a request and waits for its reply. A request is a command, so it is repeated only if it certainly was not published. */
+/**
+ * Publishes a request and waits for its reply. A request may have side effects, so it is retried only if it
+ * certainly was not published.
+ */
 import { atAnyNode } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { hasCode, JangadaError, withUnknownOutcome } from "./errors.js";
@@ -11,30 +14,42 @@ import { orUnsupported } from "./stream-options.js";
 
 export interface RequestOptions
   extends Pick<PublishOptions, "contentType" | "userProperties" | "qos" | "signal"> {
-  /** How long to wait for the reply (10), up to 240. After that the request is not delivered any more. */
+  /**
+   * How long to wait for the reply, in seconds, up to 240. Defaults to 10. After this time, the request is no
+   * longer delivered.
+   */
   readonly timeoutSeconds?: number;
-  /** For a device without MQTT 5: the next message of this topic or filter is the reply. */
+  /**
+   * A topic or filter whose next message is treated as the reply. Use this for devices that do not support
+   * MQTT 5 response topics.
+   */
   readonly reply?: string;
-  /** With `reply`: only a message whose JSON has the same value in this field as the request. */
+  /** A JSON field that must have the same value in the reply as in the request. Requires `reply`. */
   readonly match?: string;
-  /** Fails at once with `client_not_connected` unless this MQTT client is connected. */
+  /**
+   * The id of an MQTT client that must be connected. If it is not, the request fails immediately with
+   * `client_not_connected`.
+   */
   readonly client?: string;
 }
 
-/** The caller and the responder can share one such object. */
+/** The schemas of a request and its reply. The same object can be passed to both `request` and `respond`. */
 export interface RequestSchemas<
   Asked extends Schema | undefined = Schema | undefined,
   Answered extends Schema | undefined = Schema | undefined,
 > {
-  /** Checks the request's payload. */
+  /** The schema that validates the request's payload. */
   readonly schema?: Asked;
-  /** Checks the reply's payload. */
+  /** The schema that validates the reply's payload. */
   readonly replySchema?: Answered;
 }
 
 const { expiresSeconds: _, ...OF_MESSAGES } = MESSAGE_OPTIONS;
 
-/** The fields of the message go to the node, which refuses those that a request cannot have. */
+/**
+ * The type checks for the options of `request`. Message options are passed on to the node, which rejects any
+ * that are not valid for a request.
+ */
 export const REQUEST_OPTIONS: Declared<
   RequestOptions & RequestSchemas & Pick<CallOptions, "idempotencyKey">
 > = {
@@ -49,18 +64,21 @@ export const REQUEST_OPTIONS: Declared<
 };
 
 export const REPLY_SECONDS = 10;
-/** The user property by which a responder says that it has no result, and why. */
+/** The user property that marks a reply as an error. Its value is the responder's error message. */
 export const ERROR_PROPERTY = "jangada-error";
 
-/** The answer to a request. Its payload is bytes; `text()` and `json()` read them. */
+/** The reply to a request. Read its payload with `bytes()`, `text()` or `json()`. */
 export class Reply {
-  /** With the option `reply`: the topic on which it came. */
+  /** The topic on which the reply arrived. Set only if the request used the `reply` option. */
   readonly topic?: string;
   readonly contentType: string | undefined;
   readonly userProperties: readonly (readonly [name: string, value: string])[];
   readonly #bytes: Uint8Array<ArrayBuffer>;
 
-  /** Throws `responder_failed` for a reply that reports an error. */
+  /**
+   * Builds a reply from an HTTP response's body and headers. Throws `responder_failed` if the reply reports
+   * an error.
+   */
   constructor(bytes: Uint8Array<ArrayBuffer>, header: (name: string) => string | null | undefined) {
     this.#bytes = bytes;
     const topic = header("jangada-topic");
@@ -78,18 +96,21 @@ export class Reply {
     return this.#bytes.slice();
   }
 
-  /** Invalid UTF-8 becomes U+FFFD. */
+  /** Returns the payload as text. Invalid UTF-8 is replaced with U+FFFD. */
   text(): string {
     return new TextDecoder().decode(this.#bytes);
   }
 
-  /** Throws `SyntaxError`. */
+  /** Parses the payload as JSON. Throws `SyntaxError` if it is not valid JSON. */
   json(): unknown {
     return JSON.parse(this.text());
   }
 }
 
-/** Some proxies answer 503 also when they lose a node that has taken the request. */
+/**
+ * Returns whether a request may have been published despite the error. Any 5xx from a proxy counts, because
+ * some proxies return 503 even when they lose a node that has already accepted the request.
+ */
 export function mayBePublished({ code, mayBeDone }: JangadaError): boolean {
   return mayBeDone || /^(no_reply|internal|http_5\d\d)$/.test(code);
 }
@@ -105,14 +126,16 @@ export async function request(
   checkSchema(replySchema);
   if (!(Number.isFinite(timeoutSeconds) && timeoutSeconds > 0))
     throw new JangadaError("invalid_request", "timeoutSeconds is a number above 0");
-  // With an idempotency key, because a browser repeats a POST by itself when a reused connection breaks.
+  // The request includes an idempotency key, because browsers automatically resend a POST when a reused
+  // connection breaks.
   const publish = await publishOne(
     options.schema === undefined && payload === undefined ? "" : payload,
     options,
   );
   const endsAt = performance.now() + timeoutSeconds * 1_000;
   const attempt = async (node: URL): Promise<Reply> => {
-    // Refused attempts count against the time, so that a command does not run long after it was given.
+    // Give each attempt only the remaining time, so that retries cannot make a request run long after it was
+    // issued.
     const leftMs = Math.max(1, Math.ceil(endsAt - performance.now()));
     const query = { ...publish.query, topic, timeout: `${leftMs}ms`, reply, match, client };
     const answerMsMax = leftMs + ANSWER_MS_MAX;
@@ -120,7 +143,7 @@ export async function request(
       return await replyAt(node, { ...publish, path: "topic/requests", query, answerMsMax, credentials });
     } catch (failure) {
       if (!(failure instanceof JangadaError && mayBePublished(failure))) throw failure;
-      // This call ends here, but the next one should not meet the same dead node.
+      // This request is not retried, but switch nodes so that the next call avoids the failed one.
       if (!hasCode(failure, "no_reply", "responder_failed")) nodes.leave(node);
       throw withUnknownOutcome(failure);
     }
@@ -130,7 +153,7 @@ export async function request(
     orUnsupported("requests"),
   );
   return checked(answer, { schema: replySchema, signal }, "the reply").catch((failure: unknown) => {
-    // The responder has answered, so the command may have run.
+    // Set `mayBeDone`: the reply is invalid, but the responder may have processed the request.
     throw failure instanceof JangadaError ? withUnknownOutcome(failure) : failure;
   });
 }

@@ -1,4 +1,4 @@
-/** Answers the requests of a subscription. */
+/** Implements `Jangada.respond`, which replies to the requests that arrive on a subscription. */
 import { JangadaError } from "./errors.js";
 import type { Lifetime } from "./lifetime.js";
 import type { TopicMessage } from "./message.js";
@@ -9,7 +9,10 @@ import { ERROR_PROPERTY, type RequestSchemas } from "./requesting.js";
 import { type AnySchema, checked, checkSchema } from "./schema.js";
 import type { LoopOptions, PendingSubscription } from "./subscription.js";
 
-/** Its result is the reply's payload. Without one, the reply is empty. */
+/**
+ * A function that handles a request and returns the reply's payload. If it returns nothing, the reply is
+ * empty.
+ */
 export type RequestHandler<Request = TopicMessage, Result = unknown> = (
   request: Request,
 ) => Result | Promise<Result>;
@@ -25,22 +28,34 @@ export const REPLY_OPTIONS: Declared<ReplyOptions & AnySchema> = {
 };
 
 export interface RespondOptions extends Pick<LoopOptions, "signal" | "onConnection">, ReplyTopicOptions {
-  /** How many requests may be handled at a time (1,000). Further ones fail at once. */
+  /**
+   * The maximum number of requests to handle concurrently. Defaults to 1,000. Additional requests fail
+   * immediately.
+   */
   readonly maxOpen?: number;
-  /** A request was refused, the handler has thrown, or a reply could not be published. By default the error goes to the console. */
+  /**
+   * Called when a request is rejected, the handler throws, or a reply cannot be published. By default, the
+   * error is logged to the console.
+   */
   readonly onError?: (error: unknown, request: TopicMessage) => void;
 }
 
-/** As a promise, it resolves when the responder has ended and its open requests are answered. */
+/**
+ * A running responder. It is also a promise that resolves when the responder has stopped and has replied to
+ * all requests in progress.
+ */
 export interface Responder extends Promise<void> {
-  /** Resolves once no request is missed. Rejects if the subscription is refused. */
+  /**
+   * Resolves once the responder is subscribed, so that it receives all later requests. Rejects if the
+   * subscription fails.
+   */
   readonly ready: Promise<void>;
-  /** Takes no more requests, and resolves when the open ones are answered. */
+  /** Stops accepting requests, and resolves when all requests in progress have been replied to. */
   close(): Promise<void>;
 }
 
 export interface Replier {
-  /** Throws for a response topic that the responder must not write. */
+  /** Returns the request's response topic. Throws if the responder must not publish to that topic. */
   topicOf(request: TopicMessage): Promise<string>;
   send(
     topic: string,
@@ -63,13 +78,15 @@ export function respond(
   checkSchema(options.replySchema);
   const ended = lifetime.run(undefined, () => answerAll(requests, handler, replier, options, lifetime));
   const ready = async (): Promise<void> => {
-    // Only a failure of the start counts as handled here. A later one must not go unseen.
+    // If the subscription fails to open, `ready` reports the error, so mark the rejection of `ended` as
+    // handled. Later failures are not marked, so that they do not go unnoticed.
     const opening = Promise.resolve(requests);
     opening.catch(() => ended.catch(() => undefined));
     await opening;
   };
   const close = (): Promise<void> => requests.close().then(() => ended);
-  // A getter, because a promise that no one has asked for would be an unhandled rejection.
+  // Create the `ready` promise lazily in a getter. Otherwise it would cause an unhandled rejection for
+  // callers that never use it.
   return Object.defineProperties(ended, { ready: { get: ready }, close: { value: close } }) as Responder;
 }
 
@@ -85,13 +102,14 @@ async function answerAll(
       const options = { userProperties: [[ERROR_PROPERTY, reason]], timeoutMs: 0 } as const;
       await replier.send(await replier.topicOf(request), request, reason, options);
     } catch {
-      // The caller gets `no_reply`.
+      // The error reply could not be sent, so the requester will time out with `no_reply`.
     }
   };
   const answer = async (request: TopicMessage): Promise<void> => {
     let isChecked = false;
     try {
-      // First, so that a command that cannot be answered is not run.
+      // Check the response topic first, so that the handler does not run for a request that cannot be replied
+      // to.
       const topic = await replier.topicOf(request);
       if (schema)
         await lifetime.run(undefined, (signal) => checked(request, { schema, signal }, "the request"));
@@ -101,7 +119,8 @@ async function answerAll(
       await replier.send(topic, request, payload, { schema: replySchema });
     } catch (error) {
       onError(error, request);
-      // Any other error's text may hold what the caller must not see.
+      // Send the error message only if the request itself failed validation. Other errors may contain details
+      // that the requester must not see.
       const isCallers = !isChecked && error instanceof JangadaError && error.issues !== undefined;
       await fail(request, isCallers ? error.message : "the responder failed; its log has the cause");
     }
@@ -110,7 +129,8 @@ async function answerAll(
   try {
     for await (const request of requests) {
       if (request.responseTopic === undefined) continue;
-      // A request that waited here could run after its caller has given up.
+      // Reject excess requests instead of queueing them, because a queued request could run after its
+      // requester has timed out.
       if (open.size >= maxOpen) await fail(request, "the responder is busy, and did not run the request");
       else {
         const answering: Promise<void> = answer(request).finally(() => open.delete(answering));

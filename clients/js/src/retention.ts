@@ -1,4 +1,4 @@
-/** Retention rules, which say how long the topics of a filter keep their messages. */
+/** Manages retention rules, which set how long the topics that match a filter keep their messages. */
 
 import type { Settable } from "./consumer-types.js";
 import type { Request } from "./exchange.js";
@@ -8,10 +8,10 @@ import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
 import type * as Wire from "./wire.js";
 
-/** A limit that is left out does not apply. */
+/** The limits of a retention rule. Omitted limits do not apply. */
 export interface RetentionLimits extends Settable<Omit<Wire.RetentionLimits, "ageMs">> {}
 
-/** `null` stands for no limit. */
+/** A retention rule as a node reports it. A limit of `null` means unlimited. */
 export interface RetentionRule extends Wire.RetentionRule {}
 
 export interface ListedRule extends Wire.ListedRetentionRule {}
@@ -25,13 +25,16 @@ export interface RetentionInForce extends Wire.RetentionInForce {}
 export interface RetentionReason extends Wire.RetentionReason {}
 
 export interface RuleChangeOptions extends Cancellable {
-  /** Only tells what the change would do. */
+  /** Whether to only report what the change would do, without applying it. */
   readonly dryRun?: boolean | undefined;
 }
 
 const RULE_CHANGE: Declared<RuleChangeOptions> = { ...CANCELLABLE, dryRun: "true or false" };
 
-/** To count what a rule keeps or removes, the node looks at all its files. */
+/**
+ * The response timeout for listing and changing rules. It is long because the node scans all its files to
+ * count what a rule keeps or removes.
+ */
 const SURVEY_MS_MAX = 120_000;
 
 export class RetentionRules {
@@ -41,13 +44,16 @@ export class RetentionRules {
     this.#ask = (request) => ask(request).catch(orUnsupported("retention rules"));
   }
 
-  /** Adds the rule of a filter, or replaces it whole. */
+  /** Creates the retention rule for a filter, or replaces all limits of the existing rule. */
   async set(filter: string, limits: RetentionLimits, options: RuleChangeOptions = {}): Promise<RuleChange> {
     checkOptions("retention.set", options, RULE_CHANGE, "removes");
     return this.#change({ method: "PUT", ...json(limits) }, filter, options);
   }
 
-  /** Its topics fall to the next rule, or to the node's limits. Throws `rule_not_found`. */
+  /**
+   * Deletes the retention rule for a filter. Its topics fall back to the next matching rule, or to the node's
+   * limits. Throws `rule_not_found`.
+   */
   async delete(filter: string, options: RuleChangeOptions = {}): Promise<RuleChange> {
     checkOptions("retention.delete", options, RULE_CHANGE, "removes");
     return this.#change({ method: "DELETE" }, filter, options);
@@ -58,7 +64,9 @@ export class RetentionRules {
     return shaped<RuleList>(answer, { rules: "object", defaults: "object" });
   }
 
-  /** The retention that holds for a topic, which need not exist. */
+  /**
+   * Returns the retention limits that apply to a topic, and where they come from. The topic need not exist.
+   */
   async why(topic: string, { signal }: Cancellable = {}): Promise<RetentionReason> {
     const answer = await this.#ask({ method: "GET", path: "retention/why", query: { topic }, signal });
     return shaped<RetentionReason>(answer, {

@@ -1,10 +1,18 @@
-/** Trying again: the loop, and backoff with full jitter so that clients do not all return at once. */
+/**
+ * A retry loop, and exponential backoff with full jitter so that clients do not all retry at the same time.
+ */
 import { JangadaError, withUnknownOutcome } from "./errors.js";
 
 export interface RetryPolicy {
-  /** The wait in milliseconds after failed attempt number `attempt` (from 1), or `undefined` to give up. */
+  /**
+   * Returns the delay in milliseconds after failed attempt number `attempt` (starting at 1), or `undefined`
+   * to give up.
+   */
   readonly waitMs: (failure: JangadaError, attempt: number) => number | undefined;
-  /** The error to throw when the `last` attempt was not done, but an `earlier` one may have been. */
+  /**
+   * Returns the error to throw if the `last` attempt certainly had no effect, but an `earlier` attempt may
+   * have succeeded.
+   */
   readonly unknownOutcome?: (last: JangadaError, earlier: JangadaError) => JangadaError;
 }
 
@@ -34,8 +42,8 @@ export async function retrying<Result>(
 const CEILING_MS_MAX = 10_000;
 
 /**
- * The wait before try `attempt` (1 is the first repeat), milliseconds: anything from 0 to a ceiling that begins at `firstCeilingMs` and
- * doubles up to 10 s.
+ * Returns a random backoff delay in milliseconds for retry number `attempt` (starting at 1). The delay is
+ * between 0 and a limit that starts at `firstCeilingMs` and doubles with each retry, up to 10 s.
  */
 export function fullJitterMs(attempt: number, firstCeilingMs: number): number {
   return Math.random() * Math.min(CEILING_MS_MAX, firstCeilingMs * 2 ** (attempt - 1));

@@ -1,4 +1,4 @@
-/** Checks payloads against the user's schema, on the way out and on the way in. */
+/** Validates outgoing and incoming payloads against a user-supplied schema. */
 import { JangadaError, type SchemaIssue } from "./errors.js";
 import type { Cancellable } from "./managing.js";
 import type { TopicMessage } from "./message.js";
@@ -17,22 +17,28 @@ type Verdict<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly SchemaIssue[] };
 
-/** What is published. */
+/** A schema's input type, which is the type of the payloads that you publish. */
 export type InputOf<Of extends Schema> = NonNullable<Of["~standard"]["types"]>["input"];
-/** What is read, after the schema's defaults and transformations. */
+/** A schema's output type, which is the type of received values after defaults and transformations. */
 export type OutputOf<Of extends Schema> = NonNullable<Of["~standard"]["types"]>["output"];
 
-/** A message, job or reply whose payload has passed a schema. */
+/** A message, job or reply that has passed schema validation, with the schema's output in `value`. */
 export type Checked<Message, Value> = Message & { readonly value: Value };
 
-/** The payload of a call whose schema is optional. */
+/**
+ * The payload type of a call with an optional schema: the schema's input type, or `Otherwise` if there is no
+ * schema.
+ */
 export type Written<Of, Otherwise> = [Of] extends [Schema] ? InputOf<Of> : Otherwise;
-/** The message of a call whose schema is optional. */
+/**
+ * The message type of a call with an optional schema. It has a validated `value` only if there is a schema.
+ */
 export type Read<Message, Of> = [Of] extends [Schema] ? Checked<Message, OutputOf<Of>> : Message;
 
 /**
- * What a callback may return for an input. The compiler reads the callback before the schema that follows it, so "on"
- * keeps its type only in a `const` type parameter, whose arrays are read-only.
+ * A deeply read-only version of a schema's input type, used as the return type of callbacks. TypeScript
+ * infers a callback before the schema argument that follows it, so a literal such as "on" keeps its type only
+ * in a `const` type parameter, whose arrays are read-only.
  */
 export type Returned<Input> = Input extends string | number | boolean | Date
   ? Input
@@ -41,11 +47,14 @@ export type Returned<Input> = Input extends string | number | boolean | Date
     : { readonly [Key in keyof Input]: Returned<Input[Key]> };
 
 export interface WithSchema<Of extends Schema = Schema> {
-  /** Checks each payload, and gives it its type. */
+  /** The schema that validates each payload and determines its TypeScript type. */
   readonly schema: Of;
 }
 
-/** Keeps a payload of the wrong type from passing for a call without a schema. */
+/**
+ * Forbids the `schema` option, so that a call with a wrongly typed payload cannot match the overload without
+ * a schema.
+ */
 export interface NoSchema {
   readonly schema?: undefined;
 }
@@ -57,17 +66,23 @@ export interface AnySchema {
 export type OnInvalid = (error: JangadaError, message: TopicMessage) => void;
 
 export interface InvalidOptions {
-  /** The loop has skipped a message that does not pass `schema`. By default that goes to the console. */
+  /**
+   * Called for each message that is skipped because it fails `schema`. By default, a warning is logged to the
+   * console.
+   */
   readonly onInvalid?: OnInvalid;
 }
 
-/** A validator that hangs on one message must not hold up a loop for ever. */
+/** The timeout for an asynchronous validator, so that one message cannot block a subscription forever. */
 const VALIDATION_MS_MAX = 10_000;
 const REASON_LENGTH_MAX = 500;
 const ISSUES_NAMED_MAX = 5;
 const REPORT_PERIOD_MS = 1_000;
 
-/** Throws `invalid_request`, since a loop would otherwise skip every message. */
+/**
+ * Throws `invalid_request` if `schema` is not a Standard Schema. Without this check, a subscription would
+ * skip every message as invalid.
+ */
 export function checkSchema(schema: Schema | undefined): void {
   if (schema !== undefined && typeof schema?.["~standard"]?.validate !== "function")
     throw new JangadaError(
@@ -76,7 +91,10 @@ export function checkSchema(schema: Schema | undefined): void {
     );
 }
 
-/** Devices send words such as ON without quotes, so a payload that is not JSON is its text. */
+/**
+ * Parses a payload as JSON, or returns `undefined` if it is empty. Text that is not JSON is returned
+ * unchanged, because devices send unquoted words such as ON.
+ */
 export function valueIn(text: string): unknown {
   try {
     return text === "" ? undefined : JSON.parse(text);
@@ -86,8 +104,9 @@ export function valueIn(text: string): unknown {
 }
 
 /**
- * The schema's output for a payload, which `what` names in errors. Throws `invalid_payload`: with `issues` if the
- * schema refuses the payload, and without if the schema itself fails.
+ * Validates a payload and returns the schema's output. `what` describes the payload in error messages. Throws
+ * `invalid_payload`, which has `issues` if the payload is invalid, and none if the validator threw or timed
+ * out.
  */
 export async function outputOf(
   schema: Schema,
@@ -106,7 +125,7 @@ export async function outputOf(
     throw new JangadaError("invalid_payload", oneLine(`the schema failed on ${what}: ${cause}`), { cause });
   }
   const { issues } = verdict;
-  // The standard takes any falsy `issues` for success.
+  // Standard Schema defines any falsy `issues` as success.
   if (!issues) return verdict.value;
   const kind = text === "" ? " is empty, and" : value === text ? " is not JSON, and" : "";
   const reasons = issues.slice(0, ISSUES_NAMED_MAX).map(wordsOf).join("; ");
@@ -115,7 +134,10 @@ export async function outputOf(
   });
 }
 
-/** Adds `value` to the message, if there is a schema. Throws as `outputOf`. */
+/**
+ * If there is a schema, validates the message's payload and adds the output as `value`. Throws
+ * `invalid_payload` if validation fails.
+ */
 export async function checked<Message extends { text(): string; id?: string; topic?: string }>(
   message: Message,
   { schema, signal }: AnySchema & Cancellable,
@@ -127,11 +149,17 @@ export async function checked<Message extends { text(): string; id?: string; top
 
 interface Checking<Message> extends AnySchema, InvalidOptions, Cancellable {
   readonly signalOf?: (message: Message) => AbortSignal;
-  /** For a list, which would otherwise end as if it were complete. */
+  /**
+   * Whether an abort during validation throws. Set for finite results such as history, which would otherwise
+   * end as if they were complete.
+   */
   readonly throwsOnAbort?: boolean;
 }
 
-/** The messages that pass the schema. Each of the others is given to `setAside`, and then reported. */
+/**
+ * Yields the messages that pass schema validation. Each invalid message is passed to `setAside` and then to
+ * `onInvalid`.
+ */
 export function onlyValid<Message extends TopicMessage>(
   messages: AsyncGenerator<Message, void, void>,
   options: Checking<Message>,
@@ -145,7 +173,8 @@ export function onlyValid<Message extends TopicMessage>(
         await checked(message, { schema, signal: options.signalOf?.(message) ?? options.signal });
       } catch (error) {
         if (options.throwsOnAbort) options.signal?.throwIfAborted();
-        // The signal's reason. The source ends in its own way.
+        // Any error other than `invalid_payload` is the signal's abort reason. Skip the message, and let the
+        // source generator handle the abort.
         if (!(error instanceof JangadaError && error.code === "invalid_payload")) continue;
         await setAside?.(error, message);
         onInvalid(error, message);
@@ -157,7 +186,10 @@ export function onlyValid<Message extends TopicMessage>(
   return schema === undefined ? messages : valid();
 }
 
-/** At most a line a second, so that one broken device cannot flood a log. */
+/**
+ * Returns the default `onInvalid` handler. It logs at most one warning per second, so that a broken device
+ * cannot flood the log.
+ */
 function consoleReporter(): OnInvalid {
   let count = 0;
   let quietUntilMs = 0;
@@ -190,7 +222,10 @@ function wordsOf({ message, path = [] }: SchemaIssue): string {
   return keys.length === 0 ? message : `${keys.join(".")}: ${message}`;
 }
 
-/** Issues quote the payload, and their text goes into logs, dead letters and user properties. */
+/**
+ * Truncates an error message, and replaces control and invalid characters with spaces. Validation errors
+ * quote the payload, and they end up in logs, dead letters and user properties.
+ */
 function oneLine(text: string): string {
   return text.slice(0, REASON_LENGTH_MAX).replace(/[\p{Cc}\p{Cs}\p{Noncharacter_Code_Point}]/gu, " ");
 }

@@ -1,4 +1,4 @@
-/** A topic's numbers, summed up by steps of time. */
+/** Time series queries, which aggregate a topic's numeric values per time step. */
 import { type Query, topicPath } from "./address.js";
 import type { Request } from "./exchange.js";
 import { type RangeOptions, rangeQuery } from "./history.js";
@@ -8,28 +8,37 @@ import { unsupported } from "./stream-options.js";
 import type * as Wire from "./wire.js";
 
 export interface SeriesOptions extends RangeOptions, Cancellable {
-  /** The path of a JSON field, such as `"power.phases[0]"` or `"[n=temp].v"`. Without it, the whole payload is the number. */
+  /**
+   * The path of the JSON field to aggregate, such as `"power.phases[0]"` or `"[n=temp].v"`. By default, the
+   * whole payload is read as a number.
+   */
   readonly field?: string | undefined;
-  /** A `counter` adds `increase`. A `state` holds each value until the next, and adds `integral`. */
+  /**
+   * How to interpret the values. `counter` adds `increase` to each point. `state` treats each value as valid
+   * until the next one, and adds `integral`.
+   */
   readonly kind?: "reading" | "counter" | "state" | undefined;
-  /** The time of one point, such as `"1h"` or `"1mo"`. By default the node chooses one that gives at most 500 points. */
+  /**
+   * The interval that each point covers, such as `"1h"` or `"1mo"`. By default, the node chooses a step that
+   * gives at most 500 points.
+   */
   readonly step?: string | undefined;
-  /** Makes days, weeks, months and years local, such as `"Europe/Lisbon"`. */
+  /** The time zone to which steps of days, weeks, months and years are aligned, such as `"Europe/Lisbon"`. */
   readonly zone?: string | undefined;
-  /** The field with the device's own time. */
+  /** The JSON field with the device's own timestamp, to use instead of the publish time. */
   readonly time?: string | undefined;
-  /** Only messages that meet all of these, such as `"temperature < 80"`. */
+  /** Conditions such as `"temperature < 80"`. Only messages that meet all conditions are included. */
   readonly where?: string | readonly string[] | undefined;
-  /** For a state: the longest time for which a value counts, such as `"1h"`. */
+  /** The maximum time for which a value stays valid, such as `"1h"`. Applies only to the kind `state`. */
   readonly hold?: string | undefined;
-  /** For plain readings: adds `sum`. */
+  /** Whether to add `sum` to each point. Applies only to plain readings. */
   readonly sum?: boolean | undefined;
-  /** Includes the messages that have expired and are still stored. */
+  /** Whether to include messages that have expired but are still stored. */
   readonly expired?: boolean | undefined;
 }
 
 export interface SeriesListOptions extends Omit<SeriesOptions, "field"> {
-  /** Each topic gets a line for each of these. */
+  /** The paths of the JSON fields to aggregate. The result has one series per topic and field. */
   readonly field?: string | readonly string[] | undefined;
 }
 
@@ -41,10 +50,16 @@ export interface SeriesList extends Wire.SeriesList {}
 
 type Ask = (request: Request) => Promise<unknown>;
 
-/** The node is silent until it has read the whole range, and a retry would begin again. */
+/**
+ * The response timeout for time series queries. It is long because the node sends nothing until it has read
+ * the whole range, and a retry would start over.
+ */
 const SERIES_MS_MAX = 300_000;
 
-/** An older node ignores these, and its answer then has no `kind`. */
+/**
+ * Returns the query parameters that older nodes ignore. A response from an older node can be recognized by
+ * its missing `kind` field.
+ */
 function newerOf({ kind, zone, time, where, hold, sum, expired }: SeriesListOptions): Query {
   return { kind, zone, time, where, hold, sum, expired };
 }
@@ -55,7 +70,9 @@ function requestOf(path: string, topic: readonly string[] | undefined, options: 
   return { method: "GET", path, query, signal, answerMsMax: SERIES_MS_MAX };
 }
 
-/** Throws `unsupported` if the node has ignored one of the options. */
+/**
+ * Fetches the time series of one topic. Throws `unsupported` if the node is too old for one of the options.
+ */
 export async function askSeries(ask: Ask, topic: string, options: SeriesOptions): Promise<Series> {
   const answer = await ask(requestOf(topicPath(topic, "/series"), undefined, options));
   const series = shaped<Series>(answer, { stepMs: "number", points: "object", skipped: "number" });

@@ -1,4 +1,7 @@
-/** Validates the fields of an answer, so that a program does not meet `undefined` much later. */
+/**
+ * Validates the fields of a response, so that a malformed response fails immediately instead of causing an
+ * `undefined` much later.
+ */
 import { JangadaError } from "./errors.js";
 
 type Kind<Value> = Value extends string
@@ -7,10 +10,13 @@ type Kind<Value> = Value extends string
     ? "number"
     : (Value extends boolean ? "boolean" : "object" | "array") | "any";
 
-/** The type of each field; `any` for a field that may be null. */
+/** The expected runtime type of each field of a response. Use `any` for a field that may be null. */
 export type Shape<Result> = { readonly [Name in keyof Result]: Kind<Result[Name]> };
 
-/** Throws `bad_answer` when a field of `shape` is missing or of another type. */
+/**
+ * Validates `value` against `shape` and returns it. Throws `bad_answer` if a field is missing or has the
+ * wrong type.
+ */
 export function shaped<Result extends object>(
   value: unknown,
   shape: NoInfer<Partial<Shape<Result>>>,

@@ -1,8 +1,10 @@
 /**
- * One stream for all tabs of a site, since browsers allow a site only six HTTP/1.1 connections. The tab that
- * holds the lock leads: it reads from a node and broadcasts the items, which every tab keeps in a `Tail`.
- * When it closes, the next tab takes over. A reader whose cursor is outside the tail uses its own connection
- * until it has caught up, so sharing loses nothing.
+ * Shares one stream among all tabs of a site, because browsers allow only six HTTP/1.1 connections per site.
+ *
+ * The tab that holds a Web Lock is the leader. It reads from a node and broadcasts the items, and every tab
+ * keeps the most recent ones in a buffer (`Tail`). When the leader closes, the next tab takes over. A
+ * subscriber whose cursor is outside the buffer uses its own connection until it has caught up, so no message
+ * is lost.
  */
 
 import { Condition } from "./condition.js";
@@ -13,9 +15,9 @@ import { isAtOrBefore, type Mark, Tail } from "./tail.js";
 import { Turns } from "./turns.js";
 
 type TabMessage =
-  /** A tab has joined. */
+  /** Sent by a tab that has just joined, to request the leader tab's buffered items. */
   | { readonly kind: "hello" }
-  /** The leading tab's tail, in answer to `hello`. */
+  /** The leader tab's buffered items and connection state, sent in response to `hello`. */
   | {
       readonly kind: "content";
       readonly begins: Mark;
@@ -25,7 +27,10 @@ type TabMessage =
     }
   | { readonly kind: "item"; readonly after: Mark; readonly item: StreamItem }
   | { readonly kind: "state"; readonly state: ConnectionState }
-  /** The leading tab's heartbeat, at least every 15 s: no item has followed `after`. */
+  /**
+   * The leader tab's heartbeat, sent at least every 15 s. It confirms that there is no item between `after`
+   * and `upTo`.
+   */
   | { readonly kind: "idle"; readonly after: Mark; readonly upTo: Mark };
 
 /** Reads the stream from a node; with `retained`, matching retained messages come first. */
@@ -42,23 +47,32 @@ export interface TabPorts {
   readonly channel: (name: string, receive: (message: unknown) => void) => Channel;
 }
 
-/** A reader that waits longer for the leading tab opens its own connection. */
+/** How long a subscriber waits for the leader tab's buffered items before opening its own connection. */
 const HELLO_MS_MAX = 1_000;
-/** A leading tab that is silent for this long is frozen, and another takes over. */
+/** How long the leader tab may be silent before it is considered frozen and another tab takes over. */
 const SILENCE_MS_MAX = 40_000;
 const SILENCE_CHECK_MS = 5_000;
 
-/** A reader of this tab. */
+/** The state of one subscriber to the shared stream in this tab. */
 interface Reader {
-  /** `live` until the reader gets an item or joins the tail. */
+  /**
+   * The reader's position in the stream. A `live` cursor is replaced once the reader receives an item or
+   * starts reading the shared buffer.
+   */
   cursor: Cursor;
-  /** Retained messages are still to come: each reader gets them from a node itself. */
+  /**
+   * Whether the reader still needs its retained messages. They are not shared, so each reader fetches them
+   * over its own connection.
+   */
   retained: boolean;
   reads: "nothing yet" | "tail" | "node";
-  /** The error that ends this reader. */
+  /** The non-retryable error to throw to this reader, if the stream has failed. */
   refusal?: unknown;
   readonly onConnection: (state: ConnectionState) => void;
-  /** Gets the place at which a `live` reader begins, so that it can move to another stream before its first message. */
+  /**
+   * Called with the cursor at which a `live` reader starts, so that the caller can resume on another stream
+   * even before the first message.
+   */
   readonly onStart: ((place: Cursor) => void) | undefined;
 }
 
@@ -74,12 +88,12 @@ export class SharedStream {
   #tail: Tail | undefined;
   #state: ConnectionState | undefined;
   #heardAtMs = performance.now();
-  /** Set once this tab leads or is queued for the lock. */
+  /** This tab's participation in the leader election. It is set once the tab has requested the lock. */
   #turn: Promise<void> | undefined;
 
   /**
-   * `name` identifies the stream across tabs. After `onEnd` the stream takes no new readers: the last one has
-   * left, or the stream has ended.
+   * `name` identifies the stream across tabs. `onEnd` is called when the last reader has left or the stream
+   * has ended. After that, the stream accepts no new readers.
    */
   constructor(name: string, { locks, channel }: TabPorts, readFrom: ReadFrom, onEnd: () => void) {
     this.#readFrom = readFrom;
@@ -90,7 +104,10 @@ export class SharedStream {
     this.#channel.postMessage({ kind: "hello" } satisfies TabMessage);
   }
 
-  /** Like `ReadFrom`, but served from the tail where possible. */
+  /**
+   * Yields the stream's items from `cursor` on. Uses the shared buffer where possible, and a dedicated
+   * connection otherwise.
+   */
   async *read(
     cursor: Cursor,
     signal: AbortSignal,
@@ -121,7 +138,10 @@ export class SharedStream {
     }
   }
 
-  /** If another tab leads, the wait ends after `HELLO_MS_MAX`. */
+  /**
+   * Joins the leader election and waits until the shared buffer exists. If another tab is the leader, waits
+   * at most `HELLO_MS_MAX`.
+   */
   async #awaitTail(reader: Reader, signal: AbortSignal): Promise<void> {
     this.#turn ??= this.#turns.take(this.#over.signal);
     let isOver = false;
@@ -136,12 +156,16 @@ export class SharedStream {
     clearTimeout(timeout);
   }
 
-  /** The reader's place in the tail; `undefined` when the reader must first catch up from a node. */
+  /**
+   * Returns the index of the reader's next item in the shared buffer, or `undefined` if the reader must first
+   * catch up from a node.
+   */
   #placeOf(reader: Reader): number | undefined {
     if (this.#tail === undefined || reader.retained) return undefined;
     if (reader.cursor === "live") {
       if (!this.#tail.isPresent) return undefined;
-      // With a definite cursor the reader misses nothing if it later falls out of the tail.
+      // Replace `live` with a concrete cursor, so that the reader can resume without loss if it later falls
+      // behind the buffer.
       reader.cursor = cursorAt(this.#tail.ends);
       reader.onStart?.(reader.cursor);
     }
@@ -149,7 +173,7 @@ export class SharedStream {
     return this.#tail.placeAfter(mark) ?? (isFresh(reader.cursor) ? this.#tail.placeBefore(mark) : undefined);
   }
 
-  /** Reads over the reader's own connection until the reader can join the tail. */
+  /** Yields items from a dedicated connection until the reader can switch to the shared buffer. */
   async *#readFromNode(reader: Reader, signal: AbortSignal): AsyncGenerator<StreamItem, void, void> {
     reader.reads = "node";
     for await (const item of this.#readFrom(reader.cursor, signal, reader.onConnection, reader.retained)) {
@@ -167,14 +191,19 @@ export class SharedStream {
   }
 
   /**
-   * Whether the tail contains `id`. Also true if this tab has not queued for the lock yet: the reader has had
-   * its retained messages and now queues.
+   * Returns whether a reader that has read up to `id` can close its dedicated connection, because the shared
+   * buffer contains `id`. Also true if this tab has not requested the lock yet: the reader has received its
+   * retained messages, and requests the lock next.
    */
   #canJoinAfter(id: Mark): boolean {
     return this.#turn === undefined || this.#tail?.placeAfter(id) !== undefined;
   }
 
-  /** The same for an idle reader, which may join anywhere between its cursor and `upTo`. */
+  /**
+   * Tries to move an idle reader from its dedicated connection to the shared buffer, and returns whether it
+   * succeeded. The stream has no items between the reader's cursor and `upTo`, so the reader may join
+   * anywhere in that range.
+   */
   #joinWhenIdle(reader: Reader, upTo: Mark): boolean {
     if (this.#turn === undefined) {
       if (reader.cursor === "live") reader.cursor = cursorAt(upTo);
@@ -186,7 +215,7 @@ export class SharedStream {
     return true;
   }
 
-  /** Reads until the reader falls out of the tail or the stream is refused. */
+  /** Yields items from the shared buffer until the reader falls behind it or the stream fails. */
   async *#readFromTail(
     reader: Reader,
     from: number,
@@ -201,21 +230,25 @@ export class SharedStream {
     }
   }
 
-  /** Reads from a node for all tabs: from the tail's end or, without a tail, from a local reader's cursor. */
+  /**
+   * Reads from a node on behalf of all tabs, while this tab is the leader. Starts at the end of the shared
+   * buffer, or at a local reader's cursor if there is no buffer yet.
+   */
   async #lead(signal: AbortSignal): Promise<void> {
     for (const first of this.#readers) {
       try {
         await this.#leadFrom(this.#tail === undefined ? first.cursor : cursorAt(this.#tail.ends), signal);
         return;
       } catch (refusal) {
-        // Without a tail, the refusal concerns only this reader's cursor.
+        // If there is no buffer yet, the request used only this reader's cursor, so fail only this reader.
         this.#refuse(refusal, this.#tail === undefined ? [first] : [...this.#readers]);
       }
     }
   }
 
   async #leadFrom(start: Cursor, signal: AbortSignal): Promise<void> {
-    // Tracked apart from the tail, since a tab that was frozen may still broadcast stale items.
+    // Track the position separately from the buffer, because a former leader tab that was frozen may still
+    // broadcast stale items.
     let after = markOf(start);
     const items = this.#readFrom(start, signal, (state) => this.#broadcast({ kind: "state", state }));
     for await (const item of items) {
@@ -260,7 +293,8 @@ export class SharedStream {
         this.#sendTail();
         break;
       case "content":
-        // An item may have come first and begun the tail, but it does not tell the state.
+        // Also apply the connection state if the buffer exists but the state is unknown. An `item` message,
+        // which carries no state, may have arrived first and created the buffer.
         if (message.state !== undefined && (this.#tail === undefined || this.#state === undefined))
           this.#show(message.state);
         if (this.#tail !== undefined) break;
@@ -282,12 +316,15 @@ export class SharedStream {
   #show(state: ConnectionState): void {
     this.#state = state;
     for (const { onConnection, reads } of this.#readers) {
-      // A reader outside the tail may need its own connection, so it is not told "open".
+      // Report "open" only to readers of the shared buffer, because the others may still need to open their
+      // own connection.
       if (reads === "tail" || (reads === "nothing yet" && state.state === "lost")) onConnection(state);
     }
   }
 
-  /** Sends the tail to tabs that have none yet. */
+  /**
+   * Broadcasts the buffered items if this tab is the leader, so that new tabs can initialize their buffers.
+   */
   #sendTail(): void {
     if (!this.#turns.isOurs || this.#tail === undefined) return;
     const { begins, items, isPresent } = this.#tail;
@@ -311,7 +348,10 @@ export class SharedStream {
   }
 }
 
-/** Such a reader may join a tail that has not come so far yet, or whose last item is older: it needs no connection of its own. */
+/**
+ * Returns whether the cursor was just obtained from a node. A reader with a fresh cursor needs no dedicated
+ * connection: it may join the shared buffer even if the buffer's last item is older than the cursor.
+ */
 function isFresh(cursor: Cursor): boolean {
   return typeof cursor === "object" && cursor.isFresh === true;
 }

@@ -1,30 +1,50 @@
-/** What a stream may ask for beside its filters, and the check against a node that ignores it. Pure. */
+/**
+ * The stream options for replay, presence and `until`, and the checks that detect older nodes that ignore
+ * them.
+ */
 import type { Query } from "./address.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Gap } from "./stream-item.js";
 
 export interface PastOptions {
-  /** Begins with the last so many stored messages, oldest first. An event id to start after is stronger. */
+  /**
+   * The number of most recent stored messages to start with, oldest first. An event id to start after takes
+   * precedence.
+   */
   readonly last?: number | undefined;
-  /** Begins with the messages since then: a date, milliseconds since 1970, or a time ago such as `"10m"`. */
+  /**
+   * The time from which to read stored messages: a `Date`, Unix milliseconds, or a duration before now such
+   * as `"10m"`.
+   */
   readonly since?: Date | number | string | undefined;
 }
 
 export interface PresenceOptions {
-  /** A topic that has a retained message for as long as the subscription lasts. It needs the right to write. */
+  /**
+   * A topic on which the broker keeps a retained message while the subscription is open, to show that the
+   * client is online. Requires write permission on the topic.
+   */
   readonly presence?: string | undefined;
-  /** For the readers of the presence, up to 1 KiB. Anything but text goes as JSON. */
+  /** Data to include in the presence message, up to 1 KiB. An object is sent as JSON. */
   readonly info?: string | object | undefined;
-  /** How long the presence outlasts its last connection: seconds, or a time such as `"2m"` (10). */
+  /**
+   * How long the presence remains after its last connection closes: a number of seconds, or a duration such
+   * as `"2m"`. Defaults to 10 seconds.
+   */
   readonly grace?: number | string | undefined;
 }
 
 export interface StreamOptions extends PastOptions, PresenceOptions {
-  /** Ends after a message that was published with `end`, and at once if it starts after that message. */
+  /**
+   * Ends the subscription after a message that was published with `end`. A subscription that starts after
+   * that message ends immediately.
+   */
   readonly until?: "end" | undefined;
 }
 
-/** Names the parameters of `CHECKED` that a node has followed. */
+/**
+ * The response header in which a node lists the stream parameters that it applied, out of those in `CHECKED`.
+ */
 export const APPLIED_HEADER = "jangada-applied";
 const CHECKED = ["last", "since", "presence", "until"] as const;
 
@@ -48,18 +68,26 @@ export function presenceFields({
   return { presence, info: typeof info === "object" ? JSON.stringify(info) : info, grace };
 }
 
-/** Throws `invalid_request` for options that a node would ignore. */
+/**
+ * Throws `invalid_request` if `info` or `grace` is set without `presence`, because a node would ignore them.
+ */
 export function checkPresence({ presence, info, grace }: PresenceOptions): void {
   if (presence === undefined && (info ?? grace) !== undefined)
     throw new JangadaError("invalid_request", "info and grace need presence, the topic to hold");
 }
 
-/** The past is for the first connection alone: a later one goes on from its cursor. */
+/**
+ * Returns the query parameters for the stream options. `last` and `since` are sent only on the first
+ * connection, because a reconnect resumes from its cursor.
+ */
 export function streamQuery(options: StreamOptions, isFirst: boolean): Query {
   return { ...(isFirst && pastQuery(options)), ...presenceFields(options), until: options.until };
 }
 
-/** An older node ignores what it does not know, and would start live, hold no presence or never end. Throws `unsupported`. */
+/**
+ * Throws `unsupported` if the node did not confirm a parameter of the query. An older node ignores unknown
+ * parameters, so it would silently skip the replay, register no presence, or never end the stream.
+ */
 export function checkApplied(query: Query, header: string | null | undefined): void {
   const applied = header?.split(/, */) ?? [];
   const ignored = CHECKED.find((name) => query[name] !== undefined && !applied.includes(name));
@@ -69,7 +97,10 @@ export function checkApplied(query: Query, header: string | null | undefined): v
 export const NO_LONGER_KEPT =
   "retention has removed the topic's messages, and its end may have been among them; waiting for new ones";
 
-/** It must not throw, because a topic that is used again may get its next messages at any moment. */
+/**
+ * The default `onGap` handler. Warns if retention may have removed the end marker that the subscription is
+ * waiting for. It does not throw, because a reused topic may receive new messages at any moment.
+ */
 export function warnOfEndlessWait({ nothingLeft }: Gap): void {
   // biome-ignore lint/suspicious/noConsole: a loop without `onGap` would otherwise wait in silence.
   if (nothingLeft) console.warn(`Jangada: ${NO_LONGER_KEPT}`);
@@ -79,7 +110,10 @@ export function unsupported(what: string): JangadaError {
   return new JangadaError("unsupported", `the node is too old for ${what}: upgrade all nodes`);
 }
 
-/** For `catch`: an older node does not have the route, or not with this method. */
+/**
+ * Returns a `catch` handler that throws `unsupported` if the node is too old to have the route or method, and
+ * rethrows any other error.
+ */
 export function orUnsupported(what: string): (failure: unknown) => never {
   return (failure) => {
     throw hasCode(failure, "not_found", "method_not_allowed") ? unsupported(what) : failure;

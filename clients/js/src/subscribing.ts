@@ -1,4 +1,7 @@
-/** Chooses how a subscription is read: by a ticket, a cookie or another login, alone or together with other tabs. */
+/**
+ * Chooses how a subscription connects: with a ticket, a cookie or other credentials, and over a dedicated
+ * connection or one shared between tabs.
+ */
 import { followWithCookie } from "./cookie-stream.js";
 import { type Credentials, type Token, usesCookie } from "./credentials.js";
 import { type ConnectionState, follow } from "./follow.js";
@@ -21,26 +24,32 @@ import type { LoopOptions } from "./subscription.js";
 import { streamName, type Tabs, tabs } from "./tabs.js";
 import { type TicketSource, ticketCredentials } from "./tickets.js";
 
-/** A topic, a filter, several of them, or those of a ticket. */
+/** What to subscribe to: one or more topics or filters, or the topics of a ticket. */
 export type Subscribed = string | readonly string[] | { readonly ticket: TicketSource };
 
 export interface SubscribeOptions extends StreamOptions, LoopOptions {
   /**
-   * `earliest`, or the id of the last message processed; by default the subscription starts live. Do not pass
-   * the id of a message that `isRetained`: its position may be far in the past.
+   * Where to start: `earliest`, or the id of the last processed message. By default, only new messages are
+   * delivered. Do not pass the id of a message with `isRetained` set, because that message may be very old.
    */
   readonly from?: string;
-  /** Matching retained messages come first, marked `isRetained`; once more when the connection is lost among them. */
+  /**
+   * Whether to deliver the matching retained messages first, with `isRetained` set. They are delivered again
+   * if the connection is lost before all have arrived.
+   */
   readonly retained?: boolean;
   /**
-   * Whether a site's tabs share one connection for the same filters and presence (true). Older and retained messages
-   * come over a separate connection, which closes some seconds later. Ignored with a password, a ticket, `until`, or a
-   * `token` that is a function.
+   * Whether a site's tabs share one connection for the same filters and presence. Defaults to `true`. History
+   * and retained messages use a separate connection, which closes a few seconds later. Ignored with a
+   * password, a ticket, `until`, or a `token` that is a function.
    */
   readonly isShared?: boolean;
-  /** Instead of the client's own login. */
+  /** A token to use for this subscription instead of the client's credentials. */
   readonly token?: Token;
-  /** Messages were trimmed before they could be read. Called in its place between the messages. */
+  /**
+   * Called when retention removed messages before they could be read. The call happens at the gap's position
+   * in the message order.
+   */
   readonly onGap?: (gap: Gap) => void;
 }
 
@@ -49,7 +58,10 @@ export type PresencesOptions = Omit<
   "from" | "retained" | "last" | "since" | "until" | "onGap"
 >;
 
-/** The node that a ticket names may be gone for good, and a new ticket names one that answers. */
+/**
+ * The number of consecutive connection failures after which a new ticket is requested. The node in the old
+ * ticket's URL may be gone permanently, and a new ticket points to a working node.
+ */
 const TICKET_FAILURES_MAX = 3;
 
 type OnConnection = (state: ConnectionState) => void;
@@ -67,7 +79,10 @@ export class Subscriber {
     this.#options.onConnection?.(state);
   };
 
-  /** Without `hasAddresses` the client's nodes are only a default, and a ticket is followed at its own address. */
+  /**
+   * `hasAddresses` is false if the client was created without node URLs. A ticket subscription then connects
+   * to the node in the ticket's URL.
+   */
   constructor(
     client: { readonly nodes: Nodes; readonly credentials: Credentials; readonly hasAddresses: boolean },
     subscribed: Subscribed,
@@ -82,7 +97,8 @@ export class Subscriber {
       this.#nodes = hasAddresses ? nodes : new Nodes([nodes.current]);
       this.#filters = [];
       const onNode = (node: URL): void => {
-        // In place, since a request that is waiting for this ticket has the address already.
+        // Mutate the URL in place, because the request that is waiting for this ticket already has a
+        // reference to it.
         if (!hasAddresses) this.#nodes.current.href = node.href;
       };
       const isOutdated = (): boolean => !hasAddresses && this.#failuresInRow >= TICKET_FAILURES_MAX;
@@ -93,28 +109,33 @@ export class Subscriber {
     this.#nodes = nodes;
     this.#filters = [subscribed].flat();
     this.#credentials = token === undefined ? credentials : { token, withCredentials, fetch };
-    // A function may give another user's token next time, and a password must not stand in the name of a lock.
+    // Share between tabs only with a cookie or a fixed token, because the identity is part of the Web Lock's
+    // name. A token function may return another user's token next time, and a password must not appear in a
+    // lock name.
     const isNamed = usesCookie(this.#credentials) || typeof this.#credentials.token === "string";
     this.#tabs = isShared && isNamed && until === undefined ? tabs : undefined;
   }
 
   async *items(): AsyncGenerator<StreamItem, void, void> {
     const { from, retained = false, last, since } = this.#options;
-    // `earliest` is no event id, so the past is stronger.
+    // `last` and `since` take precedence over `from: "earliest"`, but not over an event id.
     const wantsPast = isPast(this.#options) && (from === undefined || from === "earliest");
     const read = (cursor: Cursor, more: StreamOptions = {}) =>
       this.#read(cursor, { retained, signal: this.#signal, more }, this.#onConnection);
     if (!wantsPast) return yield* read(cursorOf(from));
     if (this.#tabs === undefined) return yield* read("live", { last, since });
-    // Tabs share by cursors, so a short connection first finds where the past begins.
+    // A shared stream needs a cursor, so first resolve `last` and `since` to one with a short-lived
+    // connection.
     const start = await this.#place({ retained: false, more: { last, since } });
     if (typeof start !== "object") return;
-    // A retained message that is part of that past comes once, in its place.
+    // Mark the cursor so that a retained message within the replayed range is delivered only once, in stream
+    // order.
     yield* read(retained ? { after: start.after + RETAINED_PENDING } : start);
   }
 
   presences(): AsyncGenerator<readonly Presence[], void, void> {
-    // Every connection of a ticket holds its presence, and the first one gives the info.
+    // With a ticket, send the presence options on the snapshot connection too. Every connection of a ticket
+    // registers its presence, and the first one sets `info`.
     const more = this.#credentials.isTicket ? presenceFields(this.#options) : {};
     return presenceLists(
       {
@@ -127,7 +148,10 @@ export class Subscriber {
     );
   }
 
-  /** Opens a stream only up to its first place after the retained messages. `undefined` once aborted. */
+  /**
+   * Opens a temporary stream, reads its retained messages if requested, and returns the cursor that follows
+   * them. Returns `undefined` if aborted.
+   */
   async #place(
     asked: Pick<StreamRequest, "retained" | "more">,
     onRetained?: (record: MessageRecord) => void,
@@ -140,7 +164,7 @@ export class Subscriber {
       signal: this.#signal,
     };
     const onLost: OnConnection = (state) => state.state === "lost" && this.#onConnection(state);
-    // A stream of one topic ends when that is deleted.
+    // Reopen the stream if it ends early, which happens when its only topic is deleted.
     while (!this.#signal.aborted) {
       for await (const item of follow(this.#nodes, { ...request, tellsPlaces: true }, "live", onLost)) {
         if (item.kind === "open") onOpen?.();

@@ -1,15 +1,21 @@
-/** A loop over a stream that can be awaited until it is open, and closed at any moment. */
+/** Wraps a stream in an async iterator that can be awaited until it is connected, and closed at any time. */
 import { JangadaError } from "./errors.js";
 import type { ConnectionState } from "./follow.js";
 import { closedError, type Lifetime } from "./lifetime.js";
 
-/** A loop for `for await`. */
+/** An open subscription. Iterate over it with `for await`. */
 export interface Subscription<Item> extends AsyncGenerator<Item, void, void> {
-  /** Ends the loop and closes its connection, even while it waits for a message. `return()` does the same. */
+  /**
+   * Ends the subscription and closes its connection, even while it is waiting for a message. `return()` does
+   * the same.
+   */
   close(): Promise<void>;
 }
 
-/** It connects when it is first awaited or read. Once `await` has returned, no later message is missed. */
+/**
+ * A subscription that connects when it is first awaited or iterated. It receives every message published
+ * after the `await` returns.
+ */
 export interface PendingSubscription<Item>
   extends Subscription<Item>,
     Pick<Promise<Subscription<Item>>, "then" | "catch" | "finally"> {}
@@ -17,7 +23,7 @@ export interface PendingSubscription<Item>
 export interface LoopOptions {
   /** Ends the subscription, as `break` does. */
   readonly signal?: AbortSignal;
-  /** The connection was made, or lost; it is made again by itself. */
+  /** Called when the connection opens or is lost. The client reconnects automatically. */
   readonly onConnection?: (state: ConnectionState) => void;
   /** How long `await` waits for the first connection before it throws, in milliseconds. By default it keeps trying. */
   readonly timeoutMs?: number;
@@ -35,10 +41,13 @@ class Loop<Item> {
   readonly #source: Source<Item>;
   readonly #options: LoopOptions;
   readonly #lifetime: Lifetime;
-  /** A loop that the client's closing overtakes just ends. One that is asked for afterwards is a mistake. */
+  /**
+   * Whether the subscription was created after the client started closing. That is a usage error and throws
+   * `client_closed`, whereas an earlier subscription just ends.
+   */
   readonly #isTooLate: boolean;
   readonly #over = new AbortController();
-  /** Steps that `open` has begun, and the reader has not asked for yet. */
+  /** The results of `next()` that `open` has prefetched and the caller has not consumed yet. */
   readonly #ahead: Step<Item>[] = [];
   #items: AsyncGenerator<Item, void, void> | undefined;
   #last: Step<Item> | undefined;
@@ -58,17 +67,20 @@ class Loop<Item> {
     return this.#ahead.shift() ?? this.#step();
   }
 
-  /** A generator connects only while it is read, so this reads ahead, by at most `steps` items. */
+  /**
+   * Waits until the subscription is connected. A generator runs only while it is being read, so this
+   * prefetches up to `steps` items.
+   */
   async open(steps: number): Promise<void> {
     const { timeoutMs = Number.POSITIVE_INFINITY } = this.#options;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const opened = new Promise<void>((resolve, reject) => {
       this.#onOpen = resolve;
-      // A timer takes a longer wait for none.
+      // Skip the timer if the timeout exceeds the range of `setTimeout`, because it would fire immediately.
       if (timeoutMs < 2 ** 31) timer = setTimeout(() => reject(this.#giveUp()), timeoutMs);
     });
     try {
-      // A reader that has begun drives the generator itself.
+      // If the caller is already iterating, the generator is running, so wait without prefetching.
       if (this.#last !== undefined && !this.#isOpen) return void (await Promise.race([opened, this.#last]));
       for (let left = steps; left > 0 && !this.#isOpen; left -= 1) {
         const step = this.#step();
@@ -80,7 +92,10 @@ class Loop<Item> {
     }
   }
 
-  /** The abort comes first, because a generator takes `return` only after its pending `next`. */
+  /**
+   * Closes the subscription. Aborts the stream first, because a generator handles `return()` only after its
+   * pending `next()` has settled.
+   */
   readonly close = async (): Promise<void> => {
     this.#release();
     this.#over.abort();
@@ -132,7 +147,10 @@ interface Observer<Item> {
   complete(): void;
 }
 
-/** RxJS takes an object with `then` for a promise, and not for a loop, unless it has the method of an observable. */
+/**
+ * Returns the Observable interop methods for a subscription. Without them, RxJS would treat the subscription
+ * as a promise instead of an async iterable, because it has `then`.
+ */
 function asObservable<Item>(items: Subscription<Item>): object {
   const feed = async (observer: Observer<Item>): Promise<void> => {
     for await (const item of items) observer.next(item);
@@ -142,12 +160,15 @@ function asObservable<Item>(items: Subscription<Item>): object {
     feed(observer).catch((failure: unknown) => observer.error(failure));
     return { unsubscribe: () => void items.close().catch(ignore) };
   };
-  // Both, because a polyfill may add the symbol after RxJS has chosen the text.
+  // Define both keys, because a polyfill may add `Symbol.observable` after RxJS has chosen the string key.
   const keys = ["@@observable", Reflect.get(Symbol, "observable") ?? []].flat();
   return Object.fromEntries(keys.map((key) => [key, () => ({ subscribe })]));
 }
 
-/** `source` must not throw before its first step. It is open after `steps` items at the latest. */
+/**
+ * Creates a subscription that lazily reads from `source`. `source` must not throw before its first `next()`,
+ * and must report an open connection within its first `steps` items.
+ */
 export function subscription<Item>(
   source: Source<Item>,
   options: LoopOptions,
@@ -164,7 +185,7 @@ export function subscription<Item>(
     [Symbol.asyncDispose]: loop.close,
   };
   let opening: Promise<Subscription<Item>> | undefined;
-  // It resolves with an object without `then`, which `await` would otherwise follow for ever.
+  // Resolve with an object that has no `then` method. Otherwise `await` would unwrap it forever.
   const opened = (): Promise<Subscription<Item>> => (opening ??= loop.open(steps).then(() => open));
   return {
     ...open,

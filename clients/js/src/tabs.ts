@@ -5,14 +5,19 @@ import { type ReadFrom, SharedStream, type TabPorts } from "./shared-stream.js";
 import type { StreamItem } from "./stream-item.js";
 import type { PresenceOptions } from "./stream-options.js";
 
-/** Readers share a stream only under the same `identity`: a token, the user of the cookie, or `null` at open nodes. */
+/**
+ * Returns the name under which tabs share a stream. It includes `identity`, so that different users never
+ * share one. `identity` is a token, the session cookie's user, or `null` if the cluster has no access
+ * control.
+ */
 export function streamName(
   nodes: Nodes,
   identity: string | null,
   filters: readonly string[],
   { presence, info, grace }: PresenceOptions = {},
 ): string {
-  // The leading tab's connection holds the presence for all.
+  // Include the presence options in the name, because the leader tab's connection registers the presence for
+  // all tabs.
   const held = (presence ?? info ?? grace) === undefined ? [] : [presence, info, grace];
   return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held]);
 }
@@ -25,7 +30,10 @@ export class Tabs {
     this.#ports = ports;
   }
 
-  /** Like `readFrom`, but shared among all readers of the named stream in all tabs. */
+  /**
+   * Reads the stream called `name`, sharing one connection among its readers in all tabs. `readFrom` opens a
+   * connection when one is needed.
+   */
   read(
     name: string,
     readFrom: ReadFrom,
@@ -41,8 +49,8 @@ export class Tabs {
 }
 
 /**
- * `undefined` outside a browser, without Web Locks (plain HTTP except on localhost), and without
- * BroadcastChannel (site storage is blocked).
+ * This page's shared streams, or `undefined` if tabs cannot share: outside a browser, without Web Locks
+ * (plain HTTP except on localhost), or without BroadcastChannel (site storage is blocked).
  */
 export const tabs = ofPage();
 

@@ -1,12 +1,12 @@
 /**
- * A bounded buffer of a stream's newest items. Each reader has its own place in it, and a reader that falls
- * out goes back to a node, so that no reader holds up another.
+ * A bounded buffer of a stream's newest items. Each reader has its own index into it. A reader that falls
+ * behind the buffer reads from a node instead, so a slow reader never blocks the others.
  */
 
 import { Condition } from "./condition.js";
 import { positionIn, type StreamItem } from "./stream-item.js";
 
-/** The buffer's bounds: items, and characters of their payloads. */
+/** The buffer's limits: the number of items, and the total length of their payloads. */
 const ITEMS_MAX = 1_000;
 const CHARACTERS_MAX = 1_000_000;
 
@@ -15,12 +15,12 @@ export type Mark = string;
 
 export class Tail {
   #items: StreamItem[] = [];
-  /** The number of the first item that is kept, counted from the first one ever. */
+  /** The index of the oldest buffered item, counted from the first item ever appended. */
   #first = 0;
   #characters = 0;
   #begins: Mark;
   #ends: Mark;
-  /** The stream has no item between the tail's end and this mark. */
+  /** The event id up to which the stream is known to have no items beyond the buffered ones. */
   #quietUpTo: Mark;
   #isPresent: boolean;
   readonly #changed = new Condition();
@@ -34,22 +34,22 @@ export class Tail {
     for (const item of items) this.append(this.#ends, item);
   }
 
-  /** Where the stream goes on. */
+  /** The event id at the end of the buffer, from which the stream resumes. */
   get ends(): Mark {
     return this.#ends;
   }
 
-  /** Whether the tail has caught up with the live stream. */
+  /** Whether the buffer has caught up with the live stream. */
   get isPresent(): boolean {
     return this.#isPresent;
   }
 
-  /** The place after the last item. */
+  /** The index that the next appended item will get. */
   get end(): number {
     return this.#first + this.#items.length;
   }
 
-  /** The mark before the first buffered item. */
+  /** The stream position just before the first buffered item. */
   get begins(): Mark {
     return this.#begins;
   }
@@ -58,21 +58,27 @@ export class Tail {
     return this.#items;
   }
 
-  /** The place of a reader that has read up to `mark`; `undefined` if the mark is outside the tail. */
+  /**
+   * Returns the index of the item that follows the stream position `mark`, or `undefined` if `mark` is not in
+   * the buffer.
+   */
   placeAfter(mark: Mark): number | undefined {
     const index = this.#items.findLastIndex(({ id }) => id === mark);
     if (index !== -1) return this.#first + index + 1;
     return mark === this.#begins ? this.#first : undefined;
   }
 
-  /** The first place, if the tail begins no later than `mark`. The reader skips the items up to its mark. */
+  /**
+   * Returns the index of the first buffered item if the buffer starts at or before `mark`, and `undefined`
+   * otherwise. The caller must skip the items up to `mark`.
+   */
   placeBefore(mark: Mark): number | undefined {
     return isAtOrBefore(this.#begins, mark) ? this.#first : undefined;
   }
 
   /**
-   * Adds the item that follows `mark`, unless it is a duplicate. After a hole the tail starts over, and all
-   * readers lose their places.
+   * Appends the item that follows the stream position `mark`, unless it is a duplicate. If `mark` is not the
+   * end of the buffer, items were missed, so the buffer is reset and all readers' indexes become invalid.
    */
   append(mark: Mark, item: StreamItem): void {
     if (item.id !== undefined && this.placeAfter(item.id) !== undefined) return;
@@ -85,7 +91,7 @@ export class Tail {
     this.#changed.notify();
   }
 
-  /** Records that the stream has no item between `mark` and the present, which is `upTo`. */
+  /** Records a heartbeat: the stream has no items between `mark` and the newest event id, `upTo`. */
   rest(mark: Mark, upTo: Mark): void {
     if (mark !== this.#ends) return;
     this.#isPresent = true;
@@ -96,27 +102,31 @@ export class Tail {
     return positionIn(this.#ends) > positionIn(id);
   }
 
-  /** Whether the stream has no item between the tail's end and `mark`; `live` is the present. */
+  /**
+   * Returns whether the stream is known to have no items between the end of the buffer and `mark`. `live`
+   * stands for the newest position.
+   */
   isQuietAfter(mark: Mark): boolean {
     return mark === "live" ? this.#isPresent : positionIn(mark) <= positionIn(this.#quietUpTo);
   }
 
   /**
-   * Waits for the item at `place`. `undefined` if it was dropped, `signal` is aborted or the tail is closed.
+   * Waits for the item at index `place`. Returns `undefined` if the item was evicted, `signal` is aborted or
+   * the buffer is closed.
    */
   async at(place: number, signal: AbortSignal): Promise<StreamItem | undefined> {
     while (place === this.end && !signal.aborted && !this.#isClosed) await this.#changed.wait(signal);
     return signal.aborted ? undefined : this.#items[place - this.#first];
   }
 
-  /** Wakes the waiting readers. */
+  /** Closes the buffer and wakes the waiting readers. */
   close(): void {
     this.#isClosed = true;
     this.#changed.notify();
   }
 
   #restart(begins: Mark): void {
-    // Skips one place, so that readers waiting at the end lose theirs too.
+    // Skip one index, so that readers waiting at the end of the old buffer are invalidated too.
     this.#first = this.end + 1;
     this.#items = [];
     this.#characters = 0;
@@ -132,7 +142,10 @@ export class Tail {
   }
 }
 
-/** Positions compare only between ids that are the same in all else: a restore begins other ids. */
+/**
+ * Returns whether event id `one` is at or before `other`. Returns false if the ids differ in anything but
+ * their position, because ids from before and after a restore are not comparable.
+ */
 export function isAtOrBefore(one: Mark, other: Mark): boolean {
   const restOf = (mark: Mark): string => mark.replace(/^\d+/, "");
   return restOf(one) === restOf(other) && positionIn(one) <= positionIn(other);

@@ -1,4 +1,7 @@
-/** Tickets: addresses that stream some filters without any other login. */
+/**
+ * Creates and uses tickets, which are signed URLs that open a stream for specific filters without other
+ * credentials.
+ */
 import { ask } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
@@ -25,10 +28,16 @@ export const TICKET_OPTIONS: Declared<TicketOptions> = {
 
 type Given = Pick<Ticket, "url"> | string;
 
-/** A ticket or its `url`, or a function that makes one: it is called at the start, and again when a node refuses the last. */
+/**
+ * A ticket, its `url`, or a function that returns either. The function is called for the first connection,
+ * and again whenever a node rejects the current ticket.
+ */
 export type TicketSource = Given | (() => Given | Promise<Given>);
 
-/** Throws `invalid_request` for `info` or `grace` without a presence. */
+/**
+ * Builds the body of `POST /tickets`. Throws `invalid_request` if `info` or `grace` is set without
+ * `presence`.
+ */
 export function ticketBody(topics: readonly string[], options: TicketOptions): object {
   checkPresence(options);
   const { presence: topic, info, grace } = presenceFields(options);
@@ -53,19 +62,25 @@ export async function createTicket(
   return shaped<Ticket>(answer, { url: "string", expires: "number" });
 }
 
-/** The secret in a ticket's address, and the node that it names. Throws `invalid_request`, which does not quote it. */
+/**
+ * Splits a ticket URL into its secret and the node's base URL. Throws `invalid_request` for an invalid
+ * ticket, without quoting the ticket in the message.
+ */
 export function partsOf(ticket: Given): { readonly secret: string; readonly node: URL } {
   try {
     const url = new URL(typeof ticket === "string" ? ticket : ticket.url);
     const secret = url.searchParams.get("ticket");
     if (secret !== null) return { secret, node: new URL(".", url) };
   } catch {
-    // Reported below, like any other address without a ticket.
+    // An invalid URL falls through to the error below.
   }
   throw new JangadaError("invalid_request", "a ticket is its whole address: https://HOST/stream?ticket=...");
 }
 
-/** The credentials of one subscription, which keep a ticket through reconnects until it is refused or `isOutdated`. */
+/**
+ * Returns the credentials for one ticket subscription. They reuse a ticket across reconnects until a node
+ * rejects it or `isOutdated` returns true.
+ */
 export function ticketCredentials(
   source: TicketSource,
   onNode: (node: URL) => void,

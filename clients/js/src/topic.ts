@@ -1,16 +1,20 @@
-/** Topics and filters that contain a user's text. */
+/** Safely builds topics and filters from untrusted input. */
 import { JangadaError } from "./errors.js";
 
-/** A separator, a wildcard, or the first character of the broker's own topics. */
+/**
+ * Matches values that are unsafe as a topic level: empty, starting with `$` (reserved for the broker), or
+ * containing a separator or wildcard.
+ */
 const NO_LEVEL = /^$|^\$|[/+#]/;
 
 /**
- * A tag for templates, as in topic`users/${id}/#`: each value has to stay within one level. Throws `invalid_topic`, with the
- * status 400.
+ * A template tag that safely inserts values into a topic or filter such as `users/${id}/#`. Throws
+ * `invalid_topic` with status 400 if a value is empty, starts with `$`, or contains `/`, `+` or `#`.
  */
 export function topic(parts: TemplateStringsArray, ...values: readonly (string | number | bigint)[]): string {
   for (const value of values) {
-    // A missing id would else put all its users into "users/undefined", and a query may hold a list.
+    // Accept only strings and numbers. Otherwise all users with a missing id would share "users/undefined",
+    // and a parsed query parameter could be an array.
     const isText = typeof value === "string" || typeof value === "bigint" || Number.isFinite(value);
     if (isText && !NO_LEVEL.test(String(value))) continue;
     throw new JangadaError(

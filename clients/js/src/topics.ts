@@ -14,20 +14,26 @@ import { checkOptions } from "./options.js";
 import { type Shape, shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
 
-/** How long a topic's messages are kept: for so many milliseconds, and up to so many bytes. Left out: as its rule or the nodes say. */
+/**
+ * A topic's own retention limits: a maximum age in milliseconds and a maximum size in bytes. An omitted limit
+ * falls back to the matching retention rule or the node's default.
+ */
 export interface Retention extends Wire.Retention {}
 
-/** `null` restores the rule or the nodes' default; an omitted field stays unchanged. */
+/**
+ * An update of a topic's retention limits. `null` resets a limit to the matching rule or the node's default,
+ * and an omitted limit is unchanged.
+ */
 export type RetentionChange = { readonly [Limit in keyof Retention]: number | null };
 
-/** Older nodes leave these out. */
+/** The topic fields that older nodes omit. */
 type Later = "retentionInForce" | "rates";
 
 export interface Topic extends Omit<Wire.Topic, Later>, Partial<Pick<Wire.Topic, Later>> {}
 
 export interface DeletedTopics extends Wire.DeletedTopics {}
 
-/** A figure sorts highest first. */
+/** The sort key for listing topics. Numeric keys sort in descending order. */
 export type TopicSort = "name" | "messagesIn" | "bytesIn" | "messages" | "bytes";
 
 const TOPIC: Shape<Omit<Topic, Later>> = {
@@ -47,7 +53,7 @@ export class Topics {
     this.#ask = send;
   }
 
-  /** All topics whose names begin with `prefix`, by name or by `sort`. */
+  /** Yields all topics whose names start with `prefix`, ordered by `sort` (by name by default). */
   list(
     prefix = "",
     { signal, sort }: Cancellable & { readonly sort?: TopicSort } = {},
@@ -55,12 +61,12 @@ export class Topics {
     return paged<Topic>(this.#ask, { path: "topics", query: { prefix, sort }, signal }, "topics", TOPIC);
   }
 
-  /** One topic. Throws `topic_not_found`. */
+  /** Returns a topic's statistics and retention limits. Throws `topic_not_found`. */
   async get(name: string, { signal }: Cancellable = {}): Promise<Topic> {
     return shaped(await this.#ask({ method: "GET", path: topicPath(name), signal }), TOPIC);
   }
 
-  /** Makes a topic. Throws `topic_exists`. */
+  /** Creates a topic. Throws `topic_exists`. */
   async create(name: string, retention: Retention = {}, options: Cancellable = {}): Promise<Topic> {
     const signal = signalOf("topics.create", options);
     const body = json({ name, retention });
@@ -68,7 +74,8 @@ export class Topics {
       return shaped(await this.#ask({ method: "POST", path: "topics", ...body, signal }), TOPIC);
     } catch (failure) {
       if (!mayFollowOwnAttempt(failure, "topic_exists")) throw failure;
-      // An earlier attempt whose answer was lost may have created the topic, with this retention.
+      // An earlier attempt whose response was lost may have created the topic. Treat that as success if the
+      // retention limits match.
       const topic = await this.get(name, { signal });
       if (topic.retention.ageMs === retention.ageMs && topic.retention.bytes === retention.bytes)
         return topic;

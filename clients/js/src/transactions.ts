@@ -1,6 +1,7 @@
 /**
- * Transactions: their parts, their request and their answer. Conditions and schedules travel only this way. An older
- * node would ignore them in a publish, but it does not have this route, whichever node a load balancer picks.
+ * Builds and sends transactions. Conditional and scheduled publishes are always sent as transactions. An
+ * older node would silently ignore those options in a plain publish, but it lacks the transaction route, so
+ * the call fails safely whichever node a load balancer picks.
  */
 import {
   DELAY_OPTIONS,
@@ -32,21 +33,30 @@ import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
 import type * as Wire from "./wire.js";
 
-/** Sends a request with the client's login, repeats it for `timeoutMs`, and gives the JSON of its answer. */
+/**
+ * Sends a request with the client's credentials, retries for up to `timeoutMs`, and returns the parsed JSON
+ * response.
+ */
 export type Ask = (request: Request, timeoutMs?: number) => Promise<unknown>;
 
 export interface Receipt extends Wire.Receipt {}
 
 export type Precondition =
-  /** The topic's retained message has this version. `null`: there is none. `"*"`: there is one. */
+  /**
+   * A version condition requires the topic's retained message to have that version. `null` requires that
+   * there is no retained message, and `"*"` that there is one.
+   */
   Wire.VersionCondition | Wire.AbsenceCondition | Receipt;
 
 export interface Conditional {
-  /** Only if the topic's retained message has this version. `null`: if there is none. `"*"`: if there is one. */
+  /**
+   * Makes the write a compare-and-swap: it succeeds only if the topic's retained message has this version.
+   * `null` requires that there is no retained message, and `"*"` that there is one.
+   */
   readonly ifVersion?: string | null;
 }
 
-/** `Of` is the message's schema, if it has one. */
+/** A message to publish in a transaction. `Of` is the type of its schema, if it has one. */
 export type TransactionMessage<Of = Schema | undefined> = {
   readonly topic: string;
   readonly payload: Written<Of, Payload>;
@@ -70,27 +80,36 @@ const MESSAGE_FIELDS: Declared<TransactionMessage & CallOptions> = {
   ...PUBLISH_OPTIONS,
 };
 
-/** `Schemas` has the schema of each message. */
+/**
+ * The parts of a transaction: preconditions, messages to publish, and jobs to acknowledge. `Schemas` lists
+ * the schema type of each message.
+ */
 export interface Transaction<Schemas extends readonly unknown[] = readonly (Schema | undefined)[]> {
   readonly if?: readonly Precondition[];
   readonly publish?: { readonly [Nth in keyof Schemas]: TransactionMessage<Schemas[Nth]> };
-  /** For jobs that were pulled over HTTP. Those of `consume` have `done` of their own. */
+  /**
+   * The receipts of jobs to acknowledge, for jobs pulled directly over HTTP. For a job from `consume`, use
+   * `job.done` instead.
+   */
   readonly done?: readonly Receipt[];
 }
 
 export interface Committed {
-  /** Commit time, milliseconds since 1970. */
+  /** The commit time, in Unix milliseconds. */
   readonly timestamp: number;
-  /** In the order of `publish`. */
+  /** The result for each message, in the order of the transaction's `publish` list. */
   readonly published: readonly (Published | Delayed)[];
 }
 
-/** Reads the payloads at once, so that the caller may reuse them. Throws `invalid_request`. */
+/**
+ * Builds the HTTP request for a transaction. The payloads are copied immediately, so the caller may reuse
+ * them. Throws `invalid_request`.
+ */
 export async function transactionRequest(
   { if: conditions = [], publish = [], done = [], ...unknown }: Transaction,
   options: CallOptions,
 ): Promise<Request> {
-  // A misspelt `if` must not become a write without a condition.
+  // Reject unknown fields, so that a misspelled `if` cannot cause an unconditional write.
   if (Object.keys(unknown).length > 0 || ![conditions, publish, done].every(Array.isArray))
     throw new JangadaError(
       "invalid_request",
@@ -98,7 +117,8 @@ export async function transactionRequest(
     );
   for (const [nth, message] of publish.entries()) {
     checkOptions<TransactionMessage & CallOptions>(`publish[${nth}]`, message, MESSAGE_FIELDS);
-    // A job's answer takes effect only once anyway.
+    // Reject a per-message idempotency key, which would be ignored. It is harmless if the transaction has its
+    // own key or acknowledges a job, because the transaction then takes effect only once anyway.
     if ((message as CallOptions).idempotencyKey && !options.idempotencyKey && done.length === 0)
       refuse(`publish[${nth}] has no option idempotencyKey: give it in the options of the transaction`);
   }
@@ -111,7 +131,10 @@ export async function transactionRequest(
   return { method: "POST", path: "transactions", headers, body, signal: options.signal };
 }
 
-/** Sends the result of `transactionRequest`, which takes effect once however often it is sent. Throws `JangadaError`. */
+/**
+ * Sends a request built by `transactionRequest`. The transaction takes effect once, however often the request
+ * is sent. Throws `JangadaError`.
+ */
 export async function commit(ask: Ask, request: Request, timeoutMs?: number): Promise<Committed> {
   const answer = await ask(request, timeoutMs).catch(orUnsupported("conditions, schedules and transactions"));
   const { timestamp, published } = shaped<Wire.Committed>(answer, {
@@ -124,13 +147,18 @@ export async function commit(ask: Ask, request: Request, timeoutMs?: number): Pr
   };
 }
 
-/** The result of a transaction's only message. Throws `bad_answer`. */
+/**
+ * Returns the result for the message of a single-message transaction. Throws `bad_answer` if it is missing.
+ */
 export function onlyResult({ published: [only] }: Committed): Published | Delayed {
   if (only === undefined) throw new JangadaError("bad_answer", "the answer names no published message");
   return only;
 }
 
-/** `message?.version` is undefined for an absent value, and must not pass for "no condition". Throws `invalid_request`. */
+/**
+ * Validates the version in a condition, or throws `invalid_request`. Rejects `undefined`, which
+ * `message?.version` gives for a missing value, so that it cannot cause an unconditional write.
+ */
 export function checkedVersion(version: unknown): string | null {
   if (version === null || (typeof version === "string" && /^[!#-~]+$/.test(version))) return version;
   throw new JangadaError(

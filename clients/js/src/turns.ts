@@ -1,4 +1,7 @@
-/** Elects one tab by a lock: tabs queue for it, and can steal it from a frozen tab (W3C Web Locks, 2.4). */
+/**
+ * Elects a leader among browser tabs with a Web Lock. Tabs queue for the lock, and can steal it from a frozen
+ * tab (W3C Web Locks, 2.4).
+ */
 import type { Locks } from "./page.js";
 
 export class Turns {
@@ -9,19 +12,25 @@ export class Turns {
   #stealsNext = false;
   #queue = new AbortController();
 
-  /** `work` is done while it is this tab's turn, until its signal is aborted. It must not throw. */
+  /**
+   * `work` runs while this tab holds the lock called `name`. It must stop when its signal is aborted, and
+   * must not throw.
+   */
   constructor(locks: Locks, name: string, work: (signal: AbortSignal) => Promise<void>) {
     this.#locks = locks;
     this.#name = name;
     this.#work = work;
   }
 
-  /** Whether it is this tab's turn. */
+  /** Whether this tab holds the lock. */
   get isOurs(): boolean {
     return this.#isOurs;
   }
 
-  /** Waits for turns, and works when one comes, until the work is done or `signal` is aborted. */
+  /**
+   * Queues for the lock and runs `work` while holding it. Queues again if the lock is stolen, until the work
+   * completes or `signal` is aborted.
+   */
   async take(signal: AbortSignal): Promise<void> {
     let isDone = false;
     while (!isDone && !signal.aborted) {
@@ -43,7 +52,7 @@ export class Turns {
       await this.#locks.request(this.#name, how, work).catch(() => undefined);
       signal.removeEventListener("abort", end);
       turn.abort();
-      // Refused altogether: pages in sandboxes have no locks.
+      // Give up if the browser denied the lock request, as it does in sandboxed pages.
       if (!this.#isOurs && !this.#queue.signal.aborted) return;
       this.#isOurs = false;
     }

@@ -10,7 +10,7 @@ import type * as Wire from "./wire.js";
 
 export interface User extends Wire.User {}
 
-/** What is left out stays as it is. */
+/** A user's password and groups. Omitted settings are left unchanged. */
 export interface UserSettings
   extends Pick<Wire.UserChange, "password">,
     Optional<Pick<Wire.UserChange, "groups">> {}
@@ -35,11 +35,11 @@ export class Users {
   }
 
   /**
-   * Makes a user, or changes what differs from the settings, so that a repeat ends none of the user's logins. The first
-   * user joins `@admins` and closes the cluster.
+   * Creates a user, or updates only the settings that differ, so that repeating the call does not log the
+   * user out. The first user joins `@admins` and permanently turns on access control.
    */
   async set(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<User> {
-    // As one piece of work, or `close` would find the client idle between two of its requests.
+    // Track all requests of this call as one operation. Otherwise `close` could finish between two of them.
     return this.#lifetime.run(signalOf("users.set", options), (signal) =>
       this.#set(name, settings, { signal }),
     );
@@ -55,7 +55,8 @@ export class Users {
       user = await this.get(name, options);
     }
     const { password, groups: given = user.groups, ...others } = settings;
-    // The first user got @admins without asking, and must not lock itself out at the program's next start.
+    // Never remove the client's own user from `@admins`. The first user joins that group implicitly, and
+    // would otherwise lock itself out the next time the program runs.
     const keepsAdmin = name === this.#own.user && user.groups.includes(ADMINS);
     const groups = [...new Set(keepsAdmin ? [...given, ADMINS] : given)].sort();
     const changes = {
@@ -66,7 +67,10 @@ export class Users {
     return Object.keys(changes).length === 0 ? user : this.change(name, changes, options);
   }
 
-  /** Without a password, the node generates one. The first user joins `@admins` and closes the cluster. Throws `user_exists`. */
+  /**
+   * Creates a user. If `password` is omitted, the node generates one. The first user joins `@admins` and
+   * permanently turns on access control. Throws `user_exists`.
+   */
   async create(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<ChangedUser> {
     const signal = signalOf("users.create", options);
     checkPassword(settings);
@@ -74,7 +78,10 @@ export class Users {
     return { ...userIn(answer), hasPassword: settings.password !== null, blocked: false };
   }
 
-  /** A password ends the user's logins, even if it is the old one. Throws `user_not_found`. */
+  /**
+   * Updates a user. Setting a password logs the user out, even if the password is unchanged. Throws
+   * `user_not_found`.
+   */
   async change(name: string, changes: UserChange, options: Cancellable = {}): Promise<ChangedUser> {
     const signal = signalOf("users.change", options);
     checkPassword(changes);
@@ -83,14 +90,17 @@ export class Users {
     );
   }
 
-  /** Throws `user_not_found`. */
+  /** Returns the user with this name. Throws `user_not_found`. */
   async get(name: string, options: Cancellable = {}): Promise<User> {
     const user = await this.#find(name, options);
     if (user !== undefined) return user;
     throw new JangadaError("user_not_found", `there is no user ${JSON.stringify(name)}`, { status: 404 });
   }
 
-  /** The users whose names begin with `prefix`, by name; with `group`, only its members. */
+  /**
+   * Yields the users whose names start with `prefix`, sorted by name. If `group` is set, yields only members
+   * of that group.
+   */
   async *list(
     prefix = "",
     { group, signal }: Cancellable & { readonly group?: string } = {},
@@ -106,14 +116,20 @@ export class Users {
     return removed(this.#send({ method: "DELETE", path: PATH, query: { name }, signal }), "user_not_found");
   }
 
-  /** A name sorts before all others that begin with it. */
+  /**
+   * Looks up a user with a prefix query. One result is enough, because a name sorts before all longer names
+   * that start with it.
+   */
   async #find(name: string, { signal }: Cancellable): Promise<User | undefined> {
     const request = { path: PATH, query: { prefix: name, limit: 1 }, signal };
     const { value } = await paged<User>(this.#send, request, "users", USER).next();
     return value?.name === name ? value : undefined;
   }
 
-  /** Hashes are salted, so only a login tells. */
+  /**
+   * Returns whether `password` is the user's current password. Hashes are salted, so this checks by
+   * authenticating as the user.
+   */
   async #hasPassword(user: User, password: string | null, { signal }: Cancellable): Promise<boolean> {
     if (password === null || !user.hasPassword) return password === null && !user.hasPassword;
     try {
@@ -132,7 +148,10 @@ function userIn(answer: unknown): ChangedUser {
   return { name, hasPassword, groups, blocked, ...(password !== undefined && { password }) };
 }
 
-/** An environment variable that is not set must not pass for a password that was left out. */
+/**
+ * Throws if `password` is explicitly `undefined`, so that an unset environment variable is not mistaken for
+ * an omitted password.
+ */
 function checkPassword(settings: UserSettings): void {
   if ("password" in settings && settings.password === undefined)
     throw new JangadaError("invalid_request", "the password is undefined: give one, or null for none");

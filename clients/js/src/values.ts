@@ -1,4 +1,4 @@
-/** A topic's retained message as a value: reading it, patching it, and changing it without losing another writer's change. */
+/** Key-value operations on a topic's retained message: read, merge patch, and compare-and-swap update. */
 import { topicPath } from "./address.js";
 import { TIMEOUT_MS } from "./ask.js";
 import { hasCode, JangadaError } from "./errors.js";
@@ -41,12 +41,18 @@ export const PATCH_OPTIONS: Declared<PatchOptions> = {
 
 export const UPDATE_OPTIONS: Declared<UpdateOptions & AnySchema> = { ...MESSAGE_OPTIONS, ...CALL_OPTIONS };
 
-/** Gets the current value, or `undefined`. Returns the new one, `null` to clear it, or `undefined` to leave it. */
+/**
+ * The callback of `update`. It receives the current value, or `undefined` if there is none. It returns the
+ * new value, `null` to clear the value, or `undefined` to leave it unchanged.
+ */
 export type Change<Value, Stored = Value> = (
   current: Value | undefined,
 ) => Stored | null | undefined | Promise<Stored | null | undefined>;
 
-/** What the topic holds after an update: `undefined` and `null` if it has no value. */
+/**
+ * A topic's value and version after an update. If the topic has no value, `value` is `undefined` and
+ * `version` is `null`.
+ */
 export interface Updated<Value> {
   readonly value: Value | undefined;
   readonly version: string | null;
@@ -70,12 +76,18 @@ export async function readRetained(
 export const PATCH_RULE =
   'a patch is an object with the fields to change, such as {"target":21}, and not a list of operations or another value, which would replace the whole message';
 
-/** By the JSON itself, since a date or a `toJSON` can turn an object into something else. */
+/**
+ * Returns whether serialized JSON is an object, as a merge patch must be. The serialized form is checked
+ * because a `Date` or a `toJSON` method can turn an object into another type.
+ */
 export function isPatch(json: string | Uint8Array): boolean {
   return /^\s*\{/.test(typeof json === "string" ? json : new TextDecoder().decode(json));
 }
 
-/** Resolves with the record of the result. Throws `JangadaError`. */
+/**
+ * Applies a JSON Merge Patch to a topic's retained message, and resolves with the resulting message record.
+ * Throws `JangadaError`.
+ */
 export async function sendPatch(
   ask: Ask,
   topic: string,
@@ -116,7 +128,10 @@ interface Write<Value> {
   readonly request: Request;
 }
 
-/** `timeoutMs` includes the wait for the client's earlier updates of the topic. */
+/**
+ * Updates a topic's retained value with compare-and-swap, after the client's earlier updates of that topic.
+ * `timeoutMs` includes the wait for those updates.
+ */
 export function update<Value>(
   ask: Ask,
   pace: Pace,
@@ -137,8 +152,9 @@ export function update<Value>(
 }
 
 /**
- * All rounds share one idempotency key, so at most one of them takes effect. The conditions alone would not ensure that:
- * a write for an absent value can be held up in the network, and arrive when the value is absent again.
+ * Runs the read-modify-write loop until a write succeeds or the time is up. All attempts share one
+ * idempotency key, so at most one takes effect. Version conditions alone would not guarantee that: a
+ * create-if-absent write can be delayed in the network, and arrive when the value is absent again.
  */
 async function rounds<Value>(
   { ask, pace, leftMs }: { readonly ask: Ask; readonly pace: Pace; readonly leftMs: () => number },
@@ -156,7 +172,8 @@ async function rounds<Value>(
     value: NonNullable<Value> | null,
     ifVersion: string | null,
   ): Promise<Write<Value>> => {
-    // A node takes an empty message with an expiry for a lock that lacks its payload.
+    // Omit the expiry when clearing the value. A node treats an empty message with an expiry as a mistaken
+    // attempt to take a lock without a payload.
     const { expiresSeconds: _, ...lasting } = options;
     const given = value === null ? lasting : options;
     const message = { ...payloadOf(value), ...given, topic, retain: true, ifVersion };
@@ -173,7 +190,7 @@ async function rounds<Value>(
   };
   let creation: Write<Value> | undefined;
   for (let losses = 0; ; losses += 1) {
-    // Without a conflict there is no timer, which in a hidden tab could be a minute late.
+    // Skip the timer if there was no conflict, because timers in a background tab can fire a minute late.
     const waitMs = Math.min(leftMs() / 2, pace.waitMs(topic, losses));
     if (waitMs > 0) await pause(waitMs, signal);
     const startMs = performance.now();
@@ -212,7 +229,7 @@ function payloadOf(value: NonNullable<unknown> | null): {
   readonly contentType?: string;
 } {
   if (value === null) return { payload: "" };
-  // JSON would store it as null.
+  // Reject NaN and Infinity, which JSON would store as null.
   if (typeof value === "number" && !Number.isFinite(value))
     throw new JangadaError(
       "invalid_request",

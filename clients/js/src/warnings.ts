@@ -1,17 +1,26 @@
-/** Warnings about calls that go ahead, so that no error could carry them. */
+/**
+ * Logs warnings to the console for calls that succeed but are probably mistaken, since there is no error to
+ * report them in.
+ */
 
-/** A node has done what was asked, but suspects that something else was meant, as with `1M`, which is a minute. */
+/**
+ * The response header with which a node flags a probable mistake in a successful request, such as the
+ * duration `1M`, which means one minute.
+ */
 export const WARNING_HEADER = "jangada-warning";
 
 const WARNINGS_MAX = 100;
 const warnings = new Set<string>();
 
-/** A loop would repeat its warning without end. */
+/**
+ * Records a warning and returns whether it is new, so that a call in a loop logs it only once. Returns false
+ * after `WARNINGS_MAX` distinct warnings.
+ */
 export function isNewWarning(warning: string | null | undefined): warning is string {
   return !!warning && warnings.size < WARNINGS_MAX && warnings.size < warnings.add(warning).size;
 }
 
 export function warn(warning: string | null): void {
-  // biome-ignore lint/suspicious/noConsole: see the top of this file.
+  // biome-ignore lint/suspicious/noConsole: the call succeeds, so there is no error to carry the warning.
   if (isNewWarning(warning)) console.warn(`Jangada: ${warning}`);
 }
