@@ -9,25 +9,25 @@ said, here = f"chat/{room}/said", f"chat/{room}/here/{name}"
 
 def refused(why):
     print(why, file=sys.stderr, flush=True)
-    os._exit(1)  # the main thread waits for input
+    os._exit(1)  # Exit the whole process, because the main thread is blocked on stdin.
 
 def subscribed(client, _, mid, reasons, properties):
     if reasons[0].is_failure:
         refused(f"the node refuses {said}: ask for read and write on chat/{room}/#")
 
 def connected(client, _, flags, reason, properties):
-    if reason.value in (0x86, 0x87):  # bad user name or password, not authorized
+    if reason.value in (0x86, 0x87):  # The CONNACK codes "Bad User Name or Password" and "Not authorized".
         refused(f"{reason}: set JANGADA_PASSWORD or JANGADA_TOKEN of a user who may write chat/{room}/#")
     client.subscribe(said, qos=1)
     client.publish(here, "here", qos=1, retain=True)
 
 def heard(client, _, message):
-    with contextlib.suppress(Exception):  # anybody may publish anything
+    with contextlib.suppress(Exception):  # Ignore payloads that are not chat messages.
         line = "{from}: {text}".format_map(json.loads(message.payload))
         print("".join(c if c.isprintable() else " " for c in line), flush=True)
 
 def lost(client, *_):
-    nodes.append(nodes.pop(0))  # the next node, when it connects again
+    nodes.append(nodes.pop(0))  # Rotate the list, so that the client reconnects to the next node.
     client.connect_async(nodes[0][0], int(nodes[0][1]))
 
 client = mqtt.Client(mqtt.CallbackAPIVersion.VERSION2, f"chat-py-{name}", clean_session=False)
