@@ -7,7 +7,10 @@ import type { Cursor, StreamItem } from "./stream-item.js";
 
 export interface Presence {
   readonly topic: string;
-  /** The name of the user who is present, or an empty string for an unauthenticated client. */
+  /**
+   * The name of the user who is present. It is empty for an unauthenticated client, and for a retained
+   * message that is not in the broker's presence format.
+   */
   readonly user: string;
   readonly since: Date;
   /**
