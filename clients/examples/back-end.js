@@ -32,7 +32,7 @@ export async function jangada(path, query, body) {
     ...(body === undefined ? {} : { body: isText ? body : JSON.stringify(body) }),
   });
   const text = await response.text();
-  if (!response.ok) throw new Error(`Jangada answered ${response.status} to ${path}: ${text}`);
+  if (!response.ok) throw new Error(`Jangada responded with ${response.status} to ${path}: ${text}`);
   return JSON.parse(text);
 }
 

@@ -118,7 +118,7 @@ function Talk({ room, name, rights }: Readonly<Record<"room" | "name" | "rights"
     setText("");
     say(text).then(
       () => setFailure(null),
-      (error: unknown) => setFailure(`not said: ${messageOf(error)}`),
+      (error: unknown) => setFailure(`not sent: ${messageOf(error)}`),
     );
   };
   return (
@@ -127,7 +127,7 @@ function Talk({ room, name, rights }: Readonly<Record<"room" | "name" | "rights"
         <span class={`dot ${trouble === null ? "open" : "lost"}`} aria-hidden="true" />
         {trouble ?? (here.length === 0 ? "connected" : `here: ${here.join(", ")}`)}
       </p>
-      <div class="tail" role="log" aria-label="What is said" ref={log}>
+      <div class="tail" role="log" aria-label="Messages" ref={log}>
         <ol>
           {words.map((said) => (
             <li key={said.id}>

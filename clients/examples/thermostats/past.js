@@ -49,7 +49,7 @@ export async function writePast(dataDir) {
 /** @param {import("node:child_process").ChildProcess} node */
 function readyLineOf(node) {
   return new Promise((resolve, reject) => {
-    node.once("exit", () => reject(new Error("the broker for the past has stopped")));
+    node.once("exit", () => reject(new Error("the broker that generates the history has stopped")));
     createInterface(/** @type {import("node:stream").Readable} */ (node.stdout)).on("line", (line) => {
       const facts = JSON.parse(line);
       if (facts.msg === "ready") resolve(facts);

@@ -89,6 +89,6 @@ function parsed(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch (cause) {
-    throw new JangadaError("bad_answer", "the answer is not JSON: is a Jangada node there?", { cause });
+    throw new JangadaError("bad_answer", "the response is not JSON: is a Jangada node there?", { cause });
   }
 }

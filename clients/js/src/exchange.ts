@@ -152,9 +152,9 @@ export class Exchange {
             }),
           );
       };
-      const patience = setTimeout(fail, ANSWER_MS_MAX, "nobody gave one in time");
-      signal.addEventListener("abort", () => fail("it was called off"));
-      if (signal.aborted) fail("it was called off");
+      const patience = setTimeout(fail, ANSWER_MS_MAX, "the function timed out");
+      signal.addEventListener("abort", () => fail("the request was aborted"));
+      if (signal.aborted) fail("the request was aborted");
       Promise.resolve()
         .then(token)
         .then(resolve, fail)
@@ -170,7 +170,7 @@ export class Exchange {
     const { origin } = this.#node;
     const details = { cause, mayBeDone: this.#isWrite && !neverArrived(cause) };
     return this.#isSilent
-      ? new JangadaError("no_answer", `the node at ${origin} takes connections and says nothing`, details)
+      ? new JangadaError("no_answer", `the node at ${origin} did not respond in time`, details)
       : new JangadaError("unreachable", `there is no connection to ${origin}`, details);
   }
 }
@@ -185,7 +185,11 @@ function neverArrived(failure: unknown): boolean {
 }
 
 function problemOf({ status, headers }: Answer, text: string, isWrite: boolean): JangadaError {
-  const { code = `http_${status}`, detail = `the node answered ${status}`, ...failed } = problemIn(text);
+  const {
+    code = `http_${status}`,
+    detail = `the node responded with ${status}`,
+    ...failed
+  } = problemIn(text);
   return new JangadaError(code, detail, {
     ...failed,
     status,

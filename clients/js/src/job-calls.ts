@@ -106,7 +106,7 @@ export class JobCalls {
       if (this.#isAnswered)
         throw new JangadaError(
           "invalid_request",
-          "the job has its answer already: publish before done, or in it",
+          "the job is already acknowledged: publish before done, or in it",
         );
       try {
         return await send(await request);

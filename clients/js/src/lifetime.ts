@@ -87,7 +87,7 @@ export class Lifetime {
     const lastRequests = Promise.allSettled([...this.#works].map(({ giveUp }) => giveUp?.()));
     await Promise.race([lastRequests, pause(GIVE_UP_MS_MAX, this.#over.signal)]);
     this.#over.abort();
-    const reason = new JangadaError("client_closed", "the client was closed before the call had its answer", {
+    const reason = new JangadaError("client_closed", "the client was closed before the call completed", {
       mayBeDone: true,
     });
     for (const { cut } of this.#works) cut.abort(reason);

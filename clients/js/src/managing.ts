@@ -56,7 +56,7 @@ export function rowsIn<Row extends object>(
   shape: Partial<Shape<Row>>,
 ): Row[] {
   const rows = shaped<Record<string, unknown>>(answer, {})[field];
-  if (!Array.isArray(rows)) throw new JangadaError("bad_answer", `the ${field} are no list`);
+  if (!Array.isArray(rows)) throw new JangadaError("bad_answer", `the field ${field} is not a list`);
   return rows.map((row) => shaped<Row>(row, shape));
 }
 

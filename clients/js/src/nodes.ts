@@ -10,7 +10,7 @@ export class Nodes {
 
   /** Starts at a random node, so that clients spread out. Throws `invalid_request` for an invalid address. */
   constructor(addresses: readonly (string | URL)[]) {
-    if (addresses.length === 0) throw new JangadaError("invalid_request", "there is no node's address");
+    if (addresses.length === 0) throw new JangadaError("invalid_request", "no node address was given");
     this.#urls = addresses.map(nodeUrl);
     this.#place = Math.floor(Math.random() * addresses.length);
   }
@@ -60,7 +60,7 @@ function parsed(address: string | URL): URL | null {
 function nodeUrl(address: string | URL): URL {
   const url = parsed(address);
   if (url === null || !/^https?:$/.test(url.protocol)) {
-    throw new JangadaError("invalid_request", `${address} is no node's address: http://host:port`);
+    throw new JangadaError("invalid_request", `${address} is not a node address: use http://host:port`);
   }
   if (url.username !== "" || url.password !== "") {
     const why =

@@ -119,7 +119,7 @@ export async function publishOne(payload: unknown, options: PublishOptions & Any
   if (contentType?.split(";")[0]?.trim().toLowerCase() === LINES_TYPE) {
     throw new JangadaError(
       "invalid_request",
-      `nodes take ${LINES_TYPE} for a message a line: use publishBatch, or another type`,
+      `nodes treat ${LINES_TYPE} as one message per line: use publishBatch, or another type`,
     );
   }
   return publish(bytes, contentType, options);
@@ -246,7 +246,7 @@ export function jsonOf(payload: unknown): string {
     // `JSON.stringify` throws on circular structures and bigints.
     cause = error;
   }
-  const message = "a payload is neither text nor anything that JSON can say";
+  const message = "a payload is neither text nor a value that JSON can represent";
   throw new JangadaError("invalid_request", message, { cause });
 }
 

@@ -63,7 +63,7 @@ const WAIT_SECONDS_MAX = 25;
  * down, ends every long poll immediately.
  */
 const EMPTY_PULL_MS_MIN = 250;
-const LEFT: Answer = { outcome: "retry", reason: "the worker left its loop without an answer" };
+const LEFT: Answer = { outcome: "retry", reason: "the worker left its loop without acknowledging the job" };
 
 /**
  * Returns the path `consumers/NAME` followed by `rest`. Throws `invalid_request` for an empty name, `.` or

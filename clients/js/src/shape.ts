@@ -22,7 +22,7 @@ export function shaped<Result extends object>(
   shape: NoInfer<Partial<Shape<Result>>>,
 ): Result {
   if (hasShape<Result>(value, shape)) return value;
-  throw new JangadaError("bad_answer", "the answer is not what a Jangada node gives");
+  throw new JangadaError("bad_answer", "the response is not what a Jangada node sends");
 }
 
 function hasShape<Result extends object>(value: unknown, shape: Partial<Shape<Result>>): value is Result {

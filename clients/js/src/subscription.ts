@@ -136,7 +136,7 @@ class Loop<Item> {
 
   #giveUp(): JangadaError {
     queueMicrotask(this.#onAbort);
-    const { code, reason } = this.#lost ?? { code: "no_answer", reason: "no node has answered" };
+    const { code, reason } = this.#lost ?? { code: "no_answer", reason: "no node has responded" };
     return new JangadaError(code, `the subscription did not open in time: ${reason}`);
   }
 }

@@ -151,7 +151,7 @@ export async function commit(ask: Ask, request: Request, timeoutMs?: number): Pr
  * Returns the result for the message of a single-message transaction. Throws `bad_answer` if it is missing.
  */
 export function onlyResult({ published: [only] }: Committed): Published | Delayed {
-  if (only === undefined) throw new JangadaError("bad_answer", "the answer names no published message");
+  if (only === undefined) throw new JangadaError("bad_answer", "the response lists no published message");
   return only;
 }
 

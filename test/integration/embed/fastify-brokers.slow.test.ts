@@ -57,7 +57,7 @@ describe("a broker of the app's own", () => {
     [{ mqtPort: 1 }, /mqttPort/],
     [{ token: "t" }, /token: needs url/],
     [{ url: "http://127.0.0.1:1", dataDir: "d" }, /dataDir: with url no broker is started/],
-    [{ url: "mqtt://127.0.0.1:1" }, /no node's address/],
+    [{ url: "mqtt://127.0.0.1:1" }, /not a node address/],
     [{ secret: "short" }, /32 characters/],
   ])("%j fails the start", async (options, message) => {
     await expect(startOf(options)).rejects.toThrow(message);
