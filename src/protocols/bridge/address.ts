@@ -67,7 +67,7 @@ export function parseBrokerAddress(
     try {
       return part === "" ? undefined : decodeURIComponent(part);
     } catch {
-      return refuse("the login has a % that begins no escape; write % as %25");
+      return refuse("the credentials contain a % that does not start an escape; write % as %25");
     }
   });
   // Normalize the host by parsing it as an HTTP URL. `URL` leaves the host of an unknown scheme unchanged,

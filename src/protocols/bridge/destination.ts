@@ -174,7 +174,7 @@ function loginPart(
   const [inAddress] = found;
   if (inAddress === undefined) return undefined;
   if (found.add(given[part] ?? inAddress).size > 1)
-    refuse(part, "an address has another one; a bridge has one login, so give it once");
+    refuse(part, "an address has a different value; a bridge has one set of credentials, so give it once");
   return inAddress;
 }
 
@@ -192,7 +192,7 @@ function checkedTls(to: string, fields: Fields, present: Fields): Pick<Fields, "
   if (isEncrypted(to) && plain !== -1)
     refuse(
       `fallbacks.${plain}`,
-      "`to` has TLS, and this address would send the login and the messages without it; use mqtts:// or wss://",
+      "`to` has TLS, and this address would send the credentials and the messages without it; use mqtts:// or wss://",
     );
   const idle = TLS_FIELDS.find((field) => fields[field] !== UNSET[field]);
   if (idle !== undefined && ![to, ...fallbacks].some(isEncrypted))

@@ -22,20 +22,20 @@ const ABOUT_THE_LOGIN: readonly number[] = [4, 5, 0x86, 0x87];
  */
 const CODES: ReadonlyMap<number, string> = new Map([
   [1, OTHER_VERSION],
-  [2, `it does not take this client id; ${OTHER_ID}`],
+  [2, `it does not accept this client id; ${OTHER_ID}`],
   [3, "it is not available now; the bridge tries again"],
   [0x84, OTHER_VERSION],
-  [0x85, `it does not take this client id; ${OTHER_ID}`],
-  [0x87, "not authorized; check the login and the rights of the bridge's user there"],
+  [0x85, `it does not accept this client id; ${OTHER_ID}`],
+  [0x87, "not authorized; check the credentials and permissions of the bridge's user there"],
   [0x88, "it is not available now; the bridge tries again"],
   [0x89, "it is busy"],
   [0x8a, "it has banned this client; ask its operator"],
   [0x8b, "it is shutting down"],
-  [0x8d, "it heard nothing for too long; on a slow line, raise --keep-alive"],
+  [0x8d, "it received nothing for too long; on a slow network, raise --keep-alive"],
   [0x8e, `another client has connected with the same id; stop that one, or ${OTHER_ID}`],
-  [0x90, "it does not take the topic; check the bridge's prefix"],
+  [0x90, "it does not accept the topic; check the bridge's prefix"],
   [0x95, "the message is too large for it; raise its limit"],
-  [0x97, "it has no room now, or the message is above one of its limits"],
+  [0x97, "it has no capacity now, or the message is above one of its limits"],
   [0x96, "the rate of messages is too high for it; set --max-rate"],
   [0x98, "its operator has ended the connection"],
   [0x99, "the payload does not have the format that it declares"],
@@ -56,10 +56,10 @@ export function causeOfRefusal(code: number, { username, password, cert }: Bridg
     const login = `user ${JSON.stringify(username.slice(0, 64))} ${password === "" ? "without a" : "with this"} password`;
     return wordsOfCode(code, `it does not accept ${login}; correct ${flags}, or allow the user there`);
   }
-  if (cert === "") return wordsOfCode(code, `it asks for a login; give the bridge one with ${flags}`);
+  if (cert === "") return wordsOfCode(code, `it requires credentials; set them with ${flags}`);
   return wordsOfCode(
     code,
-    `the client certificate alone does not log in; allow its name there, or add ${flags}`,
+    `the client certificate alone does not authenticate the bridge; allow its name there, or add ${flags}`,
   );
 }
 
@@ -73,7 +73,7 @@ export function reasonOfRefusedMessage(code: number): string {
 
 const CAUSES: readonly (readonly [code: RegExp, cause: string])[] = [
   [/^(ENOTFOUND|ENODATA)$/, "its name has no address; check the host in the bridge's address"],
-  [/^EAI_/, "the name server gave no answer; check the host in the bridge's address, and this node's DNS"],
+  [/^EAI_/, "the name server did not respond; check the host in the bridge's address, and this node's DNS"],
   [/^ECONNREFUSED$/, "the connection was refused; check the host and the port, and that the broker runs"],
   [/^E(HOST|NET)UNREACH$/, "there is no route to it; check the host, and this node's network"],
   [/^CERT_HAS_EXPIRED$/, "its TLS certificate has expired; have it renewed, or check this node's clock"],
@@ -119,7 +119,7 @@ function causeOfStatus(status: string): string {
   const remedy = /^40[13]$/.test(status)
     ? "check the token in the address, and the rules of a proxy in front of the broker"
     : "check the path of the address, which is often /mqtt";
-  return `it answered the WebSocket request with ${status}; ${remedy}`;
+  return `it responded to the WebSocket request with ${status}; ${remedy}`;
 }
 
 /**
@@ -156,7 +156,7 @@ export function causeOfError(
   if (message.includes("before secure TLS connection"))
     return `it closed the connection during the TLS handshake; check the port, and use ${url.protocol.replace("s:", ":")}// if it has no TLS`;
   const remedy = `check the port, and use ${OTHER_SCHEMES[url.protocol]}`;
-  const closed = `it closed the connection, or did not answer in MQTT; ${remedy}`;
+  const closed = `it closed the connection, or did not respond in MQTT; ${remedy}`;
   if (!isEncrypted(url.href)) return closed;
   return `${closed}. It may also ${cert === "" ? "need a" : "refuse the"} client certificate (${CERTIFICATE_FLAGS})`;
 }

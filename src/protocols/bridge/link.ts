@@ -125,7 +125,7 @@ class MqttLink implements BridgeLink {
     const packetId = maximumQoS === 0 ? 0 : this.#freeId(peer);
     const packet = this.#publishOf(peer, message, packetId);
     if (maximumPacketSize !== undefined && packet.length > maximumPacketSize) {
-      done(`the other broker takes packets of up to ${maximumPacketSize} bytes; raise its limit`, true);
+      done(`the other broker accepts packets of up to ${maximumPacketSize} bytes; raise its limit`, true);
       return;
     }
     const fingerprint = this.#mayEcho(peer, message.topic) ? Echoes.fingerprintOf(message) : undefined;
@@ -142,7 +142,7 @@ class MqttLink implements BridgeLink {
       // this one, once the remote broker has capacity again.
       else if (code === QUOTA_EXCEEDED)
         this.#end({
-          reason: `${this.#place} did not take a message: ${wordsOfCode(code)}`,
+          reason: `${this.#place} did not accept a message: ${wordsOfCode(code)}`,
           mayBeRefusal: true,
         });
       else {
@@ -359,7 +359,7 @@ class MqttLink implements BridgeLink {
     const { bytesRead } = peer.client;
     this.#cancelTimer = this.#parts.clock.after(periodMs / 2, () => {
       const silent = peer.client.bytesRead > bytesRead || this.#isPaused ? 0 : silentHalves + 1;
-      if (silent === 3) return this.#fail(`${this.#place} has stopped answering; check the network`);
+      if (silent === 3) return this.#fail(`${this.#place} has stopped responding; check the network`);
       this.ping(() => undefined);
       return this.#keepAlive(peer, periodMs, silent);
     });
@@ -401,7 +401,10 @@ class MqttLink implements BridgeLink {
     const wait = (receivedBefore: number): void => {
       this.#cancelSubscribing = this.#parts.clock.after(3 * limits.bridgeConnectMs, () => {
         if (this.#received > receivedBefore) wait(this.#received);
-        else this.#fail(`${this.#place} did not answer the subscription; check the bridge's rights there`);
+        else
+          this.#fail(
+            `${this.#place} did not acknowledge the subscription; check the bridge's permissions there`,
+          );
       });
     };
     wait(this.#received);

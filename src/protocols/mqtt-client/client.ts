@@ -168,5 +168,5 @@ export class MqttClient {
 }
 
 function notMqtt(): Error {
-  return new Error("the answer is not MQTT");
+  return new Error("the response is not MQTT");
 }

@@ -58,7 +58,7 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]
   node_down: ["node_down", "the cluster lost contact with this node"],
   revoked: [
     "not_authorized",
-    "the login has ended, or a right that this client uses was revoked: connect again",
+    "the credentials are no longer valid, or a permission that this client uses was revoked: connect again",
   ],
 };
 
@@ -289,7 +289,7 @@ export class Client
     if (expirySeconds !== null && expirySeconds > 0 && this.connect.expirySeconds === 0) {
       throw new PacketRefused(
         "protocol_violation",
-        "DISCONNECT keeps a session that was to end (3.14.2.2.2)",
+        "DISCONNECT raises a Session Expiry Interval of 0 (3.14.2.2.2)",
       );
     }
     this.#withWill = reason !== Reason.Success;

@@ -265,7 +265,7 @@ export class Handshake implements PacketHandler {
       return;
     }
     this.#context.lostOpens.add(this.#clientId);
-    this.#connection.refuse(code, "the cluster did not answer in time", Reason.ServerUnavailable);
+    this.#connection.refuse(code, "the cluster did not respond in time", Reason.ServerUnavailable);
   }
 }
 
@@ -300,7 +300,7 @@ function accept(accepted: Accepted): void {
   context.connectionLog.arrived(client, { protocol: protocolOf(known), cleanStart, keepAliveSeconds });
   if (connect.will !== null && session.will === null) logDroppedWill(client, connect.will);
   if (connack === null) {
-    connection.refuse("packet_too_large", "CONNACK is longer than the client takes", null);
+    connection.refuse("packet_too_large", "CONNACK is longer than the client accepts", null);
     return;
   }
   connection.reply(connack);

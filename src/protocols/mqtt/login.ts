@@ -187,7 +187,7 @@ function assertRoomToKeep(broker: Broker, account: Account, clientId: string): v
   if (account.hasRoom("connections", away + 1)) return;
   throw new PacketRefused(
     "quota_exceeded",
-    `the user may have ${limits.connections} connections, and ${away} kept sessions count as such: use one of their client ids, or remove them with \`jangada sessions rm\``,
+    `the user may have ${limits.connections} connections, and ${away} persistent sessions count as connections: use one of their client ids, or remove them with \`jangada sessions rm\``,
   );
 }
 
@@ -234,7 +234,7 @@ export class ClientAccess {
     this.#connection = connection;
     this.account.connections += 1;
     this.#cancelExpiry = gate.atExpiry(login, () =>
-      connection.refuse("login_expired", "the login has expired: connect again with a new one"),
+      connection.refuse("login_expired", "the credentials have expired: connect again with new ones"),
     );
   }
 
@@ -253,7 +253,7 @@ export class ClientAccess {
    */
   hold(presences: ServerContext["presences"], request: PresenceRequest, clientId: string): void {
     const ended = (): void =>
-      this.#connection.refuse("not_authorized", "the right to write the topic of its presence has ended");
+      this.#connection.refuse("not_authorized", "the permission to write its presence topic was revoked");
     this.#presence = presences.hold({ ...request, login: this.login, clientId, ended });
   }
 

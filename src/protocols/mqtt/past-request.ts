@@ -23,10 +23,10 @@ const NAMES = ["last", "since"] as const;
 const NO_SHARE: Failure = {
   code: "invalid_request",
   message:
-    "a shared subscription cannot begin in the past: leave out jangada-last and jangada-since, or use a consumer",
+    "a shared subscription cannot replay history: leave out jangada-last and jangada-since, or use a consumer",
 };
 const REPEATED =
-  "a subscription that the session already has goes on where it is: unsubscribe first to get its past";
+  "a subscription that the session already has continues from its current position: unsubscribe first to replay its history";
 
 export class PastRequest {
   /** The position after which the requested history starts, once `search` has found it. */

@@ -41,11 +41,11 @@ const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_COD
 const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
 const NOT_READABLE: MessageFault = {
   code: "not_authorized",
-  detail: "a condition needs the right to read the topic; `jangada grant` allows it",
+  detail: "a condition needs permission to read the topic; `jangada grant` allows it",
 };
 const CONDITIONAL_REPLY: MessageFault = {
   code: "invalid_request",
-  detail: "a reply is never retained, so it takes no condition",
+  detail: "a reply is never retained, so it cannot have a condition",
 };
 const UNMET: PublishAnswer = {
   reason: Reason.ImplementationSpecificError,
@@ -202,7 +202,7 @@ export class Publisher {
     if (alias > limits.topicAliasesMax)
       throw new PacketRefused("topic_alias_invalid", `topic alias ${alias}`);
     if (topic === undefined)
-      throw new PacketRefused("protocol_violation", `topic alias ${alias} stands for nothing`);
+      throw new PacketRefused("protocol_violation", `topic alias ${alias} is not defined`);
     if (isNamed) this.#aliases.set(alias, topic);
     return topic;
   }

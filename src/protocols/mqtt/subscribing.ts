@@ -264,7 +264,7 @@ function subscribe(
     client.subscriptions.answered(replicated.length);
     if (!connection.isOpen) return;
     if (result.kind === "failed" && (result === LATE || isUnanswerable(result.code))) {
-      client.fail(result.code, "SUBSCRIBE could not be answered");
+      client.fail(result.code, "SUBSCRIBE could not be acknowledged");
       return;
     }
     const sys = new SysPart();

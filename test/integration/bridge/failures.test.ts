@@ -55,7 +55,7 @@ it("a port where nothing listens", async () => {
 
 it("a server that speaks something else", async () => {
   const to = `mqtt://${await serve(createServer((socket) => socket.end("SSH-2.0-OpenSSH_9.2\r\n")))}`;
-  expect(await failure({ to })).toMatch(/not answer in MQTT.*port/);
+  expect(await failure({ to })).toMatch(/not respond in MQTT.*port/);
   expect(await failure({ to: node.url.replace("http", "mqtt") })).toMatch(/ws:\/\//);
 });
 

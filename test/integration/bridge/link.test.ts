@@ -103,7 +103,11 @@ it("a full quota is an outage, and costs no message", async () => {
   const other = await PlayedBroker.start({ answer: () => codes.shift() ?? 0 });
   await connectBridge(api, "quota", { to: other.url, maxAttempts: 1 });
   await api.publish("quota/a", "1");
-  await api.shows("quota", { done: 1, dead: 0, lastError: { message: expect.stringMatching(/no room/) } });
+  await api.shows("quota", {
+    done: 1,
+    dead: 0,
+    lastError: { message: expect.stringMatching(/no capacity/) },
+  });
   expect(other.payloads).toEqual(["1", "1"]);
 });
 

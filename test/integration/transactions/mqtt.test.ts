@@ -146,7 +146,7 @@ it("a condition needs the right to read, and a receipt the right to pull", async
   const { put } = await device({ username: "blind", clientId: "b1" });
   expect(await put("secret", "1", ABSENT)).toEqual({
     reason: 0x87,
-    text: expect.stringContaining("right to read"),
+    text: expect.stringContaining("permission to read"),
   });
   expect(await put("own/b1", "1", ABSENT)).toMatchObject({ reason: 0 });
   await root.add("jobs");

@@ -44,5 +44,5 @@ it("waits for the SUBACK for as long as messages come", async ({ onTestFinished 
     expect(listener.ended).not.toHaveBeenCalled();
   }
   clock.advance(3 * limits.bridgeConnectMs);
-  expect(listener.ended.mock.calls[0]?.[0].reason).toContain("did not answer the subscription");
+  expect(listener.ended.mock.calls[0]?.[0].reason).toContain("did not acknowledge the subscription");
 });

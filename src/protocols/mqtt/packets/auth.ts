@@ -11,7 +11,7 @@ import { ALLOWED_REASONS } from "./reason-codes.js";
  * (MQTT-3.15.2-1), a missing Authentication Method (3.15.2.2.2) or invalid properties.
  */
 export function checkAuth(bytes: Buffer, start: number, end: number): void {
-  if (start === end) throw protocolError("AUTH of success, which servers send");
+  if (start === end) throw protocolError("AUTH with reason Success, which only servers send");
   const reader = new FieldReader(bytes, start, end);
   const reason = reader.uint8();
   if (!ALLOWED_REASONS.clientAuth.has(reason)) throw protocolError(`AUTH with reason ${reason}`);

@@ -211,7 +211,7 @@ function usedFlagsOf31(flags: number): number {
 function checkFlags(level: ProtocolLevel, flags: number): void {
   if ((flags & RESERVED_FLAG) !== 0) throw malformed("CONNECT with its reserved flag set");
   if ((flags & WILL_FLAG) === 0 && (flags & WILL_FLAGS) !== 0) {
-    throw malformed("CONNECT with flags of a will and none");
+    throw malformed("CONNECT with will flags but no will message");
   }
   if (willQos(flags) === 3) throw malformed("CONNECT with will QoS 3");
   const isNameless = (flags & PASSWORD_FLAG) !== 0 && (flags & USER_NAME_FLAG) === 0;

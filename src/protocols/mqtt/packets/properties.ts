@@ -185,7 +185,7 @@ export function readProperties(reader: FieldReader, rules: PropertyRules): Prope
     const start = section.at;
     const id = section.variableInteger();
     const form = FORMS.get(id);
-    if (form === undefined) throw malformed(`property ${id}, which there is not`);
+    if (form === undefined) throw malformed(`property ${id}, which does not exist`);
     const value = readValue(section, form);
     if (!rules.has(id)) throw misplaced(id, rules);
     if (FORWARDED.has(id)) runs.add(start, section.at);
