@@ -1,18 +1,27 @@
-/** How HTTP and MQTT name a point in time, and where a reader of the past begins. */
+/** Parses points in time for both HTTP and MQTT, and finds the position at which a history replay starts. */
 
 import { invalid } from "../base/errors.js";
 import { readDuration, type Warn } from "../config/units.js";
 import type { Broker } from "../replica/broker.js";
 import type { FilterSet } from "../topics/filter-set.js";
 
-/** Lower numbers lie before 1973: they are seconds by mistake. */
+/**
+ * The smallest accepted Unix timestamp in milliseconds, a date in 1973. Smaller numbers are probably seconds
+ * given by mistake.
+ */
 const MILLISECONDS_MIN = 1e11;
-/** A space may stand for the `T`, and for the plus of an offset that was not escaped in the query. */
+/**
+ * Matches an RFC 3339 timestamp. A space is accepted for the `T`, and for the offset's `+`, which becomes a
+ * space if it is not escaped in a query.
+ */
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[-+ ]\d\d:\d\d)$/i;
-/** Completes a sentence that ends in "is". */
+/** Describes a valid time for error messages and documentation. It completes "The value is ...". */
 export const TIME_RULE = "a time with its zone, such as 2030-01-31T18:00:00Z, or milliseconds since 1970";
 
-/** Milliseconds since 1970. Throws `invalid_request`, which names the `label`, such as `?at=`, and the `rule`. */
+/**
+ * Parses an RFC 3339 or numeric timestamp into milliseconds since 1970. Throws `invalid_request` with a
+ * message built from `label`, such as `?at=`, and `rule`.
+ */
 export function timeOf(label: string, text: string, rule = TIME_RULE): number {
   if (/^\d{1,15}$/.test(text)) {
     if (Number(text) >= MILLISECONDS_MIN) return Number(text);
@@ -23,26 +32,30 @@ export function timeOf(label: string, text: string, rule = TIME_RULE): number {
   const [, date, time, fraction = "", zone = ""] = RFC_3339.exec(text) ?? [];
   const local = `${date}T${time}`;
   const wholeMs = Date.parse(`${local}${zone.replace(" ", "+").toUpperCase()}`);
-  // Date.parse takes the 30th of February for a day in March.
+  // Check that the date round-trips, because `Date.parse` turns February 30 into a day in March.
   if (Number.isNaN(wholeMs) || !new Date(`${local}Z`).toISOString().startsWith(local))
     throw invalid(`${label} is ${rule}`);
-  // Rounded up, so that nothing counts from before the time.
+  // Round fractions of a millisecond up, so that the result is never earlier than the given time.
   return Math.max(0, wholeMs + Math.ceil(Number(fraction.padEnd(9, "0")) / 1e6));
 }
 
 export interface Past {
-  /** Infinity when only `since` is given. */
+  /** The maximum number of recent messages to replay. It is `Infinity` if only `since` was given. */
   readonly last: number;
-  /** `{ atMs: 0 }` when only `last` is given. */
+  /**
+   * The time from which to replay, either relative to now or absolute. It is `{ atMs: 0 }` if only `last` was
+   * given.
+   */
   readonly since: { readonly agoMs: number } | { readonly atMs: number };
 }
 
 export const SINCE_RULE = `a duration with a unit, such as 30s, 10m or 1h30m, or ${TIME_RULE}`;
 
-/** A time, or a duration back from now. Throws like `timeOf`. */
+/** Parses an absolute time, or a duration before now. Throws `invalid_request` for anything else. */
 export function sinceOf(text: string, label: string, warn: Warn, rule = SINCE_RULE): Past["since"] {
   if (text === "0") return { atMs: 0 };
-  // Too short even for seconds since 1970, so it is meant as a duration.
+  // A number this small is not a plausible timestamp even in seconds, so report it as a duration without a
+  // unit.
   if (/^\d{1,8}$/.test(text)) throw invalid(`${label} needs a unit, such as ${text}s or ${text}m`);
   const agoMs = readDuration(text, {}, (warning) => warn(`${label} ${warning}`));
   return agoMs === undefined ? { atMs: timeOf(label, text, rule) } : { agoMs };
@@ -53,8 +66,9 @@ export function timeMsOf(since: Past["since"], nowMs: number): number {
 }
 
 /**
- * The position after which to read, as of the position `through`. The filters must be narrowed to the reader's rights, or
- * messages that it may not read would count. The search is given up when the client of `response` has left.
+ * Finds the position after which a replay starts, considering messages up to position `through`. `filters`
+ * must be restricted to the client's permissions, or unreadable messages would count toward `last`. The
+ * search stops if the client disconnects.
  */
 export function startOfPast(
   { broker }: { readonly broker: Broker },

@@ -1,4 +1,4 @@
-/** The rules for a presence's topic, info and grace, which are the same in every protocol. */
+/** Validates a presence's topic, info text and grace period, in the same way for every protocol. */
 
 import { invalid, JangadaError } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
@@ -7,10 +7,13 @@ import { readDuration } from "../config/units.js";
 import type { PresenceRequest } from "../services/presences.js";
 import { refuseAmbiguous } from "./duration-rules.js";
 
-/** The texts as a client gave them. */
+/** The unparsed presence options from a client's request. */
 export type PresenceTexts = Readonly<Record<"presence" | "info" | "grace", string | undefined>>;
 
-/** `null` if no presence is asked for. Throws `invalid_topic` or `invalid_request`; `named` spells a name as the client writes it. */
+/**
+ * Parses the presence options, or returns `null` if none are given. Throws `invalid_topic` or
+ * `invalid_request`. `named` returns an option's name in the client's protocol, for error messages.
+ */
 export function presenceOf(
   { presence: topic, info, grace }: PresenceTexts,
   named: (name: keyof PresenceTexts) => string,

@@ -1,4 +1,7 @@
-/** Port: a protocol server is a listener that turns bytes into commands and batches into bytes. */
+/**
+ * Defines the interface that the MQTT and HTTP servers implement. A protocol server decodes client input into
+ * commands, and encodes message batches for subscribers.
+ */
 import type { MqttFacts } from "../services/overview/clients/own-clients.js";
 import type { Subscriber } from "../services/overview/lags.js";
 
@@ -6,9 +9,9 @@ import type { Subscriber } from "../services/overview/lags.js";
 export interface ClientView {
   readonly id: string;
   readonly edge: "mqtt" | "sse";
-  /** The version of MQTT, or that of HTTP for a stream. */
+  /** The client's MQTT version, or its HTTP version for an event stream. */
   readonly protocol?: "3.1" | "3.1.1" | "5.0" | "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
-  /** "" without a login. */
+  /** The user name, or "" for an unauthenticated client. */
   readonly user: string;
   readonly address: string;
   readonly connectedAtMs: number;
@@ -23,14 +26,17 @@ export interface ConnectedClient extends Subscriber {
 }
 
 export interface ProtocolServer {
-  /** Listens; resolves with `host:port`. Rejects with `FatalError` `port_taken` or `listen_failed`. */
+  /**
+   * Starts listening, and resolves to `host:port`. Rejects with the `FatalError` `port_taken` or
+   * `listen_failed`.
+   */
   start(): Promise<string>;
   /** Accepts no new connections; running requests continue. */
   stopAccepting(): void;
-  /** Closes every connection in the protocol's way, then the listener. */
+  /** Closes every connection gracefully according to its protocol, and then closes the listener. */
   stop(): Promise<void>;
   readonly clientCount: number;
   clients(): readonly ConnectedClient[];
-  /** Disconnects a client; false when there is none of that id. */
+  /** Disconnects the client with this id. Returns false if there is none. */
   kick(id: string): boolean;
 }

@@ -1,6 +1,7 @@
 /**
- * Retained messages that a client has still to be sent: after SUBSCRIBE (MQTT-3.3.1-6), before an SSE stream that asks for them. It keeps topic names, not messages: each is looked
- * up when its turn comes, so that a slow client holds no payloads, and a deleted message does not come back.
+ * Queues the retained messages to send to a client, after a SUBSCRIBE (MQTT-3.3.1-6) or at the start of an
+ * SSE stream. It stores only topic names, and looks each message up just before sending it. A slow client
+ * therefore holds no payloads, and never receives a deleted message.
  */
 
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
@@ -10,12 +11,21 @@ import type { Broker } from "../replica/broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import { type Filter, FilterSet } from "../topics/filter-set.js";
 
-/** The topics that matched the filters of one chunk's SUBSCRIBEs. */
+/**
+ * The topics with retained messages that matched one `add` call, such as for the SUBSCRIBE packets in one
+ * network chunk.
+ */
 interface Matched {
   readonly topics: readonly string[];
-  /** Where the reader's stream begins; messages retained later come in it. */
+  /**
+   * The position at which the client's subscription starts. Messages retained after it are delivered by the
+   * subscription itself.
+   */
   readonly asOf: number;
-  /** The head at that time. It is above `asOf` for a stream that begins in the past. */
+  /**
+   * The newest position when the topics were matched. It is greater than `asOf` if the subscription replays
+   * history.
+   */
   readonly head: number;
   readonly release: () => void;
 }
@@ -34,7 +44,10 @@ export class RetainedQueue {
     return this.#waiting.length === 0;
   }
 
-  /** Adds the retained messages that match `filters` now; those above position `asOf` come live. Throws `memory_full`. */
+  /**
+   * Queues the retained messages that currently match `filters`. Messages after position `asOf` are left for
+   * the subscription to deliver. Throws `memory_full`.
+   */
   add(filters: readonly Filter[], asOf: number): void {
     const topics = this.#matching(filters);
     if (topics.length === 0) return;
@@ -42,14 +55,14 @@ export class RetainedQueue {
     if (release === null) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
     this.#waiting.push({ topics, asOf, head: this.#broker.head, release });
     const total = this.#waiting.reduce((sum, matched) => sum + matched.topics.length, 0);
-    // Bounds the queue of a client that keeps subscribing without reading: one entry a topic.
+    // Deduplicate the topics, which bounds the queue of a client that keeps subscribing without reading.
     if (total > limits.retainedMessagesMax) this.#merge(asOf);
   }
 
   /**
-   * The next retained messages that `filters` still match, up to `messagesMax` topics or one page of bytes.
-   * The result may be empty although the queue is not. A large message comes alone, so that streams can share
-   * its encoding.
+   * Dequeues the next retained messages that still match `filters`, up to `messagesMax` topics or one page of
+   * bytes. The result may be empty even if the queue is not. A large message is returned alone, so that
+   * streams can share its encoding.
    */
   next(messagesMax: number, filters: FilterSet): readonly StoredMessage[] {
     const messages: StoredMessage[] = [];
@@ -76,7 +89,10 @@ export class RetainedQueue {
     this.#at = 0;
   }
 
-  /** A retained message outlives the history of its topic, and a replay would then not bring it. */
+  /**
+   * Returns whether the subscription itself will deliver this retained message, so that the queue can skip
+   * it. A replay does not if retention has removed the message from the topic's history.
+   */
   #comesInItsPlace({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
     if (position <= asOf || position > head) return position > asOf;
     return (
@@ -88,7 +104,10 @@ export class RetainedQueue {
     );
   }
 
-  /** Only wildcards need a scan of the retained messages. */
+  /**
+   * Returns the matching topics that have a retained message. It scans the retained messages only if a filter
+   * has a wildcard.
+   */
   #matching(filters: readonly Filter[]): readonly string[] {
     const set = new FilterSet(filters);
     if (!set.filters.some(({ filter }) => isWildcard(filter))) {
@@ -114,7 +133,8 @@ export class RetainedQueue {
       for (const topic of index === 0 ? matched.topics.slice(this.#at) : matched.topics) topics.add(topic);
     }
     this.clear();
-    // The merged list is no longer than those that it replaces.
+    // Continue even if the memory reservation fails, because the merged list is no longer than the lists that
+    // it replaces.
     const release = this.#broker.memory.reserveList(topics.size) ?? (() => undefined);
     this.#waiting = [{ topics: [...topics], asOf, head: this.#broker.head, release }];
   }

@@ -1,24 +1,35 @@
 /**
- * The unsent output of one connection, counted in the `BufferBudget`. Large buffers go to the stream in
- * pieces, because TLS copies all that it is given, while the bytes that wait here are shared with other
- * connections.
+ * Queues one connection's unsent output, and charges it to the `BufferBudget`. Large buffers are written to
+ * the stream in pieces, because TLS copies everything written to it, whereas queued buffers stay shared with
+ * other connections.
  */
 import type { Writable } from "node:stream";
 import type { BufferAccount, BufferBudget } from "./buffer-budget.js";
 
 const KIB = 1024;
-/** The size of a piece, which is also the backlog of the stream at which further pieces wait. */
+/**
+ * The maximum size of one write to the stream. Further writes wait while the stream buffers this many bytes.
+ */
 const PIECE_BYTES = {
-  /** A whole batch of small messages fits. */
+  /** The default write size, which fits a whole batch of small messages. */
   usual: 512 * KIB,
-  /** For a longer buffer over TLS, which keeps the memory of its largest write. */
+  /**
+   * The write size for large buffers over TLS, which keeps as much memory allocated as its largest write
+   * needed.
+   */
   encrypted: 64 * KIB,
-  /** While the budget is tight. This is one TLS record, and shows the progress of a slow client. */
+  /**
+   * The write size while buffer memory is scarce. It is one TLS record, which is small enough to observe a
+   * slow client's progress.
+   */
   tight: 16 * KIB,
 } as const;
-/** One write of this size to an empty stream is not counted, which keeps the usual delivery cheap. */
+/**
+ * A write up to this size to a stream with no backlog is not charged to the buffer budget, which keeps
+ * typical deliveries cheap.
+ */
 const UNCOUNTED_BYTES_MAX = 4 * KIB;
-/** The objects that one pending write keeps in the heap. */
+/** The estimated heap overhead of one pending write. */
 const WRITE_OVERHEAD_BYTES = 256;
 
 export interface SendQueueOptions {
@@ -26,18 +37,21 @@ export interface SendQueueOptions {
   readonly budget: BufferBudget;
   readonly account: BufferAccount;
   readonly isEncrypted: boolean;
-  /** Takes the place of the stream's "drain" event. */
+  /** Called when the caller may write again. Use it instead of the stream's `drain` event. */
   readonly onDrain: () => void;
 }
 
 export class SendQueue {
   readonly #options: SendQueueOptions;
   readonly #waiting: Uint8Array[] = [];
-  /** The bytes of the first waiting buffer that the stream already has. */
+  /** The number of bytes of the first queued buffer that have already been written to the stream. */
   #offset = 0;
   #waitingBytes = 0;
   #piecesInStream = 0;
-  /** Bytes have waited here. Small pieces never fill the stream, so it may emit no "drain" for them. */
+  /**
+   * Whether `onDrain` must be called because output was queued here. The stream may never emit `drain`
+   * itself, because small writes do not fill its buffer.
+   */
   #isDrainDue = false;
   #onFlushed: (() => void) | null = null;
 
@@ -45,17 +59,20 @@ export class SendQueue {
     this.#options = options;
   }
 
-  /** Listens to the stream until `close`. */
+  /** Starts listening for the stream's `drain` event, until `close` is called. */
   open(): void {
     this.#options.stream.on("drain", this.#drained);
   }
 
-  /** The bytes that the operating system has not taken yet. */
+  /** The number of output bytes not yet handed to the operating system. */
   get backlogBytes(): number {
     return this.#waitingBytes + this.#options.stream.writableLength;
   }
 
-  /** Returns false if `onDrain` will follow, as `Writable.write` does. The bytes must never change. */
+  /**
+   * Writes or queues bytes, which must not be modified afterwards. Like `Writable.write`, returns false if
+   * the caller should wait for `onDrain`.
+   */
   write(bytes: Uint8Array): boolean {
     const { stream, budget, account } = this.#options;
     if (stream.destroyed) return false;
@@ -73,13 +90,16 @@ export class SendQueue {
     return !this.#isDrainDue && !stream.writableNeedDrain;
   }
 
-  /** Calls `end` as soon as the stream has been given all bytes. */
+  /** Calls `end` once all queued bytes have been written to the stream. */
   whenFlushed(end: () => void): void {
     if (this.#waiting.length === 0) end();
     else this.#onFlushed = end;
   }
 
-  /** Drops what still waits, and closes the account. The stream may go on to serve another response. */
+  /**
+   * Discards the queued output and releases its buffer budget. The stream stays open, and may serve another
+   * response.
+   */
   close(): void {
     const { stream, budget, account } = this.#options;
     stream.off("drain", this.#drained);
@@ -131,7 +151,8 @@ export class SendQueue {
       this.#piecesInStream -= 1;
       if (!error) this.#continue();
     });
-    // The callback comes only after the whole fan-out, even if the operating system took the piece at once.
+    // Release the budget now if the operating system accepted the write immediately, because the callback
+    // runs only after the whole fan-out.
     if (stream.writableLength === 0) release();
   }
 

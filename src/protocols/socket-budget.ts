@@ -6,7 +6,7 @@ export class SocketBudget {
   readonly socketsMax: number;
   #open = 0;
 
-  /** `Infinity` leaves only the protocol servers' own limits. */
+  /** Pass `Infinity` for no shared limit, so that only each protocol server's own limit applies. */
   constructor(socketsMax: number) {
     this.socketsMax = socketsMax;
   }
@@ -15,7 +15,7 @@ export class SocketBudget {
     return this.#open;
   }
 
-  /** Reserves a socket; false at the limit. */
+  /** Reserves one socket. Returns false if the limit has been reached. */
   take(): boolean {
     if (this.#open >= this.socketsMax) return false;
     this.#open += 1;

@@ -1,6 +1,7 @@
 /**
- * W3C Trace Context. The headers `traceparent` and `tracestate` of a publish travel as user properties of the same names, and become
- * headers again in a webhook. The node records no span, so it changes neither. Pure.
+ * Propagates W3C Trace Context. A publish's `traceparent` and `tracestate` headers are stored as user
+ * properties of the same names, and become headers again in webhook requests. The node records no spans, so
+ * it does not add itself to the trace.
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -17,12 +18,18 @@ type Pairs = readonly (readonly [string, string])[];
 const PARENT = "traceparent";
 const STATE = "tracestate";
 
-/** Version, trace, parent and flags. A later version may add fields; a comma shows a repeated header. */
+/**
+ * Matches a valid `traceparent`: version, trace id, parent id and flags. Later versions may append fields.
+ * Commas are rejected, because they indicate a repeated header.
+ */
 const VALID_PARENT =
   /^(?!ff|00.{54})[\da-f]{2}-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(?:-[\x21-\x2b\x2d-\x7e]{0,200})?$/;
 const VALID_MEMBER = /^[a-z\d][a-z\d_*/@-]{0,255}=[\x20-\x3c\x3e-\x7e]{1,256}$/;
 const MEMBERS_MAX = 32;
-/** The standard asks that this much is passed on, and that long members are the first to go. */
+/**
+ * The maximum length of a propagated `tracestate`. W3C Trace Context asks for at least this much to be kept,
+ * and for long entries to be dropped first.
+ */
 const STATE_LENGTH_MAX = 512;
 const LONG_MEMBER = 128;
 
@@ -38,14 +45,14 @@ export function isTraceName(name: string): boolean {
   return name === PARENT || name === STATE;
 }
 
-/** "" for a malformed list. */
+/** Validates a `tracestate` value and truncates it to `STATE_LENGTH_MAX`. Returns "" if it is malformed. */
 function checkedState(text: string): string {
   const members = text
     .split(",")
     .map((member) => member.trim())
     .filter((member) => member !== "");
   if (members.length > MEMBERS_MAX || !members.every((member) => VALID_MEMBER.test(member))) return "";
-  // Without a long member the index is -1, which is the last.
+  // Drop long entries first. If there are none, the index is -1, so `splice` drops the last entry.
   while (members.join().length > STATE_LENGTH_MAX)
     members.splice(
       members.findLastIndex(({ length }) => length > LONG_MEMBER),
@@ -64,8 +71,9 @@ function checkedTrace(parent: string, state: string): Pairs {
 }
 
 /**
- * Adds the request's trace to the messages that have none of their own. A trace never makes a publish exceed a limit: then
- * `tracestate` is left out, or both. It must stay out of an idempotency digest, because a retry has a new `traceparent`.
+ * Adds the request's trace headers, as user properties, to the messages that have no trace context. If that
+ * would exceed a limit, `tracestate` or both are omitted. The result must not be hashed into an idempotency
+ * digest, because a retry has a new `traceparent`.
  */
 export function withTrace(
   { headers }: Pick<IncomingMessage, "headers">,
@@ -79,7 +87,7 @@ export function withTrace(
   const additions = trace.map((pair) =>
     buildMessageProperties({ ...EMPTY_PROPERTIES, userProperties: [pair] }),
   );
-  // The lines of a batch share their properties, and go on doing so.
+  // Cache the results, so that messages that share one properties buffer still share one afterwards.
   const traced = new Map<Uint8Array, Uint8Array>();
   return messages.map((message) => {
     const properties = traced.get(message.properties) ?? extended(message.properties, additions, roomBytes);
@@ -88,7 +96,10 @@ export function withTrace(
   });
 }
 
-/** Appends as many of the user properties as fit. */
+/**
+ * Appends as many of the encoded trace properties as fit within the limits, unless `own` already has a trace
+ * context.
+ */
 function extended(own: Uint8Array, additions: readonly Uint8Array[], roomBytes: number): Uint8Array {
   const { userProperties } = readMessageProperties(own);
   if (userProperties.some(([name]) => isTraceName(name))) return own;
@@ -105,7 +116,10 @@ function extended(own: Uint8Array, additions: readonly Uint8Array[], roomBytes: 
   return properties;
 }
 
-/** The trace of a message as headers. It is checked again, because a user property can hold any text. */
+/**
+ * Returns a message's trace context as HTTP headers. The values are validated again, because a user property
+ * can hold any text.
+ */
 export function traceHeaders({
   properties,
 }: Pick<OutgoingMessage, "properties">): Readonly<Record<string, string>> {

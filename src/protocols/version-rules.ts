@@ -1,18 +1,27 @@
-/** Conditions and their versions, as HTTP and MQTT clients write them. */
+/** Parses the versions and conditions of compare-and-swap writes, for both HTTP and MQTT. */
 
 import { invalid } from "../base/errors.js";
 import type { Version, VersionCondition } from "../state-machine/command.js";
 
-/** A proxy that compresses an answer marks its ETag: nginx with `W/`, Apache and Caddy with the coding. People leave out the quotes. */
+/**
+ * Matches a retained message's version or ETag, with optional quotes. It tolerates the changes that
+ * compressing proxies make to an ETag: nginx adds `W/`, and Apache and Caddy append the encoding.
+ */
 const VERSION = /^(?:W\/)?("?)([1-9]\d{0,14})-0-([a-z0-9]{4})(?:-(?:gzip|br|zstd|deflate))?\1$/;
 
-/** `null` for a text that is no version. One of another cluster is well formed, and matches nothing. */
+/**
+ * Parses a retained message's version, or returns `null` if it is malformed. A version from another cluster
+ * parses, but matches no message.
+ */
 export function versionIn(text: string): Version | null {
   const [, , digits, tag] = VERSION.exec(text.trim()) ?? [];
   return tag === undefined ? null : { position: Number(digits), tag };
 }
 
-/** `text` is `*` or a list of versions, and `field` its place as the client writes it. Throws `invalid_request`. */
+/**
+ * Parses a write condition, which is `*` or a comma-separated list of versions. Throws `invalid_request`,
+ * naming `field` in the message.
+ */
 export function conditionOf(
   topic: string,
   text: string,
@@ -23,7 +32,7 @@ export function conditionOf(
   return { topic, versions, isNegated };
 }
 
-/** Throws `invalid_request`. */
+/** Parses a retained message's version. Throws `invalid_request`, naming `field`, if it is malformed. */
 export function versionOf(text: string, field: string): Version {
   const version = versionIn(text);
   if (version !== null) return version;
@@ -32,7 +41,10 @@ export function versionOf(text: string, field: string): Version {
   );
 }
 
-/** For a conditional write with an expiry and no payload. Without the expiry it may be a clearing, as released programs send it. */
+/**
+ * The error message for a conditional write that has an expiry but no payload. Without an expiry the write is
+ * allowed, because existing clients clear a topic that way.
+ */
 export const EMPTY_LOCK =
   "an empty retained message clears the topic, so it can neither take a lock nor renew one: send a payload, such as the holder's name. To release a lock, give its version and no expiry";
 
@@ -40,7 +52,9 @@ export function asksForAbsence({ versions, isNegated }: VersionCondition): boole
   return versions === null && isNegated;
 }
 
-/** These two match a name in lower case, without its hyphens and underscores. */
+/**
+ * Matches option names that ask for a dry run. Like `GUARD`, it expects a lowercase name without separators.
+ */
 const REHEARSAL =
   /^(?:dry(?:r.*)?|preview|simulate|pretend|rehearse|noop|whatif|peek|validate|(?:check|test|validate)only)$/;
 const GUARD =
@@ -50,12 +64,18 @@ const plain = (name: string): string => name.toLowerCase().replace(/[-_. ]/g, ""
 
 export const isRehearsalName = (name: string): boolean => REHEARSAL.test(plain(name));
 
-/** Properties of a client's own may have any name. One that begins like ours is meant for the node, in whatever spelling. */
+/**
+ * Returns the rest of a user property's name if it starts with "jangada" in any letter case, which marks it
+ * as intended for the node. Returns `undefined` for an application's own properties.
+ */
 export function ownNameOf(property: string): string | undefined {
   return /^jangada[-_.]?(.*)$/is.exec(property)?.[1];
 }
 
-/** Whether other systems use an option of this name to narrow, guard or rehearse a write. To ignore it would do more than was asked. */
+/**
+ * Returns whether other systems use this option name to restrict a write, make it conditional, or request a
+ * dry run. Ignoring such an option would change more than the client intended.
+ */
 export function isGuardName(name: string): boolean {
   return isRehearsalName(name) || GUARD.test(plain(name));
 }

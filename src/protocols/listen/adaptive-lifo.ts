@@ -1,19 +1,26 @@
 /**
- * Connections that wait for a turn: the oldest goes first while the wait is short, and the newest when it is long. A client gives up after a
- * while and dials again. In a long queue the oldest is always about to give up, so its turn would be wasted, and so would every other.
+ * A queue of waiting connections that is FIFO while waits are short, and LIFO when they are long. Clients
+ * time out and reconnect, so a long FIFO queue would only ever serve connections that are about to be
+ * abandoned.
  */
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 type Turn = () => void;
 
-/** Clients allow 10 to 30 s for a connection. */
+/**
+ * The wait after which the queue switches from FIFO to LIFO. Typical client connect timeouts are 10 to 30
+ * seconds.
+ */
 const SHORT_WAIT_MS = 3_000;
 
 export class AdaptiveLifo {
   readonly #clock: Clock;
-  /** With the time of arrival, oldest first. */
+  /** The waiting callbacks and their arrival times, oldest first. */
   readonly #waiting = new Map<Turn, number>();
-  /** The same order, for taking from the end. May still have turns that left. */
+  /**
+   * The waiting callbacks in arrival order, for popping the newest. It may still contain entries that were
+   * removed from `#waiting`.
+   */
   #stack: Turn[] = [];
 
   constructor(clock: Clock) {

@@ -1,12 +1,18 @@
-/** `--admission-rate`: a token bucket for the connections that one port lets in each second. The others wait for their turn. */
+/**
+ * Implements `--admission-rate` with a token bucket, which limits the new connections per second on one port.
+ * Excess connections are queued.
+ */
 
 import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { AdaptiveLifo } from "./adaptive-lifo.js";
 
-/** Unused tokens are saved up for this time, so that a late timer does not lower the rate. */
+/**
+ * The token bucket's burst capacity, in milliseconds' worth of tokens. It keeps a late timer from lowering
+ * the rate.
+ */
 const BURST_MS = 100;
-/** Some clients give up after this time. */
+/** The expected queue wait above which a warning is logged, because some clients time out by then. */
 const LONG_WAIT_SECONDS = 10;
 const LONG_WAIT = "many MQTT clients wait to connect: raise --admission-rate, or leave it out for no limit";
 
@@ -21,7 +27,10 @@ export interface AdmissionOptions {
   readonly perSecond: number;
 }
 
-/** One for each port, so that a flood of handshakes does not keep local clients out. */
+/**
+ * Creates separate connection rate limiters for the plaintext and TLS ports, so that a flood of TLS
+ * handshakes does not block local clients.
+ */
 export function createAdmissions(options: AdmissionOptions): Admissions {
   return { plain: new Admission(options), tls: new Admission(options) };
 }
@@ -40,14 +49,14 @@ export class Admission {
     this.#tokensPerMs = options.perSecond / 1_000;
   }
 
-  /** True if a connection may enter at once, which uses up a token. */
+  /** Consumes a token and returns true if a connection may proceed without queueing. */
   takeToken(): boolean {
     if (this.#isStepping || !this.#hasToken()) return false;
     this.#tokens -= 1;
     return true;
   }
 
-  /** Calls `enter` in the connection's turn, which may be before this returns. */
+  /** Queues a connection, and calls `enter` when the rate limit allows it, possibly synchronously. */
   add(enter: () => void): Cancel {
     const { log, perSecond } = this.#options;
     const cancel = this.#queue.add(enter);
@@ -57,12 +66,15 @@ export class Admission {
     return cancel;
   }
 
-  /** Forgets the waiting connections. */
+  /** Discards the queued connections without calling their callbacks. */
   stop(): void {
     this.#queue.clear();
   }
 
-  /** Lets at most one connection in, so that saved tokens do not make a long turn of the event loop. */
+  /**
+   * Admits at most one queued connection and schedules the next step, so that a burst of tokens does not
+   * block the event loop.
+   */
   readonly #step = (): void => {
     const { clock } = this.#options;
     const enter = this.#hasToken() ? this.#queue.take() : undefined;

@@ -1,6 +1,7 @@
 /**
- * A connection on its way to a protocol server: the PROXY header, its turn, then the TLS handshake. No TLS state exists before the first record is complete
- * and has had its turn, so a silent client costs a socket and a timer.
+ * Prepares a new connection for its protocol server: reads the PROXY header, waits in the admission queue,
+ * and performs the TLS handshake. No TLS state is allocated until the first record is complete and has left
+ * the queue, so a silent client costs only a socket and a timer.
  */
 import type { Socket } from "node:net";
 import { limits } from "../../base/limits/limits.js";
@@ -11,20 +12,23 @@ import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./fa
 import { readProxyHeader, type Source } from "./proxy-header.js";
 import type { HandshakeListener, TlsService } from "./tls-service.js";
 
-/** The same for all connections of a protocol server. */
+/**
+ * The settings and callbacks of the protocol server that receives new connections. All its connections share
+ * one instance.
+ */
 export interface Destination {
   readonly name: string;
   readonly clock: Clock;
   /** Sockets that have not reached the protocol server yet. */
   readonly arriving: Set<Socket>;
-  /** The answer to plain text on the TLS port. */
+  /** The response to send to a client that speaks plaintext on the TLS port. */
   readonly plainAnswer: Uint8Array | string;
-  /** Whether the TLS handshake chooses a version of HTTP. */
+  /** Whether the TLS handshake negotiates an HTTP version with ALPN. */
   readonly speaksHttp?: boolean;
-  /** Without them, connections enter as they come. */
+  /** The connection rate limiters. If they are absent, new connections are not rate-limited. */
   readonly admissions?: Admissions | undefined;
   accept(socket: Socket): void;
-  /** Takes a paused socket. */
+  /** Passes a plaintext connection to the protocol server. The socket must be paused. */
   acceptPlain(socket: Socket): void;
   report(failure: Failure, address: string | undefined, cause?: string): void;
 }
@@ -32,7 +36,7 @@ export interface Destination {
 export interface ArrivalOptions {
   readonly tls: TlsService | null;
   readonly isFromProxy: boolean;
-  /** The socket has waited unread for a long time. */
+  /** Whether the socket has waited unread for so long that its client may have given up. */
   readonly mayHaveLeft: boolean;
 }
 
@@ -45,12 +49,12 @@ export class Arrival implements HandshakeListener {
   readonly #tls: TlsService | null;
   readonly #mayHaveLeft: boolean;
   readonly #dueMs: number;
-  /** Saved, because a closed socket no longer has its address. */
+  /** The remote address, saved for error reports because a closed socket no longer has it. */
   readonly #peerAddress: string | undefined;
   #step: "header" | "hello" | "queue" | "handshake" | "over";
   #bytes = NOTHING;
   #source: Source | null = null;
-  /** Cancels the deadline, or the place in the queue of handshakes. */
+  /** Cancels the current timeout, or removes the connection from the TLS handshake queue. */
   #cancel: Cancel | undefined;
   #cancelAdmission: Cancel | undefined;
 
@@ -95,7 +99,10 @@ export class Arrival implements HandshakeListener {
     if (this.#step === "queue" && this.#hasReadEnough()) this.#stopReading();
   };
 
-  /** A balancer's health check connects and closes without sending, which is no failure. */
+  /**
+   * Handles a client that disconnects early. This is reported only if it was queued for a TLS handshake,
+   * because load balancer health checks routinely connect and close without sending.
+   */
   readonly #left = (): void => {
     if (this.#step === "queue" && this.#tls !== null)
       this.#fail("tls_abandoned", "it waited behind other handshakes");
@@ -108,7 +115,10 @@ export class Arrival implements HandshakeListener {
     this.#to.arriving.delete(this.#socket);
   };
 
-  /** The header is optional: probes and the command line may come from the same addresses as the balancer. */
+  /**
+   * Reads the PROXY protocol header. It is optional, because health probes and the CLI may connect from the
+   * same addresses as the load balancer.
+   */
   #readHeader(): void {
     const header = readProxyHeader(this.#bytes);
     if (header === "malformed") this.#fail("proxy_header_invalid");
@@ -125,15 +135,17 @@ export class Arrival implements HandshakeListener {
     const length = RECORD_HEADER_BYTES + bytes.readUInt16BE(3);
     if (!isTlsStart(bytes)) {
       this.#report(misdirectionOf(bytes) ?? "tls_expected");
-      // The rest is read until the deadline: a reset could take the answer with it.
+      // Respond, but keep reading until the timeout. Closing now could send a TCP reset that discards the
+      // response.
       this.#socket.end(this.#to.plainAnswer);
     } else if (length > limits.tlsHelloBytesMax) this.#fail("tls_failed", "the first record is too long");
     else if (bytes.length >= length) this.#enqueue(tls);
   }
 
   /**
-   * A waiting socket is read to notice a client that gives up. Let in later, its CONNECT would take the session from the
-   * client's next connection, and publish the will of a device that is well.
+   * Returns whether to stop reading from a queued socket. It is read in order to notice a client that gives
+   * up. If admitted later, that client's stale CONNECT would take over the session from its next connection,
+   * and publish the will message of a healthy device.
    */
   #hasReadEnough(): boolean {
     const bytes = this.#bytes;
@@ -144,7 +156,8 @@ export class Arrival implements HandshakeListener {
   #enqueuePlain(): void {
     this.#step = "queue";
     this.#cancel?.();
-    // Node reads the waiting bytes in one turn of the real event loop, and the end behind them in the next.
+    // Wait two turns of the real event loop to detect a closed connection. Node reads the pending bytes in
+    // the first, and the end of input in the second.
     if (this.#mayHaveLeft) systemClock.soon(() => systemClock.soon(() => this.#awaitTurn()));
     else this.#awaitTurn();
   }
@@ -155,7 +168,7 @@ export class Arrival implements HandshakeListener {
     else this.#cancelAdmission = this.#to.admissions.plain.add(() => this.#passPlain());
   }
 
-  /** The deadline is suspended while the client waits for this node. */
+  /** Queues the connection for its TLS handshake. The handshake timeout is suspended while it waits. */
   #enqueue(tls: TlsService): void {
     const remainingMs = Math.max(0, Math.ceil(this.#dueMs - this.#to.clock.monotonicMs()));
     this.#step = "queue";
@@ -180,7 +193,8 @@ export class Arrival implements HandshakeListener {
   #deadline(afterMs: number): Cancel {
     const { clock } = this.#to;
     return clock.after(afterMs, () => {
-      // After a long turn the client's bytes may have come without being read.
+      // Allow one more event loop turn, because after a long turn the client's bytes may have arrived but not
+      // been read.
       this.#cancel = clock.soon(() => {
         if (this.#step === "header" && this.#bytes.length > 0) this.#fail("proxy_header_invalid");
         else if (this.#tls === null) this.#enqueuePlain();
@@ -206,7 +220,8 @@ export class Arrival implements HandshakeListener {
     this.#closed();
     this.#socket.off("error", this.#left).off("close", this.#closed);
     if (this.#source !== null) {
-      // On the socket itself, so that every reader of an address gets the client's.
+      // Override the address on the socket itself, so that all later code sees the client's address instead
+      // of the proxy's.
       const { address, port } = this.#source;
       Object.defineProperties(socket, { remoteAddress: { value: address }, remotePort: { value: port } });
     }
@@ -224,11 +239,17 @@ export class Arrival implements HandshakeListener {
   }
 }
 
-/** MQTT 5.0, 2.1.2. Like the types above it, PINGREQ asks for no work. */
+/**
+ * The PINGREQ packet type (MQTT 5.0, 2.1.2). Packets of this type and higher need no processing once their
+ * client has disconnected.
+ */
 const PINGREQ = 12;
 const LENGTH_BYTES_MAX = 4;
 
-/** Whether an MQTT packet that asks for work follows the first one, so that the connection counts even after its client has left. */
+/**
+ * Returns whether the CONNECT packet is followed by a packet that needs processing, such as a PUBLISH. Such a
+ * connection must be served even if its client has already disconnected.
+ */
 function hasWorkBehindConnect(bytes: Buffer): boolean {
   let length = 0;
   for (let nth = 0; nth < LENGTH_BYTES_MAX; nth += 1) {

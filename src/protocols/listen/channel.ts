@@ -1,4 +1,7 @@
-/** The protection of a connection, for the parts of a protocol server that see only its stream of bytes. */
+/**
+ * Describes a connection's transport (encryption and client certificate) to protocol code that sees only a
+ * byte stream.
+ */
 import type { Socket } from "node:net";
 import { certificateOf } from "../../services/security/client-certificate.js";
 import type { ClientCertificate } from "../../services/security/credentials.js";
@@ -8,7 +11,7 @@ export interface Channel {
   readonly certificate: ClientCertificate | null;
 }
 
-/** A stream that gathers input before it passes it on, as a WebSocket does with each message. */
+/** A stream that buffers input before emitting it, as a WebSocket does until a message is complete. */
 export interface GatheringStream {
   readonly gatheredBytes: number;
   /** Called after each chunk from the network, with its length. */

@@ -1,14 +1,20 @@
 /** Reads the application protocols that a client offers (ALPN, RFC 7301) from the first record of its TLS handshake. */
 
-/** The record's header, the message's header, the version and the random value (RFC 8446, 4.1.2). */
+/**
+ * The byte offset of the session id in a ClientHello. It follows the record header, handshake header, version
+ * and random value (RFC 8446, 4.1.2).
+ */
 const SESSION_ID_AT = 5 + 4 + 2 + 32;
 const ALPN_EXTENSION = 16;
 
-/** Empty if the client offers none, or if the record ends before them. TLS itself judges whether the message is valid. */
+/**
+ * Returns the ALPN protocol names in a ClientHello record, or an empty list if it has none or ends before
+ * them. Validating the message is left to the TLS library.
+ */
 export function offeredProtocols(record: Buffer): string[] {
   const behind = (at: number, lengthBytes: number): number =>
     at + lengthBytes > record.length ? record.length : at + lengthBytes + record.readUIntBE(at, lengthBytes);
-  // The session's id, the ciphers, the methods of compression, and the length of all extensions.
+  // Skip the session id, cipher suites, compression methods, and the length field of the extensions.
   let at = behind(behind(behind(SESSION_ID_AT, 1), 2), 1) + 2;
   while (at + 4 <= record.length && record.readUInt16BE(at) !== ALPN_EXTENSION) at = behind(at + 2, 2);
   const end = Math.min(record.length, behind(at + 2, 2));

@@ -1,21 +1,29 @@
-/** Tells why a connection ended before it reached its protocol server. */
+/**
+ * Classifies the TLS and PROXY protocol failures that end a connection before it reaches its protocol server.
+ */
 import type { TRANSPORT_ERRORS } from "../../base/errors.js";
 import { hasProxySignature } from "./proxy-header.js";
 
 export type Failure = keyof typeof TRANSPORT_ERRORS;
 
-/** The type and the major version of a handshake record (RFC 8446, 5.1). */
+/**
+ * Returns whether the bytes start with the content type and major version of a TLS handshake record (RFC
+ * 8446, 5.1).
+ */
 export function isTlsStart(bytes: Buffer): boolean {
   return bytes[0] === 0x16 && bytes[1] === 0x03;
 }
 
-/** Recognises first bytes that were meant for a port with other settings. */
+/**
+ * Returns the failure code if a connection starts with TLS or a PROXY header that this port does not expect,
+ * or else `null`.
+ */
 export function misdirectionOf(bytes: Buffer): Failure | null {
   if (isTlsStart(bytes)) return "tls_unexpected";
   return hasProxySignature(bytes) ? "proxy_header_unexpected" : null;
 }
 
-/** By the code of Node's error. */
+/** Classifies a failed TLS handshake by Node's error code. */
 export function handshakeFailure(code: string): Failure {
   if (/ECONNRESET|EPIPE/.test(code)) return "tls_abandoned";
   if (/ALERT_.*(UNKNOWN_CA|CERTIFICATE)/.test(code)) return "tls_certificate_rejected";

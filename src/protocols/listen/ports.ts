@@ -1,4 +1,7 @@
-/** The plain and the TLS port of a protocol server. Sockets are counted as they are accepted, and reach the protocol server when they are ready for its protocol. */
+/**
+ * Manages a protocol server's plaintext and TLS ports. Sockets count against the limits as soon as they are
+ * accepted, and are passed to the protocol server after any PROXY header and TLS handshake.
+ */
 
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from "node:net";
@@ -18,9 +21,12 @@ import { type Failure, misdirectionOf } from "./failures.js";
 import type { Bound, PortName, PortUse, Sharing } from "./sharing.js";
 import type { TlsService } from "./tls-service.js";
 
-/** Settings that the protocol servers pass through. */
+/** The transport settings that each protocol server passes unchanged to its `Ports`. */
 export interface TransportOptions {
-  /** With `allowsPlain` the plain port listens on the same address, and not only on loopback. */
+  /**
+   * The TLS settings. With TLS enabled, the plaintext port listens only on loopback, unless `allowsPlain` is
+   * set.
+   */
   readonly tls?: {
     readonly service: TlsService;
     readonly port: number | "off";
@@ -40,10 +46,12 @@ export interface PortsOptions
   readonly logger: Logger;
   readonly metrics: Pick<ProtocolMetrics, "refused">;
   readonly sockets: SocketBudget;
-  /** For both ports together. */
+  /** The maximum number of open sockets on the plaintext and TLS ports combined. */
   readonly socketsMax: number;
   readonly tcp?: ServerOpts;
-  /** While this is true, accepted sockets are not read yet. */
+  /**
+   * Returns whether the server is too busy for new connections. While it is, accepted sockets wait unread.
+   */
   readonly isBusy?: () => boolean;
 }
 
@@ -53,7 +61,7 @@ interface Accepted {
   readonly atMs: number;
 }
 
-/** After this time in the intake, an MQTT client may have given up and connected again. */
+/** The time in the accept queue (`Intake`) after which an MQTT client may have given up and reconnected. */
 const STALE_AFTER_MS = 1_000;
 
 export class Ports {
@@ -73,7 +81,7 @@ export class Ports {
     this.#options = options;
     this.#isProxy = proxyProtocolFrom.length === 0 ? null : inNetworks(proxyProtocolFrom);
     this.#log = new RateLimitedLog(options.logger, options.clock);
-    // Always the system clock, because Node accepts connections in turns of the real event loop.
+    // Always use the system clock, because Node accepts connections in turns of the real event loop.
     this.#intake = new Intake(systemClock, (accepted) => this.#begin(accepted), options.isBusy);
     this.#destination = {
       ...options,
@@ -87,12 +95,15 @@ export class Ports {
     };
   }
 
-  /** The TLS port, once it is open. */
+  /** The bound address of the TLS port, or `null` if it has not been opened. */
   get secure(): Bound | null {
     return this.#secure;
   }
 
-  /** Opens both ports and gives the plain one. Rejects with `FatalError` `port_taken` or `listen_failed`, and then neither is open. */
+  /**
+   * Opens the plaintext and TLS ports, and returns the plaintext address. On failure it closes both, and
+   * rejects with the `FatalError` `port_taken` or `listen_failed`.
+   */
   async open(port: number): Promise<Bound> {
     const { host, tls = null } = this.#options;
     try {
@@ -119,13 +130,19 @@ export class Ports {
     return this.#closed;
   }
 
-  /** Logs the remedy if a connection's first bytes are TLS or a PROXY header. The protocol server refuses and counts them as any other bad input. */
+  /**
+   * Logs a configuration hint if a connection unexpectedly starts with TLS or a PROXY header. The protocol
+   * server still rejects and counts it like any other invalid input.
+   */
   explain(socket: Socket, bytes: Buffer): void {
     const failure = misdirectionOf(bytes);
     if (failure !== null) this.#warn(failure, socket.remoteAddress);
   }
 
-  /** One line a minute for each code, whatever the address: a public port is scanned from many. */
+  /**
+   * Logs a rejected connection, at most once a minute per error code. The limit is not per address, because a
+   * public port is scanned from many addresses.
+   */
   #warn(code: Failure | "too_many_connections", address: string | undefined, cause?: string): void {
     const edge = this.#options.name === "MQTT" ? "mqtt" : "http";
     const text = code === "too_many_connections" ? "connection refused" : TRANSPORT_ERRORS[code].text;
@@ -139,7 +156,7 @@ export class Ports {
   async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
     const { logger, tcp, sharing } = this.#options;
     const name = this.#nameOf(tls);
-    // Half open: a client that has sent its last byte still gets its answers.
+    // Allow half-open connections, so that a client that has finished sending still receives its responses.
     const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: true, ...tcp };
     const create = (): Server => createServer(options, (socket) => this.#accept(socket, tls));
     const use: PortUse = {
@@ -168,7 +185,10 @@ export class Ports {
     return tls === null ? this.#options.name : `${this.#options.name}S`;
   }
 
-  /** A socket from another process has lost the listener's options, and is already being read into its buffer. */
+  /**
+   * Accepts a socket handed over by another process. The socket has lost the listener's options and is
+   * already reading, so it is reconfigured and paused first.
+   */
   #adopt(socket: Socket, tls: TlsService | null, waitedMs: number): void {
     socket.allowHalfOpen = true;
     socket.pause().on("error", ignore);
@@ -177,7 +197,7 @@ export class Ports {
 
   #accept(socket: Socket, tls: TlsService | null, waitedMs = 0): void {
     const { metrics, sockets, socketsMax, sharing, clock } = this.#options;
-    // A worker may get one more while it stops.
+    // Drop the socket if the ports are closed. A worker can still be handed one while it is stopping.
     if (this.#closed !== null) return void socket.destroy();
     if (this.#open >= socketsMax || !sockets.take()) {
       const code = "too_many_connections";
@@ -205,7 +225,8 @@ export class Ports {
   }
 
   #acceptPlain(socket: Socket): void {
-    // A balancer's check may have left after its PROXY header.
+    // Drop a connection that has already ended, such as a load balancer health check that sent only a PROXY
+    // header.
     if (socket.readableEnded) socket.destroy();
     if (socket.destroyed) return;
     this.#options.accept(socket);
@@ -220,7 +241,7 @@ export class Ports {
 }
 
 function ignore(): void {
-  // The socket closes after its error.
+  // Nothing to do, because a socket closes itself after an error.
 }
 
 function listenError(cause: NodeJS.ErrnoException, name: string, host: string, port: number): FatalError {
@@ -233,16 +254,20 @@ function listenError(cause: NodeJS.ErrnoException, name: string, host: string, p
   return new FatalError("listen_failed", text, { cause });
 }
 
-/** Connections that begin together. This bounds the turn of the event loop that reads their first packets. */
+/**
+ * The maximum number of new connections started at a time. It bounds the event loop turn that reads their
+ * first packets.
+ */
 const BATCH = 32;
-/** While connections keep coming, a batch begins once in this time. */
+/** The maximum time between starting two batches of connections while new ones keep arriving. */
 const WAIT_MS_MAX = 100;
 const BUSY_POLL_MS = 1;
 
 /**
- * Puts the accepting of connections before the work on them. Node accepts one connection in a turn of its event loop, so a burst is accepted
- * quickly only while turns are short. Otherwise the operating system's queue overflows, and clients wait for TCP's next attempt, up to a
- * minute away, or are reset. Accepted sockets therefore wait until that queue is empty, and then begin in batches, which share their commits.
+ * Prioritizes accepting connections over processing them. Node accepts one connection per event loop turn, so
+ * a burst is accepted quickly only while turns are short. Otherwise the operating system's accept queue
+ * overflows, and clients are reset or wait up to a minute for a TCP retry. Accepted sockets therefore wait
+ * until that queue is empty, and then start in batches, which share their commits.
  */
 export class Intake<Item> {
   readonly #clock: Clock;
@@ -250,11 +275,14 @@ export class Intake<Item> {
   readonly #isBusy: () => boolean;
   readonly #queued: Item[] = [];
   #isRunning = false;
-  /** A connection came since the last poll, so the next one may be queued. */
+  /**
+   * Whether a connection has arrived since the last poll, in which case the operating system may have more
+   * queued.
+   */
   #hasNew = false;
   #waitsSinceMs = 0;
 
-  /** Nothing begins while `isBusy`. */
+  /** `begin` starts processing a queued item. No items are started while `isBusy` returns true. */
   constructor(clock: Clock, begin: (item: Item) => void, isBusy: () => boolean = () => false) {
     this.#clock = clock;
     this.#begin = begin;
@@ -270,7 +298,7 @@ export class Intake<Item> {
     this.#clock.soon(this.#poll);
   }
 
-  /** Gives up the items that have not begun. */
+  /** Removes and returns the items that have not been started. */
   clear(): Item[] {
     return this.#queued.splice(0);
   }

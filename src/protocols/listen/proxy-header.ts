@@ -1,4 +1,7 @@
-/** The header of HAProxy's PROXY protocol, versions 1 and 2 (sections 2.1 and 2.2 of its specification). Pure. */
+/**
+ * Parses the header of HAProxy's PROXY protocol, versions 1 and 2 (sections 2.1 and 2.2 of its
+ * specification).
+ */
 import { isIP, SocketAddress } from "node:net";
 
 export interface Source {
@@ -7,9 +10,12 @@ export interface Source {
 }
 
 export interface ProxyHeader {
-  /** 0 where the bytes begin with no header. */
+  /** The PROXY header's length in bytes, or 0 if the input does not start with one. */
   readonly length: number;
-  /** `null` where the proxy speaks for itself, as in a health check, or for a client without an IP address. */
+  /**
+   * The original client's address. It is `null` for the proxy's own connections, such as health checks, and
+   * for a client without an IP address.
+   */
   readonly source: Source | null;
 }
 
@@ -21,7 +27,10 @@ const V2_START = Buffer.from("\r\n\r\n\0\r\nQUIT\n");
 const V2_FIXED_BYTES = 16;
 const V2_LOCAL = 0x20;
 const V2_PROXY = 0x21;
-/** The bytes of an address, by the code of TCP over IPv4 and over IPv6. */
+/**
+ * Maps the PROXY v2 protocol byte (17 for TCP over IPv4, 33 for TCP over IPv6) to the address length in
+ * bytes.
+ */
 const V2_ADDRESS_BYTES: Readonly<Record<number, number>> = { 17: 4, 33: 16 };
 
 export function readProxyHeader(bytes: Buffer): Reading {
@@ -47,7 +56,7 @@ function readV1(bytes: Buffer): Reading {
   return { length: end + 2, source: { address: shortest(address), port: Number(port) } };
 }
 
-/** Fields behind the addresses (TLVs) are skipped. */
+/** Parses a binary (version 2) PROXY header. The TLV fields after the addresses are skipped. */
 function readV2(bytes: Buffer): Reading {
   if (bytes.length < V2_FIXED_BYTES) return "incomplete";
   const command = bytes.readUInt8(12);
@@ -63,7 +72,10 @@ function readV2(bytes: Buffer): Reading {
   return { length, source: { address: shortest(address), port: bytes.readUInt16BE(portsAt) } };
 }
 
-/** As a socket would give it, so that the login throttle knows one spelling. */
+/**
+ * Normalizes an IP address to the form that a socket reports, so that the authentication rate limit has one
+ * key per address.
+ */
 function shortest(address: string): string {
   return isIP(address) === 4 ? address : new SocketAddress({ address, family: "ipv6" }).address;
 }

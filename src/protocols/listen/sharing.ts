@@ -1,34 +1,39 @@
-/** A node with workers listens in its own process, and hands each connection to a worker before a byte of it is read. */
+/**
+ * Defines how a node shares its ports with worker processes. The main process listens, and hands each
+ * connection to a worker before reading from it.
+ */
 import type { Server, Socket } from "node:net";
 
 export type PortName = "MQTT" | "MQTTS" | "HTTP" | "HTTPS";
 
 export interface Bound {
-  /** As the settings have it; `address` is the IP address. */
+  /** The host as configured, which may be a name. `address` is the bound IP address. */
   readonly host: string;
   readonly address: string;
   readonly port: number;
 }
 
-/** The side of the node's own process. */
+/** The main process's interface for distributing accepted connections to workers. */
 export interface HandingOut {
-  /** `servers` listen, one for each address. */
+  /** Called when a port has been opened. `servers` holds one listening server per bound address. */
   opened(name: PortName, bound: Bound, servers: readonly Server[], use: PortUse): void;
   /** Passes the paused socket to a worker and destroys it, or calls `keep`, after which this process serves it. */
   give(name: PortName, socket: Socket, keep: () => void): void;
 }
 
-/** How connections get into a port, other than by its first servers. */
+/** The callbacks for passing connections to a port from sources other than its original listening servers. */
 export interface PortUse {
-  /** `waitedMs` is the time that the socket has spent in the node's own process. */
+  /**
+   * Accepts a socket from another process. `waitedMs` is how long it has already waited in the main process.
+   */
   adopt(socket: Socket, waitedMs: number): void;
-  /** Makes a server for this port, which does not listen yet. */
+  /** Creates an additional server for this port. The server is not yet listening. */
   create(): Server;
-  /** For the errors of such a server. */
+  /** The error handler for servers returned by `create`. */
   readonly onError: (error: Error) => void;
 }
 
-/** A worker's side, which takes the place of listening. */
+/** A worker's interface for receiving connections from the main process instead of listening itself. */
 export interface HandedIn {
   open(name: PortName, use: PortUse): Bound;
 }

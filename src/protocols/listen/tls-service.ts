@@ -1,4 +1,7 @@
-/** TLS for both protocol servers: one certificate, one set of session tickets and one queue of handshakes. */
+/**
+ * Provides TLS for the MQTT and HTTP servers, which share one certificate, one set of session ticket keys and
+ * one handshake queue.
+ */
 
 import { constants, randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
@@ -21,11 +24,11 @@ import { AdaptiveLifo } from "./adaptive-lifo.js";
 
 export interface HandshakeListener {
   secured(socket: TLSSocket): void;
-  /** With the code of Node's error. */
+  /** Called with Node's error code when the TLS handshake fails. */
   failed(code: string): void;
 }
 
-/** By preference. */
+/** The ALPN names of the supported HTTP versions, in order of preference. */
 const HTTP_PROTOCOLS = ["h2", "http/1.1"];
 const TICKET_KEYS_BYTES = 48;
 
@@ -33,10 +36,13 @@ export class TlsService {
   readonly certificate: ServedCertificate;
   readonly queue: HandshakeQueue;
   readonly silent: SilentConnections;
-  /** Called when `material` has changed. */
+  /** Called after the certificate or the session ticket keys in `material` have changed. */
   onRenewed: () => void = () => undefined;
   #material: ReturnType<ServedCertificate["material"]> = {};
-  /** Neither listens. The first selects no ALPN protocol, because with a list Node turns away clients that offer only other names. */
+  /**
+   * The TLS server for handshakes without ALPN selection. It is separate from `#httpServer`, because with an
+   * ALPN list Node rejects clients that offer only other protocols. Neither server listens on a port.
+   */
   readonly #server: Server;
   readonly #httpServer: Server;
   readonly #listeners = new WeakMap<Socket, HandshakeListener>();
@@ -49,11 +55,13 @@ export class TlsService {
     this.queue = new HandshakeQueue(clock);
     this.silent = new SilentConnections(clock);
     const requestCert = tlsClientCa !== null;
-    // The login judges a client's certificate, because it can tell the cause and take a password instead.
+    // Do not reject an invalid client certificate in the handshake. Authentication checks it later, and can
+    // report the reason or accept a password instead.
     const options = { ...this.#context(), requestCert, rejectUnauthorized: false };
     this.#server = this.#createServer(options);
     this.#httpServer = this.#createServer({ ...options, ALPNProtocols: HTTP_PROTOCOLS });
-    // A new context has new ticket keys, so no session outlives the authorities that it was checked against.
+    // Each new context has new ticket keys, so a TLS session cannot be resumed after the CAs that verified it
+    // have changed.
     const renew = (): void => {
       const context = this.#context();
       for (const server of [this.#server, this.#httpServer]) server.setSecureContext(context);
@@ -62,19 +70,22 @@ export class TlsService {
     this.#timers = [certificate.watch(renew), clock.every(limits.tlsSessionMs, renew)];
   }
 
-  /** What is served now, with the keys of the session tickets. */
+  /** The current certificate, private key and session ticket keys. */
   get material(): ReturnType<ServedCertificate["material"]> {
     return this.#material;
   }
 
-  /** Connections that have finished their handshake. */
+  /** The number of open connections that have completed their TLS handshake. */
   get open(): number {
     return this.#open;
   }
 
-  /** Selects a version of HTTP if one is among the `offered` ALPN names. */
+  /**
+   * Starts a TLS handshake, and reports the result to `listener`. It negotiates an HTTP version if the
+   * `offered` ALPN names include one.
+   */
   handshake(socket: Socket, listener: HandshakeListener, offered: readonly string[] = []): void {
-    // A client that leaves during the handshake ends it.
+    // Disallow half-open connections for now, so that the handshake ends if the client disconnects.
     socket.allowHalfOpen = false;
     this.#listeners.set(socket, listener);
     const isHttp = offered.some((name) => HTTP_PROTOCOLS.includes(name));
@@ -107,7 +118,7 @@ export class TlsService {
       this.#open += 1;
       socket.on("close", this.#closed);
       socket.allowHalfOpen = true;
-      // Node leaves the socket open after a broken record.
+      // Destroy the socket on errors, because Node leaves it open after a corrupt TLS record.
       socket.on("error", () => socket.destroy());
       if (options.requestCert) noteCertificate(socket);
       this.#takeListener(socket)?.secured(socket);
@@ -122,18 +133,23 @@ export class TlsService {
     this.#material = { ticketKeys: randomBytes(TICKET_KEYS_BYTES), ...this.certificate.material() };
     return {
       ...this.#material,
-      // Node would derive it from the command line, which differs between the processes of a node.
+      // Use a fixed session id context. Node's default is derived from the command line, which differs
+      // between a node's processes.
       sessionIdContext: "jangada",
       minVersion: "TLSv1.2",
       sessionTimeout: limits.tlsSessionMs / 1_000,
-      // A renegotiation would be a handshake outside the queue.
+      // Disable renegotiation, which would let a client run handshakes that bypass the queue.
       secureOptions: constants.SSL_OP_NO_RENEGOTIATION,
     };
   }
 
   /**
-   * Node has no public way from a server's TLS socket to the socket that it wraps. The addresses cannot link them: a client that rejects the
-   * certificate often resets the connection, which then has none. A `TLSSocket` made without a server does not judge a client's certificate.
+   * Removes and returns the handshake listener of a TLS socket. It uses the private `_parent` field, because
+   * Node has no public link to the wrapped socket.
+   *
+   * Matching by address would fail, because a client that rejects the certificate often resets the
+   * connection, which then has no address. Constructing the `TLSSocket` directly would skip client
+   * certificate verification.
    */
   #takeListener(socket: TLSSocket): HandshakeListener | undefined {
     const { _parent: wrapped } = socket as TLSSocket & { _parent: Socket };
@@ -143,7 +159,10 @@ export class TlsService {
   }
 }
 
-/** The costly step of a TLS handshake, the answer to a ClientHello, runs on the thread that also serves clients and Raft. */
+/**
+ * Paces TLS handshakes through the scheduler. Responding to a ClientHello is expensive, and runs on the
+ * thread that also serves clients and Raft.
+ */
 export class HandshakeQueue {
   readonly #clock: Clock;
   /** One queue for each protocol. They take turns, so that a health check over HTTPS does not wait behind thousands of MQTT devices. */
@@ -153,23 +172,25 @@ export class HandshakeQueue {
     this.#clock = clock;
   }
 
-  /** Runs `begin` in its turn. */
+  /** Queues a TLS handshake. `begin` is called when it may start. */
   add(protocol: string, begin: () => void): Cancel {
     const queue = this.#queues.get(protocol) ?? new AdaptiveLifo(this.#clock);
     this.#queues.set(protocol, queue);
-    // Node reads the ClientHello on the next tick, which the scheduler awaits after a promise.
+    // Start from a promise, so that the scheduler also waits for the next tick, in which Node processes the
+    // ClientHello.
     void this.#clock.scheduler.nextTurn(`TLS ${protocol}`).then(() => queue.take()?.());
     return queue.add(begin);
   }
 }
 
 /**
- * Closes connections that send nothing after their TLS handshake, when there are many: each holds tens of KiB. A few keep the protocol server's longer
- * deadline, because a modem may need it.
+ * Closes connections that send nothing after their TLS handshake, but only when there are many, because each
+ * uses tens of KiB. While there are few, the protocol server's longer timeout applies, which a slow modem may
+ * need.
  */
 class SilentConnections {
   readonly #clock: Clock;
-  /** Their handshake ended within the last `tlsHandshakeMs`. */
+  /** The sockets that completed their TLS handshake within the last `limits.tlsHandshakeMs`. */
   readonly #recent = new Set<Socket>();
   #tooManyUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -183,11 +204,15 @@ class SilentConnections {
       if (isSilent(socket) && this.#areTooMany()) onSilent();
       this.#recent.delete(socket);
     };
-    // After a long turn the client's bytes may have come without being read.
+    // Allow one more event loop turn, because after a long turn the client's bytes may have arrived but not
+    // been read.
     this.#clock.after(limits.tlsHandshakeMs, () => this.#clock.soon(look));
   }
 
-  /** Stays true for one more timeout, so that the last connections of a burst are closed too. */
+  /**
+   * Returns whether there are more silent connections than `limits.tlsSilentMax`. The result stays true for
+   * one more timeout period, so that the last connections of a burst are closed too.
+   */
   #areTooMany(): boolean {
     const nowMs = this.#clock.monotonicMs();
     let silent = 0;

@@ -1,27 +1,30 @@
 /**
- * A consumer's destination: its address, the form of the body, its headers, its rate and the signing secrets. The replicated state
- * keeps it as JSON text that only this file reads and writes. No error here repeats the address,
- * which may hold a password or a token.
+ * Manages a webhook's destination: its URL, body format, headers, rate limit and signing secrets. The
+ * replicated state stores it as JSON text that only this file reads and writes. Errors never quote the URL,
+ * which may contain a password or token.
  */
 import { randomBytes } from "node:crypto";
 import { JangadaError } from "../../base/errors.js";
 import { checkedHeaders, invalidHeaders, type OwnHeaders, valueIn } from "./headers.js";
 
-/** The JSON record of a message, or its bare payload. */
+/** The format of a webhook's request body: the message's JSON record, or its raw payload. */
 export type BodyForm = "record" | "payload";
 
 export interface Destination {
   readonly url: string;
   readonly body: BodyForm;
   readonly secret: string;
-  /** The secret before the last rotation, which signs too until `untilMs`. */
+  /** The signing secret from before the last rotation. Requests are also signed with it until `untilMs`. */
   readonly previous?: { readonly secret: string; readonly untilMs: number };
   readonly headers?: OwnHeaders | undefined;
-  /** Pushes a second. */
+  /** The maximum number of webhook requests per second. */
   readonly maxRate?: number | undefined;
 }
 
-/** `null` removes a field, and a missing one stays. */
+/**
+ * The webhook settings in a create or update request. `null` removes a setting, and an omitted setting keeps
+ * its value.
+ */
 export interface GivenDestination extends Pick<Destination, "url" | "body"> {
   readonly headers?: OwnHeaders | null | undefined;
   readonly maxRate?: number | null | undefined;
@@ -35,26 +38,30 @@ export interface ShownDestination {
 }
 
 export const SECRET_PREFIX = "whsec_";
-/** Standard Webhooks asks for 24 to 64. */
+/** The length of a generated signing secret. The Standard Webhooks specification asks for 24 to 64 bytes. */
 const SECRET_BYTES = 32;
-/** RFC 9110, 4.1, asks servers to take 8,000. */
+/** The maximum length of a destination URL. RFC 9110, 4.1 recommends that servers support this length. */
 export const URL_LENGTH_MAX = 8_000;
 export const MASK = "***";
-/** Parts of a path that are shown. Any other may be the secret: Slack, Discord and ntfy have theirs in the path. */
+/**
+ * Matches the URL path segments that are safe to display. Any other segment may be a secret, as in the URLs
+ * of Slack, Discord and ntfy.
+ */
 const PLAIN_SEGMENT = /^(|api|v\d{1,2}|(web)?hooks?|events?|callbacks?|services|jangada)$/;
 
 function invalid(detail: string): JangadaError {
   return new JangadaError("invalid_request", `to: ${detail}`);
 }
 
-/** Throws `invalid_request` for text that is no address to push to. */
+/** Parses a webhook URL. Throws `invalid_request` unless it is a usable HTTP or HTTPS URL. */
 function parseAddress(text: string): URL {
   if (text.length > URL_LENGTH_MAX) throw invalid(`the address is longer than ${URL_LENGTH_MAX} characters`);
   if (!/^\s*https?:\/\/[^/\\]/i.test(text))
     throw invalid(
       "the address must begin with http:// or https:// and a host, as in https://crm.example/hook, or for a bridge with mqtt://, mqtts://, ws:// or wss://",
     );
-  // `URL` would drop these silently, and so call another address than the one that was written.
+  // Reject control characters, because `URL` would silently remove them and the webhook would call a
+  // different address.
   if (/\p{Cc}/u.test(text.trim())) throw invalid("the address has a line break or another control character");
   if (!URL.canParse(text.trim()))
     throw invalid("the address has no valid host and port; in a password, write / ? # as %2F %3F %23");
@@ -65,7 +72,10 @@ function parseAddress(text: string): URL {
   return url;
 }
 
-/** An address as lists and reasons show it. */
+/**
+ * Returns a URL for display in lists and error messages, with its credentials, query and possibly secret path
+ * segments masked.
+ */
 export function masked({ protocol, username, password, host, pathname, search }: URL): string {
   const segments = pathname.split("/");
   const hiddenFrom = segments.findIndex((segment) => !PLAIN_SEGMENT.test(segment));
@@ -74,7 +84,10 @@ export function masked({ protocol, username, password, host, pathname, search }:
   return `${protocol}//${login}${host}${path}${search === "" ? "" : `?${MASK}`}`;
 }
 
-/** A client that reads a consumer and writes it back sends the masked address, which stands for the present one. */
+/**
+ * Resolves a masked URL to the stored URL `present`, because a client that reads a consumer and writes it
+ * back sends the masked form. Throws if they do not match. A URL without a mask is returned as it is.
+ */
 function unmasked(url: URL, present: string | undefined): string {
   const isMasked = url.username === MASK || url.pathname.endsWith(`/${MASK}`) || url.search === `?${MASK}`;
   if (!isMasked) return url.href;
@@ -86,7 +99,10 @@ function maskedHeaders(headers: OwnHeaders): OwnHeaders {
   return Object.fromEntries(Object.keys(headers).map((name) => [name, MASK]));
 }
 
-/** A stored value goes only to the origin that it was given for. Otherwise a slip in the address would hand it to a stranger. */
+/**
+ * Returns a webhook's custom headers, replacing masked values with the stored ones. A stored value is reused
+ * only for the same origin, so that a mistyped URL cannot leak it to a third party.
+ */
 function headersFor(
   url: URL,
   given: GivenDestination["headers"],
@@ -121,7 +137,9 @@ export function readDestination(destination: string): Destination {
 }
 
 /**
- * Keeps the secrets of `before`. If that is "", it makes a secret and returns it. Throws `invalid_request` for a bad address or header.
+ * Builds the stored JSON for a webhook destination, keeping the signing secrets of the previous JSON,
+ * `before`. If that is "", generates a secret and returns it. Throws `invalid_request` for an invalid URL or
+ * header.
  */
 export function makeDestination(
   given: GivenDestination,
@@ -141,7 +159,10 @@ export function makeDestination(
   return { destination: JSON.stringify(made), secret: present === undefined ? secret : null };
 }
 
-/** Makes a new secret. The present one signs too for `graceMs`; one from an earlier rotation ends now. */
+/**
+ * Generates a new signing secret. Requests are also signed with the replaced secret for `graceMs`, and any
+ * older secret is dropped immediately.
+ */
 export function rotateSecret(
   destination: string,
   graceMs: number,
@@ -153,7 +174,10 @@ export function rotateSecret(
   return { destination: JSON.stringify({ ...rest, secret, ...previous } satisfies Destination), secret };
 }
 
-/** What lists may show: the address without login, query and the parts of the path that may be secret, and the headers' names. */
+/**
+ * Returns a destination's settings for display. Header values and the URL's credentials, query and possibly
+ * secret path segments are masked.
+ */
 export function describeDestination(destination: string): ShownDestination {
   const { url, body, headers, maxRate } = readDestination(destination);
   return {
@@ -164,7 +188,7 @@ export function describeDestination(destination: string): ShownDestination {
   };
 }
 
-/** The whole address, which must not be shown. */
+/** Returns the destination's full URL. It may contain secrets, so it must not be displayed. */
 export function urlOf(destination: string): string {
   return readDestination(destination).url;
 }

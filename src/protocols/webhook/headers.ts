@@ -1,16 +1,28 @@
-/** The headers that an operator adds to a webhook's requests. Their values are secrets, so no error here repeats one. */
+/**
+ * Validates the custom headers that an operator adds to a webhook. Their values are secrets, so errors never
+ * quote them.
+ */
 import { invalid, type JangadaError } from "../../base/errors.js";
 
 export type OwnHeaders = Readonly<Record<string, string>>;
 
 const HEADERS_MAX = 32;
-/** Of all names and values. Many servers take no more than 16 KiB for the whole head of a request. */
+/**
+ * The maximum total size of a webhook's custom header names and values. Many servers accept only 16 KiB of
+ * request headers.
+ */
 const HEADER_BYTES_MAX = 8 * 1024;
 
-/** RFC 9110, 5.1, without the names that JavaScript's objects treat specially. */
+/**
+ * Matches a valid header name (RFC 9110, 5.1). It must start with a letter or digit, which excludes special
+ * JavaScript keys such as `__proto__`.
+ */
 const NAME = /^[a-z\d][\w!#$%&'*+.^`|~-]{0,127}$/i;
 const VALUE = /^[\t\x20-\x7e]+$/;
-/** What every push has, and what would change how the request or its connection is read. */
+/**
+ * Matches headers that an operator may not set: those that the node sets itself, and those that control the
+ * request's framing or connection.
+ */
 const RESERVED =
   /^(host|content-(length|type|encoding)|transfer-encoding|connection|keep-alive|upgrade|expect|te|trailer|user-agent|accept|webhook-(id|timestamp|signature)|jangada-.*)$/i;
 
@@ -22,13 +34,14 @@ export function valueIn(headers: OwnHeaders, name: string): string | undefined {
   return Object.entries(headers).find(([other]) => other.toLowerCase() === name.toLowerCase())?.[1];
 }
 
-/** Trims the values. Throws `invalid_request`. */
+/** Validates a webhook's custom headers, and returns them with trimmed values. Throws `invalid_request`. */
 export function checkedHeaders(given: OwnHeaders): OwnHeaders {
   const headers = Object.entries(given).map(([name, value]) => [name, value.trim()] as const);
   if (headers.length > HEADERS_MAX) throw invalidHeaders(`a webhook has at most ${HEADERS_MAX}`);
   const seen = new Set<string>();
   for (const [name, value] of headers) {
-    // A bad name may be a whole line, with its secret.
+    // Do not quote an invalid name in the error, because it may be a whole header line that includes a
+    // secret.
     if (!NAME.test(name))
       throw invalidHeaders(
         "a name has up to 128 letters, digits and dashes, such as X-Api-Key, and no colon",

@@ -1,6 +1,6 @@
 /**
- * What an answer, or the lack of one, means for a push. Pure. A reason never quotes the endpoint's body or status text, because
- * error pages repeat the path, which may be secret.
+ * Classifies a webhook's response or network error as a delivery outcome. Failure reasons never quote the
+ * response body or status text, because error pages often echo the URL path, which may be secret.
  */
 import { type IncomingHttpHeaders, STATUS_CODES } from "node:http";
 import type { PushOutcome } from "../../services/consumers/sender.js";
@@ -8,7 +8,10 @@ import { RefusedAddress } from "../dial/addresses.js";
 import { masked } from "./destination.js";
 
 const CHECK_LOGIN = "; check the login in the address, and the secret that the receiver verifies with";
-/** A proxy or a wrong setting gives these to every message. Each has its remedy, if there is one. */
+/**
+ * The HTTP statuses that a proxy or a misconfiguration would return for every message. Each maps to a hint
+ * that is appended to the failure reason.
+ */
 const REFUSALS: ReadonlyMap<number, string> = new Map([
   [401, CHECK_LOGIN],
   [403, CHECK_LOGIN],
@@ -18,13 +21,19 @@ const REFUSALS: ReadonlyMap<number, string> = new Map([
   [504, ""],
 ]);
 
-/** The three forms of RFC 9110, 5.6.7. The oldest has no zone, and `Date.parse` would take the local one. */
+/**
+ * Parses an HTTP date in any of the three formats of RFC 9110, 5.6.7, or returns `NaN`. GMT is appended to
+ * the format without a zone, because `Date.parse` would assume local time.
+ */
 function dateMs(text = ""): number {
   if (!/^(Mon|Tue|Wed|Thu|Fri|Sat|Sun)/.test(text)) return Number.NaN;
   return Date.parse(/:\d\d \d{4}$/.test(text) ? `${text} GMT` : text);
 }
 
-/** A date is counted from the answer's own `Date`, so that the two clocks need not agree. */
+/**
+ * Returns the delay that `Retry-After` requests, if any. A date is measured from the response's own `Date`
+ * header, so that clock skew does not matter.
+ */
 function retryAfterMs(
   { "retry-after": asked, date }: IncomingHttpHeaders,
   nowMs: number,
@@ -79,7 +88,7 @@ const CAUSES: readonly (readonly [code: RegExp, cause: string])[] = [
   [/^ERR_SSL_|^EPROTO$/, "the TLS handshake failed"],
 ];
 
-/** For an error before the head of an answer. */
+/** Returns the delivery outcome for an error that occurred before the response headers were received. */
 export function outcomeOfError(error: NodeJS.ErrnoException, { host }: URL): PushOutcome {
   const { code, message } = error;
   if (error instanceof RefusedAddress) return { kind: "down", reason: message };

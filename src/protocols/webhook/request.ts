@@ -1,4 +1,4 @@
-/** A push as an HTTP request, signed as Standard Webhooks 1.0.0 has it. */
+/** Builds the HTTP request for a webhook delivery, signed according to Standard Webhooks 1.0.0. */
 import { createHash, createHmac } from "node:crypto";
 import type { Push } from "../../services/consumers/sender.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -7,7 +7,7 @@ import { type Destination, readDestination, SECRET_PREFIX } from "./destination.
 
 type Headers = Readonly<Record<string, string | string[]>>;
 
-/** How the HTTP server writes a message. A receiver gets the same. */
+/** The HTTP server's message serializers, which webhooks reuse so that receivers get the same formats. */
 export interface MessageForms {
   readonly envelopeJson: (message: StoredMessage, id: string, dates: Push["dates"]) => string;
   readonly propertyHeaders: (message: StoredMessage) => Headers;
@@ -19,14 +19,15 @@ export interface WebhookRequest {
   readonly body: Uint8Array;
 }
 
-/** MQTT lets any text be a content type, but a header takes only this. */
+/** Matches the content types that can be sent in an HTTP header. MQTT allows any text as a content type. */
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\x20-\x7e]+$/;
 
 const encoded = (text: string): string => encodeURIComponent(text.toWellFormed()).replaceAll("%2F", "/");
 
 /**
- * The same at every attempt and node. It differs between consumers, so that a service that two of them call does not take the second
- * call for a repeat. The name is hashed, because the id must have no full stop.
+ * Returns the `webhook-id`, which is the same for every attempt and on every node. It differs between
+ * consumers, so that a service called by two of them does not discard one call as a duplicate. The consumer
+ * name is hashed, because the id must not contain a dot.
  */
 function webhookId({ id, consumer }: Push): string {
   return `msg_${id}_${createHash("sha256").update(consumer).digest("hex").slice(0, 12)}`;
@@ -45,7 +46,10 @@ function signatures(
     .join(" ");
 }
 
-/** Decodes by hand, because `decodeURIComponent` throws for a password with a bare %. */
+/**
+ * Returns the Basic `Authorization` header for the URL's credentials, if any. They are percent-decoded by
+ * hand, because `decodeURIComponent` throws for a password with a bare `%`.
+ */
 function basicLogin({ username, password }: URL): Headers {
   if (username === "" && password === "") return {};
   const bytes = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
@@ -54,7 +58,7 @@ function basicLogin({ username, password }: URL): Headers {
   return { Authorization: `Basic ${Buffer.from(bytes, "latin1").toString("base64")}` };
 }
 
-/** With a bare payload as the body, the other fields of the message's record go into headers. */
+/** Returns the headers that carry a message's metadata when the webhook body is the raw payload. */
 function payloadHeaders({ message, id, dates }: Push, forms: MessageForms): Headers {
   return {
     "Content-Type": MEDIA_TYPE.test(message.contentType) ? message.contentType : "application/octet-stream",
@@ -67,7 +71,10 @@ function payloadHeaders({ message, id, dates }: Push, forms: MessageForms): Head
   };
 }
 
-/** `nowMs` is the wall clock, not the log's time: a receiver compares the timestamp with its own clock. */
+/**
+ * Builds and signs a webhook request. `nowMs` must be wall-clock time, not log time, because the receiver
+ * compares the timestamp with its own clock.
+ */
 export function requestOf(push: Push, forms: MessageForms, nowMs: number): WebhookRequest {
   const destination = readDestination(push.destination);
   const url = new URL(destination.url);
@@ -80,7 +87,7 @@ export function requestOf(push: Push, forms: MessageForms, nowMs: number): Webho
   const hasOwnTrace = Object.keys(destination.headers ?? {}).some((name) => isTraceName(name.toLowerCase()));
   const headers = {
     Host: url.host,
-    // Some firewalls refuse a request without these two.
+    // Some firewalls reject requests without `User-Agent` and `Accept`.
     "User-Agent": "jangada",
     Accept: "*/*",
     ...(!hasOwnTrace && traceHeaders(push.message)),

@@ -1,4 +1,7 @@
-/** Takes a consumer's messages to its address: one request for each push, within its time, whatever the endpoint does. */
+/**
+ * Delivers a consumer's messages to its webhook, with one HTTP request per delivery. Each delivery ends
+ * within its timeout, however the endpoint behaves.
+ */
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { type Cancel, TIMER_MS_MAX } from "../../base/runtime/clock.js";
 import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.js";
@@ -12,13 +15,19 @@ export interface SenderParts extends ConnectParts {
   readonly forms: MessageForms;
 }
 
-/** A connection may take at most half of a push's time too, so that a slow network does not pass for a slow endpoint. */
+/**
+ * The maximum connect timeout. Connecting is also limited to half of the delivery timeout, so that a slow
+ * network is not mistaken for a slow endpoint.
+ */
 const CONNECT_MS_MAX = 10_000;
-/** The body of an answer is read only to use the connection again. A longer or slower one is cut off, and its status counts. */
+/**
+ * The maximum size of a response body that is drained so that the connection can be reused. A larger or
+ * slower body is cut off, and the status code still decides the outcome.
+ */
 const BODY_BYTES_MAX = 64 * 1024;
 const BODY_MS_MAX = 500;
 const HEADER_BYTES_MAX = 64 * 1024;
-/** Answers of status 1xx before the final one. */
+/** The maximum number of informational (1xx) responses accepted before the final response. */
 const INTERIM_MAX = 100;
 
 export function createWebhookSender(parts: SenderParts): PushSender {
@@ -30,7 +39,7 @@ export function createWebhookSender(parts: SenderParts): PushSender {
         const call = new Call(parts, pool, request, push, done);
         return () => call.cancel();
       } catch (error) {
-        // The error's message might quote the destination.
+        // Report only the error's name, because its message might quote the destination's secrets.
         const reason = `this node cannot make a request of the message (${(error as Error).name})`;
         return parts.clock.soon(() => done({ kind: "down", reason }));
       }
@@ -40,7 +49,7 @@ export function createWebhookSender(parts: SenderParts): PushSender {
   };
 }
 
-/** One push, from its request to its outcome. */
+/** One webhook delivery attempt, from sending the request to reporting its outcome. */
 class Call {
   readonly #parts: SenderParts;
   readonly #pool: Pool;
@@ -49,7 +58,10 @@ class Call {
   readonly #connecting: Connecting;
   readonly #timers: Cancel[] = [];
   #asked: ClientRequest | undefined;
-  /** Known from the head of the answer, while its body is being read. */
+  /**
+   * The outcome determined by the response's status and headers, kept while the body is drained. It is `null`
+   * until they arrive.
+   */
   #answered: PushOutcome | null = null;
   #isOver = false;
 
@@ -73,7 +85,7 @@ class Call {
       send: (asked) => this.#watch(asked.end(body).on("socket", () => push.onConnected?.())),
       retriesStale: ({ code }) => {
         if (this.#isOver || code?.startsWith("HPE_")) return false;
-        // With no idle connection left, the repeat gets a new one, and so is the last.
+        // Close the idle connections, so that the retry uses a new connection and is not retried again.
         pool.closeIdle(url);
         return true;
       },
@@ -94,7 +106,10 @@ class Call {
     for (const cancel of this.#timers) cancel();
   }
 
-  /** Ends the push and its connection. */
+  /**
+   * Closes the connection and ends the delivery with `outcome`, unless a response has already determined the
+   * outcome.
+   */
   #cutOff(outcome: PushOutcome): void {
     if (this.#isOver) return;
     this.cancel();
@@ -119,7 +134,8 @@ class Call {
   #timedOut(timeoutMs: number): void {
     const url = this.#url;
     const within = `within ${timeoutMs / 1_000} s`;
-    // If the endpoint's machine has vanished, each of its idle connections would cost another attempt.
+    // Close the idle connections too. If the endpoint's host is gone, each would waste another delivery
+    // attempt.
     this.#pool.closeIdle(url);
     this.#cutOff(
       this.#asked?.socket === null
@@ -132,7 +148,10 @@ class Call {
     return outcomeOfAnswer(statusCode, headers, this.#url, this.#parts.clock.nowMs());
   }
 
-  /** The outcome waits for the body, so that the pusher's count of pushes bounds the connections too. */
+  /**
+   * Drains the response body, and only then reports the outcome, so that the limit on concurrent deliveries
+   * also limits open connections.
+   */
   #read(asked: ClientRequest, answer: IncomingMessage): void {
     if (this.#isOver) return;
     const outcome = this.#outcomeOf(answer);
@@ -141,7 +160,8 @@ class Call {
     const wait = (): void => {
       if (!this.#isOver) this.#timers.push(this.#parts.clock.after(BODY_MS_MAX, cutOff));
     };
-    // An endpoint may accept a message first and read it afterwards.
+    // After a success, start the timeout only once the request is fully sent, because an endpoint may respond
+    // before reading the message.
     if (outcome.kind === "done" && !asked.writableFinished) asked.once("finish", wait);
     else wait();
     let bytes = 0;
@@ -149,7 +169,8 @@ class Call {
       bytes += chunk.length;
       if (bytes > BODY_BYTES_MAX) cutOff();
     });
-    // "close" comes once the request is written and the answer read. The connection is then idle or closed.
+    // `close` fires once the request is written and the response is read. The connection is then idle or
+    // closed.
     asked.on("error", cutOff).once("close", () => {
       if (this.#isOver) return;
       this.#stop();

@@ -1,8 +1,10 @@
 /**
- * Reads request bodies. Most arrive in one chunk and are passed on without a copy. An oversized body is refused as
- * early as possible. All incomplete bodies share one memory budget; when it runs out the slowest upload is dropped.
- * Compressed bodies (RFC 9110, 8.4) are unpacked with bounded output and concurrency, so that a decompression bomb
- * exhausts neither memory nor the thread pool that writes the log.
+ * Reads request bodies. Most arrive in one chunk and are passed on without a copy. An oversized body is
+ * rejected as early as possible. All incomplete bodies share one memory budget, and when it runs out the
+ * slowest upload is dropped.
+ *
+ * Compressed bodies (RFC 9110, 8.4) are decompressed with bounded output and concurrency, so that a
+ * decompression bomb exhausts neither memory nor the thread pool that writes the log.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
@@ -12,16 +14,19 @@ import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 
-/** Takes the whole body. The bytes may only be used during the call, or copied. */
+/** Receives a complete request body. The bytes are valid only during the call, so copy them to keep them. */
 export type BodyTaken = (body: Buffer) => void;
 export type BodyRefused = (reason: unknown) => void;
 
-/** A body may take this long before it counts as slow. */
+/** The age after which an unfinished upload counts as slow, and may be dropped to free memory for others. */
 const SLOW_AFTER_MS = 10_000;
 
 const EMPTY = Buffer.alloc(0);
 
-/** The announced length; `undefined` when the body is chunked or there is none. Node has checked that it is a number. */
+/**
+ * Returns the request's `Content-Length`, or `undefined` if the body is chunked or absent. Node has already
+ * checked that it is a number.
+ */
 export function announcedLength(request: IncomingMessage): number | undefined {
   const header = request.headers["content-length"];
   return header === undefined ? undefined : Number(header);
@@ -39,10 +44,15 @@ export function sendContinue(request: IncomingMessage, response: ServerResponse,
   if (expectsContinue(request) && (announcedLength(request) ?? 0) <= bytesMax) response.writeContinue();
 }
 
-/** Pieces smaller than this are copied together; a body in chunks of one byte would else cost a hundred times its size. */
+/**
+ * Body chunks smaller than this are copied into a shared buffer. Otherwise a body sent in one-byte chunks
+ * would use a hundred times its size in memory.
+ */
 const PIECE_BYTES = 16 * 1024;
 
-/** The pieces of a body as they come. Large ones are kept as they are, small ones gathered. */
+/**
+ * Accumulates the chunks of a request body. Large chunks are kept without copying, and small ones are merged.
+ */
 class Pieces {
   readonly #whole: Buffer[] = [];
   #small = EMPTY;
@@ -53,7 +63,7 @@ class Pieces {
     return this.#wholeBytes + this.#smallBytes;
   }
 
-  /** Memory that is held. */
+  /** The number of bytes allocated for the body, including unused buffer capacity. */
   get bytesHeld(): number {
     return this.#wholeBytes + this.#small.length;
   }
@@ -74,7 +84,10 @@ class Pieces {
     return Buffer.concat(this.#whole, this.#wholeBytes);
   }
 
-  /** Doubles up to a full piece, then begins the next one. */
+  /**
+   * Makes space for `bytes` more in the buffer for small chunks. The buffer doubles until it holds
+   * `PIECE_BYTES`, and then a new one is started.
+   */
   #makeRoom(bytes: number): void {
     if (this.#smallBytes >= PIECE_BYTES) this.#close();
     const larger = Buffer.allocUnsafeSlow(Math.max(256, 2 * this.#smallBytes, this.#smallBytes + bytes));
@@ -94,7 +107,7 @@ class Pieces {
   }
 }
 
-/** A body that is not complete. */
+/** A request body that is still being received. */
 interface Upload {
   readonly pieces: Pieces;
   readonly sinceMs: number;
@@ -114,7 +127,7 @@ export class BodyReader {
     this.#clock = clock;
   }
 
-  /** Bytes of bodies that are not complete, or not unpacked yet. */
+  /** The total size of the request bodies that are still being received or decompressed. */
   get bytesUnderWay(): number {
     return this.#bytesUnderWay;
   }
@@ -124,7 +137,8 @@ export class BodyReader {
    * decompression error, and neither if the client disconnects. Throws `UnknownCoding`.
    */
   read(request: IncomingMessage, bytesMax: number, taken: BodyTaken, refused: BodyRefused): void {
-    // The client left while its login was checked: no event would end the upload.
+    // Stop if the client disconnected during authentication, because no further event would clean up the
+    // upload.
     if (request.destroyed) return;
     const coding = codingOf(request.headers);
     const length = announcedLength(request);
@@ -140,11 +154,11 @@ export class BodyReader {
     const whole =
       coding === null ? taken : (body: Buffer) => this.#unpack(body, { coding, bytesMax, taken, refused });
     if (length === undefined) {
-      // An empty chunked body emits no `data` event.
+      // Start reading without waiting for a first chunk, because an empty chunked body emits no `data` event.
       this.#readOn(request, EMPTY, bytesMax, whole, refused);
       return;
     }
-    // Cheaper than `once`, which wraps the listener and removes it.
+    // Use a flag instead of `once`, which is slower because it wraps the listener and later removes it.
     let isFirst = true;
     request.on("data", (first: Buffer) => {
       if (!isFirst) return;
@@ -154,11 +168,14 @@ export class BodyReader {
     });
   }
 
-  /** Counts a complete body until its response closes. Returns false, counting nothing, if there is no room. */
+  /**
+   * Charges a fully received body to the memory limit until its response closes. Returns false, charging
+   * nothing, if it does not fit.
+   */
   reserve(user: string, response: ServerResponse, bytes: number): boolean {
-    // A user holds no more than is still free, which leaves room for the next user.
+    // Limit each user's total to the capacity that is still free, so that some remains for other users.
     const freeBytes = limits.httpBodyBytesHeldMax - this.#bytesHeld;
-    // A destroyed response emits no further `close`.
+    // Reject a destroyed response too, because it would never emit the `close` event that releases the bytes.
     if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
     this.#countHeld(user, bytes);
     response.once("close", () => this.#countHeld(user, -bytes));
@@ -228,7 +245,10 @@ export class BodyReader {
     take(first);
   }
 
-  /** The upload to drop: the slowest one older than `SLOW_AFTER_MS`, or else `newest`. */
+  /**
+   * Chooses the upload to drop when memory runs out: the slowest one older than `SLOW_AFTER_MS`, or else
+   * `newest`.
+   */
   #slowest(newest: Upload): Upload {
     const nowMs = this.#clock.monotonicMs();
     let slowest = newest;
@@ -247,14 +267,19 @@ export class BodyReader {
 /** The value of `Accept-Encoding` in responses. */
 export const ACCEPTED_CODINGS = "gzip, deflate, br";
 
-/** A `node:zlib` function; with `info` it also reports how much input it consumed. */
+/**
+ * A `node:zlib` decompression function. With the `info` option, it also reports how much input it consumed.
+ */
 type Unpack = (
   packed: Buffer,
   options: { readonly info: true; readonly maxOutputLength: number; readonly chunkSize: number },
   done: (error: Error | null, result: unknown) => void,
 ) => void;
 
-/** Some clients leave out the two bytes that `deflate` begins with (RFC 9110, 8.4.1.2). */
+/**
+ * Decompresses a `deflate` body with or without the two-byte zlib header, which some clients omit (RFC 9110,
+ * 8.4.1.2).
+ */
 const inflateAny: Unpack = (packed, options, done) => {
   const [first = 0] = packed;
   (((first & 0x0f) === 8 ? inflate : inflateRaw) as Unpack)(packed, options, done);
@@ -267,14 +292,19 @@ const UNPACK: Readonly<Record<Coding, Unpack>> = {
   br: brotliDecompress as Unpack,
 };
 
-/** An unsupported coding; the response lists the supported ones (RFC 7694, 3). */
+/**
+ * The error for an unsupported `Content-Encoding`. Its response lists the supported encodings (RFC 7694, 3).
+ */
 export class UnknownCoding extends JangadaError {
   constructor() {
     super("unsupported_media_type", `Content-Encoding is one of ${ACCEPTED_CODINGS}, or left out`);
   }
 }
 
-/** How a body is packed; `null` when it is not. Throws `UnknownCoding`. */
+/**
+ * Returns the body's compression format from `Content-Encoding`, or `null` if it is uncompressed. Throws
+ * `UnknownCoding` for an unsupported format.
+ */
 function codingOf({ "content-encoding": written }: IncomingHttpHeaders): Coding | null {
   if (written === undefined) return null;
   const name = written
@@ -286,12 +316,15 @@ function codingOf({ "content-encoding": written }: IncomingHttpHeaders): Coding 
   throw new UnknownCoding();
 }
 
-/** Bodies that are unpacked at the same time. */
+/** The maximum number of request bodies that are decompressed concurrently. */
 const AT_ONCE_MAX = 4;
-/** Bytes that are unpacked in one piece of work. */
+/** The number of output bytes that zlib produces in one thread pool task. */
 const CHUNK_BYTES = 64 * 1024;
 
-/** Rejects with `payload_too_large` beyond `bytesMax`, and with `invalid_request` for corrupt or truncated data. */
+/**
+ * Decompresses a request body. Rejects with `payload_too_large` if the output exceeds `bytesMax`, and with
+ * `invalid_request` for corrupt or truncated data.
+ */
 function unpacked(packed: Buffer, coding: Coding, bytesMax: number): Promise<Buffer> {
   const options = { info: true, maxOutputLength: bytesMax, chunkSize: CHUNK_BYTES } as const;
   return new Promise((resolve, reject) => {

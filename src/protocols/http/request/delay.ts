@@ -1,4 +1,6 @@
-/** The parameters that delay or repeat a publish, and the answer to a delayed one. */
+/**
+ * Parses the query parameters that delay or repeat a publish, and defines the response to a delayed publish.
+ */
 import { createHash, randomBytes } from "node:crypto";
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
@@ -19,15 +21,18 @@ import {
 import { TIME_RULE, timeOf } from "../../past-rules.js";
 import type { Query } from "./query.js";
 
-/** Either `delayMs` or `atMs` is 0. */
+/** The timing and key of a delayed publish. At most one of `delayMs` and `atMs` is nonzero. */
 export interface Delay extends Timing {
-  /** `undefined` when the node is to make one. */
+  /**
+   * The key that identifies the delayed message within its topic, or `undefined` to have the node generate
+   * one.
+   */
   readonly key: string | undefined;
 }
 
 const MADE_KEY_BYTES = 12;
 
-/** Describes the parameters that `delayOf` reads. */
+/** The OpenAPI schemas of the delay and schedule parameters, which `delayOf` parses. */
 export const delayQuery = {
   delay: z.string().optional().describe(`Publishes later. The delay is ${DELAY_RULE}.`),
   at: z.string().optional().describe(`Publishes at ${TIME_RULE}. A time that has passed means now.`),
@@ -56,7 +61,7 @@ export const delayedAnswer = z
   .object({ topic: z.string(), key: delayKey, due, ...scheduleFields })
   .meta({ id: "Delayed" });
 
-/** The `scheduleFields` of an answer. */
+/** Returns the JSON fields that describe a schedule in a response: `every`, or `cron` and `zone`. */
 export function scheduleJson(schedule: Schedule | undefined): {
   every?: string;
   cron?: string;
@@ -68,7 +73,10 @@ export function scheduleJson(schedule: Schedule | undefined): {
     : { every: formatDurationMs(schedule.everyMs) };
 }
 
-/** `null` for a publish that takes effect now. Throws `invalid_request`. */
+/**
+ * Parses a publish's delay and schedule parameters. Returns `null` for an immediate publish. Throws
+ * `invalid_request`.
+ */
 export function delayOf(query: Pick<Query, "one">, warn: Warn): Delay | null {
   const delay = query.one("delay");
   const at = query.one("at");
@@ -88,11 +96,15 @@ export function delayOf(query: Pick<Query, "one">, warn: Warn): Delay | null {
   if (key !== undefined && !isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
   if (schedule === undefined) return { delayMs, atMs, key };
   if (at === undefined) return { delayMs: schedule.startMs, atMs, key, schedule };
-  // The start of 1970 is a natural origin for a period, but 0 stands for no time.
+  // Move a periodic schedule that starts at the Unix epoch forward by one period, because an `atMs` of 0
+  // means "not set".
   return { delayMs, atMs: atMs === 0 && "everyMs" in schedule ? schedule.everyMs : atMs, key, schedule };
 }
 
-/** `expiresSeconds` is 0 for never, and `nowMs` is the log's time. Throws `invalid_request`. */
+/**
+ * Converts a publish command into a delay command. `expiresSeconds` is 0 for no expiry, and `nowMs` is
+ * wall-clock time. Throws `invalid_request`.
+ */
 export function delayed(
   publish: PublishCommand,
   expiresSeconds: number,
@@ -117,7 +129,10 @@ export function delayed(
   };
 }
 
-/** A key for a request that gave none. A repeat with an Idempotency-Key gets the same one, as its answer must. */
+/**
+ * Generates a key for a delayed publish that has none. With an `Idempotency-Key` the result is deterministic,
+ * because a retry must get the same response.
+ */
 function madeKey(idempotency: PublishCommand["idempotency"]): string {
   if (idempotency === null) return randomBytes(MADE_KEY_BYTES).toString("hex");
   const hash = createHash("sha256").update(`${idempotency.key}\n${idempotency.digest}`);

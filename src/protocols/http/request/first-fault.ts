@@ -1,7 +1,13 @@
-/** zod describes every bad item of a list, with about a kilobyte each, and a refusal names only the first. */
+/**
+ * Limits the memory used to validate large arrays. Zod spends about a kilobyte describing each invalid item,
+ * but an error response reports only the first.
+ */
 import * as z from "zod";
 
-/** `value` with each list cut after its first bad item; `value` itself if none was cut. Nothing is changed in place. */
+/**
+ * Returns a copy of `value` in which each array is truncated after its first invalid item, or `value` itself
+ * if there is none. The input is not modified.
+ */
 export function upToFirstFault(schema: z.core.$ZodType, value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (schema instanceof z.ZodArray) return Array.isArray(value) ? ofList(schema, value) : value;
@@ -9,7 +15,7 @@ export function upToFirstFault(schema: z.core.$ZodType, value: unknown): unknown
   return partsOf(schema).reduce<unknown>((cut, part) => upToFirstFault(part, cut), value);
 }
 
-/** The schemas that judge the same value. */
+/** Returns the inner schemas of a wrapper, pipe or union schema. */
 function partsOf(schema: z.core.$ZodType): readonly z.core.$ZodType[] {
   if (schema instanceof z.ZodOptional || schema instanceof z.ZodNullable || schema instanceof z.ZodDefault)
     return [schema.unwrap()];

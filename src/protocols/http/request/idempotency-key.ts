@@ -1,4 +1,6 @@
-/** The header `Idempotency-Key`. */
+/**
+ * Validates the `Idempotency-Key` header, and derives the key and digest that are stored for deduplication.
+ */
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -25,7 +27,8 @@ export function checkedKey(request: RequestHead | IncomingMessage): string | und
     const bounds = `1 to ${limits.idempotencyKeyBytesMax} bytes`;
     throw invalid(`Idempotency-Key has ${bounds}`);
   }
-  // Node joins repeated headers with a comma, but a single key may contain one too.
+  // Use `headersDistinct` to detect a repeated header. Node joins repeats with a comma, but a single key may
+  // contain one too.
   const isJoined = key.includes(",") && "headersDistinct" in request;
   if (isJoined && request.headersDistinct["idempotency-key"]?.length !== 1) {
     throw invalid("Idempotency-Key is given once");
@@ -33,12 +36,19 @@ export function checkedKey(request: RequestHead | IncomingMessage): string | und
   return key;
 }
 
-/** Each user has keys of its own, or a repeat would confirm a guess at another user's payload. No header has a line feed. */
+/**
+ * Returns the stored form of an idempotency key, scoped to the user. With shared keys, a retry could confirm
+ * a guess at another user's payload. The leading line feed, which no header contains, prevents collisions
+ * with the keys of unauthenticated clients.
+ */
 export function keyOf({ user }: Login, key: string): string {
   return user === "" ? key : `\n${createHash("sha256").update(`${user}\n${key}`).digest("base64url")}`;
 }
 
-/** Two requests with one key are equal if their options and bodies are. */
+/**
+ * Hashes a request's options and body. Two requests with the same idempotency key are duplicates if their
+ * digests match.
+ */
 export function digestOf(options: readonly unknown[], body: Uint8Array): string {
   return createHash("sha256").update(JSON.stringify(options)).update("\n").update(body).digest("hex");
 }

@@ -7,22 +7,31 @@ import { invalid, JangadaError } from "../../../base/errors.js";
 import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../base/limits/limits.js";
 import { upToFirstFault } from "./first-fault.js";
 
-/** The deepest body that a route takes, an issuer's keys within the access document, has six levels. */
+/**
+ * The maximum nesting depth of a JSON body. The deepest valid body, an access document with issuer keys, has
+ * six levels.
+ */
 const DEPTH_MAX = 32;
-/** No object that a route takes has twenty fields, and an object of a million takes seconds to build. */
+/**
+ * The maximum number of fields in one JSON object. Valid objects have fewer than twenty, and parsing an
+ * object with a million takes seconds.
+ */
 const FIELDS_MAX = 1_000;
 
 function refuse(fault: string): never {
   throw invalid(`the JSON ${fault}`);
 }
 
-/** How many objects a body may have, with `VALUES_PER_ENTRY` values for each, and the refusal of more. */
+/**
+ * A limit on the number of objects in a JSON body, and the error for exceeding it. The number of values is
+ * limited to `max * VALUES_PER_ENTRY`.
+ */
 export interface EntryLimit {
   readonly max: number;
   refusal(): JangadaError;
 }
 
-/** `reason` follows the numbers in the refusal. */
+/** Creates a limit of `max` objects per JSON body. `reason` is appended to the error message. */
 export function entryLimit(max: number, reason: string): EntryLimit {
   const detail = `the JSON has more than ${max} objects or ${max * VALUES_PER_ENTRY} values, ${reason}`;
   return { max, refusal: () => invalid(detail) };
@@ -31,13 +40,15 @@ export function entryLimit(max: number, reason: string): EntryLimit {
 const USUAL_ENTRIES = entryLimit(limits.bodyEntriesMax, "more than this route has a use for");
 
 /**
- * Measures JSON before it is parsed: as objects, `{},{},...` takes twenty times the room of its text, and nested lists
- * fifty times. Throws `invalid_request` for a text that is nested too deeply, and the limit's refusal for too many entries. It
- * need not be valid JSON.
+ * Measures JSON text before it is parsed, because parsing `{},{},...` takes twenty times the memory of the
+ * text, and nested arrays fifty times. Throws `invalid_request` if the text is nested too deeply, and the
+ * limit's error if it has too many entries. The text need not be valid JSON.
  */
 export function assertParsable(text: string, entries: EntryLimit = USUAL_ENTRIES): JsonSize {
   const valuesMax = entries.max * VALUES_PER_ENTRY;
-  /** The fields so far of the innermost open object or list, and of those around it. */
+  /**
+   * The number of fields seen in the innermost open object. `outer` holds the counts of the enclosing levels.
+   */
   let fields = 0;
   const outer: number[] = [];
   let objects = 0;
@@ -64,7 +75,10 @@ export function assertParsable(text: string, entries: EntryLimit = USUAL_ENTRIES
   return { objects, values, characters };
 }
 
-/** The place of the quote that closes the one at `start`, or else the end of the text. */
+/**
+ * Returns the index of the quote that closes the JSON string opened at `start`, or the text's length if there
+ * is none.
+ */
 function endOfString(text: string, start: number): number {
   for (let at = text.indexOf('"', start + 1); at !== -1; at = text.indexOf('"', at + 1)) {
     let backslashes = 0;
@@ -74,14 +88,23 @@ function endOfString(text: string, start: number): number {
   return text.length;
 }
 
-/** A complaint quotes the unknown fields, which may be most of the body. */
+/**
+ * The maximum length of a validation error message. It quotes unknown field names, which may make up most of
+ * the body.
+ */
 const COMPLAINT_LENGTH_MAX = 300;
 const CHARSET = /;\s*charset="?([\w-]+)/i;
 
-/** With fewer values, a complaint about each is harmless. */
+/**
+ * The number of JSON values above which arrays are truncated at their first invalid item before validation.
+ * Below it, collecting an error for every value is cheap.
+ */
 const MANY_VALUES = 256;
 
-/** Whether a request has a body that only routes with a limit of their own take. */
+/**
+ * Returns whether a body exceeds the default size limit, which is possible only on routes that declare a
+ * higher one.
+ */
 export function isLarge(body: unknown): body is Buffer {
   return Buffer.isBuffer(body) && body.length > limits.managementBodyBytesMax;
 }
@@ -97,11 +120,14 @@ function assertRoom(neededBytes: number, spareBytes: number): void {
 
 export interface BodyLimits {
   readonly entries: EntryLimit | undefined;
-  /** Asked only for a large body. */
+  /** Returns the heap bytes available for parsing. It is called only for a large body. */
   readonly spareHeapBytes: (() => number) | undefined;
 }
 
-/** Decodes UTF-8 (RFC 8259, 8.1) or the declared charset, strictly: replacement characters would change a name. */
+/**
+ * Decodes a body as UTF-8 (RFC 8259, 8.1) or its declared charset. Throws on invalid bytes, because
+ * replacement characters would silently change names in it.
+ */
 function textOf(body: unknown, type: string): string {
   if (!Buffer.isBuffer(body)) return "";
   try {
@@ -117,7 +143,8 @@ function jsonOf(
 ): { readonly json: unknown; readonly size: JsonSize } {
   const type = headers["content-type"] ?? "";
   const spareBytes = (isLarge(body) ? spareHeapBytes?.() : undefined) ?? Number.POSITIVE_INFINITY;
-  // One character beyond Latin-1 gives all of a string two bytes each.
+  // Assume two bytes per character unless the body is ASCII, because one character outside Latin-1 makes V8
+  // widen the whole string.
   const textBytes = isLarge(body) ? (isAscii(body) ? 1 : 2) * body.length : 0;
   assertRoom(textBytes, spareBytes);
   const text = textOf(body, type);
@@ -133,8 +160,9 @@ function jsonOf(
 }
 
 /**
- * Parses and validates a JSON body. Valid JSON is accepted under any content type, since `curl -d` declares a form.
- * An optional shape takes an empty body. Throws `unsupported_media_type`, or `invalid_request` naming the first wrong field.
+ * Parses and validates a JSON body. Valid JSON is accepted under any content type, because `curl -d` declares
+ * a form. An optional schema accepts an empty body. Throws `unsupported_media_type`, or `invalid_request`
+ * naming the first invalid field.
  */
 export function bodyOf<Shape>(
   request: FastifyRequest,
@@ -146,11 +174,13 @@ export function bodyOf<Shape>(
   const { json, size } = jsonOf(request, within);
   const cut = size.values > MANY_VALUES ? upToFirstFault(shape, json) : json;
   let parsed = shape.safeParse(cut);
-  // An item that one option of a union refuses may suit another.
+  // If the truncated value is valid, validate the full value. An item that one union option rejected may be
+  // valid for another.
   if (parsed.success && cut !== json) parsed = shape.safeParse(json);
   if (parsed.success) return parsed.data;
   const { issues } = parsed.error;
-  // A misspelled field is also a missing one, and its spelling is the cause.
+  // Prefer to report an unrecognized field, because a misspelling also causes a less helpful "missing field"
+  // error.
   const holder = issues[0]?.path.slice(0, -1).join(".");
   const issue =
     issues.find(({ code, path }) => code === "unrecognized_keys" && path.join(".") === holder) ?? issues[0];

@@ -1,4 +1,4 @@
-/** Protects the node from foreign web pages, with allow-lists for `Origin` and `Host`. */
+/** Protects the node from untrusted web pages, with allowlists for the `Origin` and `Host` headers. */
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { isIP } from "node:net";
 import { limits } from "../../../base/limits/limits.js";
@@ -10,7 +10,7 @@ import { isTicketAddress, publicOrigin } from "./ticket-address.js";
 import { UNKNOWN_PARAMETERS_HEADER } from "./unknown-parameters.js";
 import { WARNING_HEADER } from "./warnings.js";
 
-/** Response headers that a page may read. */
+/** The response headers that cross-origin scripts may read (`Access-Control-Expose-Headers`). */
 const EXPOSED = [
   ...["Accept-Encoding", "Allow", "ETag", "Idempotent-Replayed", "Jangada-Position"],
   ...[
@@ -25,23 +25,31 @@ const EXPOSED = [
   OMITTED_HEADER,
   ...Object.values(PropertyHeader),
 ].join(", ");
-/** The request headers that this API uses; sent when a preflight has no valid list. */
+/**
+ * The request headers that this API uses. A CORS preflight response lists them if the request has no valid
+ * list of its own.
+ */
 const KNOWN = [
   ...["Accept", "Authorization", "Content-Encoding", "Content-Type", "Idempotency-Key", "Last-Event-ID"],
   ...["If-Match", "If-None-Match", "traceparent", "tracestate"],
   ...Object.values(PropertyHeader),
 ].join(", ");
-/** Names of headers (RFC 9110, 5.6.2) with commas between them. */
+/** Matches a comma-separated list of header names (RFC 9110, 5.6.2). */
 const HEADER_NAMES = /^[\w!#$%&'*+.^`|~-]+(?:[ \t]*,[ \t]*[\w!#$%&'*+.^`|~-]+)*$/;
 const PREFLIGHT_MAX_AGE_SECONDS = 600;
 
 export type CorsHeaders = Readonly<Record<string, string>>;
 
-/** The origins that may call (Fetch standard, CORS protocol); none by default. */
+/**
+ * The CORS policy (Fetch standard), which decides which other origins may call the API. By default, none may.
+ */
 export class Cors {
   readonly #origins: Patterns;
   readonly #any: boolean;
-  /** Headers for origins that are not listed. `Vary` keeps caches from serving them to a listed one. */
+  /**
+   * The CORS headers for origins that are not explicitly listed. `Vary` stops caches from serving such a
+   * response to a listed origin.
+   */
   readonly #unnamed: CorsHeaders;
 
   /** Takes the allowed origins (`https://a.example`, `https://*.example.org`); `*` allows any. */
@@ -56,16 +64,21 @@ export class Cors {
   }
 
   /**
-   * Whether the request comes from a web page that may not change anything. A page can send a simple POST or open a
-   * WebSocket without a preflight; CORS only hides the response. Programs send no `Origin`. An <img> sends none either,
-   * but `Sec-Fetch-Site` reveals it (Fetch Metadata). "same-origin" is trusted even if a proxy rewrote `Host`: browsers
-   * send it only over TLS and to loopback, where DNS rebinding is impossible.
+   * Returns whether the request comes from a web page whose origin may not make changes. CORS alone only
+   * hides the response: a page can send a simple POST or open a WebSocket without a preflight.
+   *
+   * Non-browser clients send no `Origin`. Neither does an `<img>`, but `Sec-Fetch-Site` reveals it (Fetch
+   * Metadata). The value "same-origin" is trusted even if a proxy rewrote `Host`, because browsers send it
+   * only over TLS and to loopback, where DNS rebinding is impossible.
    */
   isForeignPage(headers: IncomingHttpHeaders): boolean {
     return !this.#any && this.#isUnnamedPage(headers);
   }
 
-  /** Whether the cookie or the client certificate of a request counts: not for a page that only `*` admits, nor for a sandbox, which any site can make. */
+  /**
+   * Returns whether the request's cookie or client certificate may authenticate it. They are ignored for an
+   * origin that is allowed only by `*`, and for a sandboxed page, which any site can create.
+   */
   takesCookies(headers: IncomingHttpHeaders): boolean {
     if (headers.origin === "null") return headers["sec-fetch-site"] === "same-origin";
     return !this.#isUnnamedPage(headers);
@@ -78,12 +91,15 @@ export class Cors {
     return host === undefined || (origin !== `http://${host}` && origin !== `https://${host}`);
   }
 
-  /** Headers for the answer to a request from `origin` (`undefined`: from no page). */
+  /**
+   * Returns the CORS response headers for `origin`, which is `undefined` if the request has no `Origin`
+   * header.
+   */
   headersFor(origin: string | undefined): CorsHeaders {
     if (origin === undefined || !this.#origins.has(origin)) return this.#unnamed;
     return {
       "Access-Control-Allow-Origin": origin,
-      // Sandboxed pages of any site have the origin "null".
+      // Never allow credentials for the origin "null", because the sandboxed pages of every site have it.
       ...(origin === "null" ? {} : { "Access-Control-Allow-Credentials": "true" }),
       "Access-Control-Expose-Headers": EXPOSED,
       Vary: "Origin",
@@ -91,8 +107,9 @@ export class Cors {
   }
 
   /**
-   * As `headersFor`, but a page of any origin may read the answer to a ticket. Credentials are allowed because some
-   * libraries always ask for them; the answer never depends on them.
+   * Returns the CORS response headers for a request. Unlike `headersFor`, it lets any origin read a stream
+   * opened with a ticket. Credentials are allowed there because some libraries always request them, but they
+   * never affect the response.
    */
   headersOf(request: RequestHead): CorsHeaders {
     const { origin } = request.headers;
@@ -119,20 +136,26 @@ export class Cors {
       "Access-Control-Allow-Methods": methods,
       "Access-Control-Allow-Headers": HEADER_NAMES.test(asked) ? asked : KNOWN,
       "Access-Control-Max-Age": String(PREFLIGHT_MAX_AGE_SECONDS),
-      // A page from the internet that calls a node of the home network (Private Network Access, 3.1.2).
+      // Allow a public web page to call a node on a private network (Private Network Access, 3.1.2).
       ...(isLocal ? { "Access-Control-Allow-Private-Network": "true" } : {}),
       Vary: "Origin, Access-Control-Request-Headers, Access-Control-Request-Private-Network",
     };
   }
 }
 
-/** An address, or the last two labels of a name. Without the list of public suffixes, `a.co.uk` and `b.co.uk` pass for one site. */
+/**
+ * Returns an origin's approximate site: its IP address, or the last two labels of its host name. The public
+ * suffix list is not used, so `a.co.uk` and `b.co.uk` count as one site.
+ */
 function siteOf(origin: string): string {
   const name = nameIn(WEB_ORIGIN.exec(origin)?.[1] ?? origin);
   return isIP(name) === 0 ? name.split(".").slice(-2).join(".") : name;
 }
 
-/** Whether a page of another site asks, whose browser keeps `SameSite` cookies back. Browsers say so only over TLS and to loopback. */
+/**
+ * Returns whether the request is cross-site, in which case the browser withholds `SameSite` cookies. Browsers
+ * send `Sec-Fetch-Site` only over TLS and to loopback, so the fallback compares host names.
+ */
 export function isCrossSite(request: IncomingMessage): boolean {
   const { origin, "sec-fetch-site": site } = request.headers;
   if (origin === undefined) return false;
@@ -142,10 +165,16 @@ export function isCrossSite(request: IncomingMessage): boolean {
 /** Names of the loopback address in common hosts files. */
 const LOOPBACK_NAMES = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
 
-/** Only web origins name a host; the origins of apps (`capacitor://localhost`) do not. */
+/**
+ * Captures the host of an HTTP or HTTPS origin. App origins such as `capacitor://localhost` do not name a
+ * real host.
+ */
 const WEB_ORIGIN = /^https?:\/\/(.*)$/;
 
-/** `[::1]:8080` is `::1`, `Broker.example.:8080` is `broker.example`. */
+/**
+ * Extracts the normalized host name from a `Host` value: `[::1]:8080` becomes `::1`, and
+ * `Broker.example.:8080` becomes `broker.example`.
+ */
 function nameIn(host: string): string {
   const name = host
     .replace(/:[\d*]*$/, "")
@@ -155,8 +184,9 @@ function nameIn(host: string): string {
 }
 
 /**
- * The names that the node answers to. With DNS rebinding a browser takes the node for an attacker's server, and only
- * `Host` reveals it. Addresses, `localhost` and the machine's own name cannot be rebound.
+ * The allowlist for the `Host` header, which defends against DNS rebinding. In that attack a browser treats
+ * the node as the attacker's server, and only `Host` reveals it. IP addresses, `localhost` and the machine's
+ * own name are always allowed, because they cannot be rebound.
  */
 export class HostNames {
   readonly #names: Patterns;
@@ -184,7 +214,10 @@ export class HostNames {
     this.#names = new Patterns([...LOOPBACK_NAMES, machineName, ...hosts].map(nameIn));
   }
 
-  /** Whether a request with this `Host` header is for this node. No browser leaves it out or empty; health checkers do. */
+  /**
+   * Returns whether a `Host` header is allowed. A missing or empty header is allowed, because health checkers
+   * send such requests and browsers never do.
+   */
   has(host: string | undefined): boolean {
     const pair = this.#certificate?.pair();
     if (pair !== this.#pair) this.#right.clear();
@@ -199,9 +232,12 @@ export class HostNames {
   }
 }
 
-/** A `*` matches only within the host. */
+/** The regular expression for `*` in a host pattern. It cannot match across a scheme or port separator. */
 const ANY_NAMES = "[^/:]*";
-/** Optional, because origins omit the default port. */
+/**
+ * The regular expression for `:*` in an origin pattern. The port is optional, because origins omit a default
+ * port.
+ */
 const ANY_PORT = "(?::\\d+)?";
 
 function patternOf(written: string): RegExp {
@@ -209,7 +245,7 @@ function patternOf(written: string): RegExp {
   return new RegExp(`^${escaped.replace(/:\*$/, ANY_PORT).replace(/\*/, ANY_NAMES)}$`);
 }
 
-/** Hosts or origins, where `*` stands for any labels of a host and `:*` for any port. */
+/** A set of host or origin patterns, in which `*` matches any host labels and `:*` any port. */
 class Patterns {
   readonly #exact: ReadonlySet<string>;
   readonly #patterns: readonly RegExp[];

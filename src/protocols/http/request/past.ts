@@ -1,11 +1,14 @@
-/** The parameters `last` and `since`, with which history and streams begin in the past. */
+/**
+ * Parses the `last` and `since` query parameters, which make a history read or a stream start with stored
+ * messages.
+ */
 import * as z from "zod";
 import { limits } from "../../../base/limits/limits.js";
 import type { Warn } from "../../../config/units.js";
 import { type Past, SINCE_RULE, sinceOf } from "../../past-rules.js";
 import type { Query } from "./query.js";
 
-/** Describes the parameters that `pastOf` reads. */
+/** The OpenAPI schemas of the `last` and `since` parameters, which `pastOf` parses. */
 export const pastQuery = {
   last: z
     .int()
@@ -21,7 +24,10 @@ export const pastQuery = {
     ),
 };
 
-/** `null` when neither parameter is given. Throws `invalid_request`. */
+/**
+ * Parses `?last=` and `?since=` into the history to replay. Returns `null` if neither is given. Throws
+ * `invalid_request`.
+ */
 export function pastOf(query: Query, warn: Warn): Past | null {
   const last = query.integer("last", 0, limits.lastMax);
   const since = query.one("since");

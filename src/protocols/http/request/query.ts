@@ -1,6 +1,7 @@
 /**
- * The query of a request, strictly: form-encoded (`+` is a space, `%2B` a plus, but for `?topic=a/+`), a malformed escape is refused, an option given
- * twice is refused rather than guessed. Unknown options are left to unknown-parameters.ts. Pure.
+ * Parses query strings strictly. They are form-encoded, so `+` is a space and `%2B` a plus, except for a
+ * wildcard level as in `?topic=a/+`. Malformed escapes and repeated single-value parameters are rejected.
+ * Unknown parameters are handled in unknown-parameters.ts.
  */
 
 import * as z from "zod";
@@ -15,7 +16,7 @@ const notInRange = (name: string, min: number, max: number): string =>
 
 const numberOf = (text: string): number => (/^\d{1,15}$/.test(text) ? Number(text) : Number.NaN);
 
-/** Decodes one form-encoded piece. Throws `invalid_request` for a malformed escape. */
+/** Decodes a form-encoded name or value. Throws `invalid_request` for a malformed escape. */
 function decodePiece(piece: string): string {
   const spaced = piece.includes("+") ? piece.replaceAll("+", " ") : piece;
   if (!spaced.includes("%")) return spaced;
@@ -26,13 +27,15 @@ function decodePiece(piece: string): string {
   }
 }
 
-/** A plus that fills a whole filter level is the wildcard, not an encoded space. */
+/**
+ * Matches a `+` that is a whole topic filter level. It is read as the MQTT wildcard, not as an encoded space.
+ */
 const WILDCARD = /(^|\/|%2F)\+(?=$|\/|%2F)/gi;
 
 export class Query {
   readonly #values = new Map<string, string[]>();
 
-  /** Takes a request target (path and query). */
+  /** Parses the query string of a request URL. */
   constructor(url: string) {
     const start = url.indexOf("?");
     if (start === -1) return;
@@ -57,19 +60,19 @@ export class Query {
     return [...this.#values.keys()];
   }
 
-  /** Every value of an option, in order. */
+  /** Returns all values of a query parameter, in order. */
   all(name: string): readonly string[] {
     return this.#values.get(name) ?? [];
   }
 
-  /** The only value of an option; `undefined` when it is not given. */
+  /** Returns a query parameter's value, or `undefined` if it is absent. Throws if it is repeated. */
   one(name: string): string | undefined {
     const values = this.#values.get(name);
     if (values !== undefined && values.length > 1) throw invalid(repeated(name));
     return values?.[0];
   }
 
-  /** The only value of an option that has to be there. */
+  /** Returns a query parameter's value. Throws if it is absent, empty or repeated. */
   required(name: string): string {
     const value = this.one(name) ?? "";
     if (value === "") throw invalid(missing(name));
@@ -77,8 +80,8 @@ export class Query {
   }
 
   /**
-   * `true` or `false`; false when it is not given. `alias` counts where `name` is missing. Older nodes ignored it, so
-   * no value of it is refused.
+   * Parses a boolean parameter, which defaults to false. If `name` is absent, `alias` is used instead. An
+   * invalid value of the alias is not an error, because older releases ignored the alias.
    */
   flag(name: string, alias?: string): boolean {
     const value = this.one(name);
@@ -88,7 +91,10 @@ export class Query {
     throw invalid(notFlag(name));
   }
 
-  /** A whole decimal number from `min` to `max`. */
+  /**
+   * Parses a parameter as a decimal integer from `min` to `max`, or throws. Returns `undefined` if it is
+   * absent.
+   */
   integer(name: string, min: number, max: number): number | undefined {
     const value = this.one(name);
     if (value === undefined) return undefined;
@@ -98,13 +104,13 @@ export class Query {
   }
 }
 
-/** The parameters of a query or a path, or headers, by name. */
+/** The schemas of a route's query parameters, path parameters or headers, by name. */
 export type Fields = Readonly<Record<string, z.ZodType>>;
 export type ValuesOf<Declared extends Fields> = {
   readonly [Name in keyof Declared]: z.output<Declared[Name]>;
 };
 
-/** The schema inside `.optional()` or `.default()`. */
+/** Unwraps a schema from any `.optional()` and `.default()` wrappers. */
 function innerOf(field: z.core.$ZodType): z.core.$ZodType {
   return field instanceof z.ZodOptional || field instanceof z.ZodDefault ? innerOf(field.unwrap()) : field;
 }
@@ -118,7 +124,7 @@ function converted(schema: z.core.$ZodType, texts: readonly string[]): unknown {
   return text;
 }
 
-/** The message for a mistake in a parameter whose schema has no message of its own. */
+/** Returns the default error message for an invalid query parameter, used when its schema defines none. */
 function complaintAbout(name: string, schema: z.core.$ZodType, value: unknown): string {
   if (value === undefined) return missing(name);
   if (schema instanceof z.ZodNumber)
@@ -129,8 +135,9 @@ function complaintAbout(name: string, schema: z.core.$ZodType, value: unknown): 
 }
 
 /**
- * Validates the declared parameters of a request target. `z.int()` takes decimal digits, `z.boolean()` takes `true` or
- * `false`, and `z.array()` a parameter that may be repeated. Throws `invalid_request` for the first that is wrong.
+ * Parses and validates a URL's declared query parameters. `z.int()` accepts decimal digits, `z.boolean()`
+ * accepts `true` or `false`, and `z.array()` accepts a repeated parameter. Throws `invalid_request` for the
+ * first invalid parameter.
  */
 export function queryOf<Declared extends Fields>(url: string, fields: Declared): ValuesOf<Declared> {
   const query = new Query(url);
@@ -145,16 +152,22 @@ export function queryOf<Declared extends Fields>(url: string, fields: Declared):
   return Object.fromEntries(values);
 }
 
-/** A parameter that is false when it is left out. */
+/** The schema of a boolean query parameter that defaults to false. */
 export const flag = z.boolean().default(false);
 
-/** Describes the alias of `Query.flag`. The flag itself must have no default: generated clients would send it, and overrule the alias. */
+/**
+ * Returns the OpenAPI schema for an alias of the boolean parameter `name` (see `Query.flag`). That parameter
+ * must not declare a default, because generated clients would send it and override the alias.
+ */
 export function flagAlias(name: string): z.ZodType {
   const description = `Another spelling of \`${name}\`, which counts where that is left out.`;
   return z.boolean().optional().meta({ description, "x-alias-of": name });
 }
 
-/** The parameters of a list. The cursor encodes the last row's key, so pages neither repeat nor skip a lasting row. */
+/**
+ * The pagination parameters of list routes. The cursor encodes the last row's key, so a row that exists
+ * throughout is neither repeated nor skipped.
+ */
 export const pageQuery = {
   limit: z
     .int()
@@ -170,7 +183,10 @@ export const nextCursor = z.string().nullable().describe("`cursor` of the next p
 
 export const cursorOfKey = (key: string): string => Buffer.from(key).toString("base64url");
 
-/** The last key of the page before; `null` for the first page. Throws `invalid_request` unless it passes `isKey`. */
+/**
+ * Decodes a pagination cursor into the last key of the previous page, or `null` for the first page. Throws
+ * `invalid_request` if it is malformed or fails `isKey`.
+ */
 export function keyOfCursor(cursor: string | undefined, isKey: (key: string) => boolean): string | null {
   if (cursor === undefined || cursor === "") return null;
   const key = Buffer.from(cursor, "base64url").toString("utf8");
@@ -180,11 +196,14 @@ export function keyOfCursor(cursor: string | undefined, isKey: (key: string) => 
 
 export interface Page<Row> {
   readonly rows: readonly Row[];
-  /** The cursor of the next page; `null` on the last. */
+  /** The cursor for the next page, or `null` on the last page. */
   readonly next: string | null;
 }
 
-/** `found` must have one row more than `limit` if a next page exists. */
+/**
+ * Returns the first `limit` rows and the cursor for the next page. If there is a next page, `found` must
+ * include one extra row.
+ */
 export function pageOf<Row>(found: readonly Row[], limit: number, keyOf: (row: Row) => string): Page<Row> {
   const rows = found.slice(0, limit);
   const last = found.length > limit ? rows.at(-1) : undefined;

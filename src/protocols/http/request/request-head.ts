@@ -1,14 +1,17 @@
-/** The parts of a request and a response that Node's server and the shortcut both have. */
+/**
+ * Defines the request and response interfaces that both Node's HTTP server and the publish fast path
+ * (shortcut.ts) implement.
+ */
 import type { IncomingMessage } from "node:http";
 
 export type RequestHead = Pick<IncomingMessage, "method" | "url" | "headers" | "socket">;
 
-/** A response that is sent in one piece. */
+/** The subset of `ServerResponse` needed to send a response whose body is written in one call. */
 export interface WholeResponse {
   readonly req: RequestHead;
   readonly headersSent: boolean;
   readonly destroyed: boolean;
-  /** Adds a header to those of the later `writeHead`. */
+  /** Sets a header, to be sent along with those passed to `writeHead`. */
   setHeader(name: string, value: string): unknown;
   writeHead(status: number, headers: Readonly<Record<string, string | number>>): unknown;
   end(body: string): unknown;

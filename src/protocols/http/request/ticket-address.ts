@@ -1,4 +1,4 @@
-/** The address of a ticket: how it is written for a client, and how a request for it is known. */
+/** Builds the URL for a stream ticket, and recognizes requests that use one. */
 import type { IncomingMessage } from "node:http";
 import { isIPv6 } from "node:net";
 import { JangadaError } from "../../../base/errors.js";
@@ -8,29 +8,42 @@ import { pathOf, publicPath } from "./topic-path.js";
 
 const PATH = "/stream";
 const HAS_TICKET = /[?&]ticket(?:[=&]|$)/;
-/** Only our own tickets: other software has a parameter of this name too, and routes ignore what they do not know. */
+/**
+ * Matches a `ticket` parameter with Jangada's prefix. Other software uses the same parameter name, and its
+ * values must be ignored like any unknown parameter.
+ */
 const HAS_OUR_TICKET = new RegExp(`[?&]ticket=${TICKET_PREFIX}`);
 const HAS_SUBJECT = /[?&](?:topic|presence)=/;
-/** How the URL begins once its ticket has been replaced by what it stands for. */
+/** The prefix of a request URL whose ticket has been replaced by the stream parameters that it encodes. */
 export const REDEEMED = `${PATH}?ticket&`;
 const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 
-/** Both the guard and CORS ask this, so an answer that any page may read is never one to a cookie. */
+/**
+ * Returns whether the request opens a stream with a ticket. Authentication and CORS share this check, so a
+ * response that any origin may read is never authorized by a cookie.
+ */
 export function isTicketAddress({ method, url = "" }: RequestHead): boolean {
   const isRead = method === "GET" || method === "HEAD" || method === "OPTIONS";
   if (!isRead || !HAS_TICKET.test(url) || pathOf(url) !== PATH) return false;
-  // A stream that names its own subject may have another software's ticket.
+  // If the URL gives its own `topic` or `presence`, assume that a `ticket` without our prefix belongs to
+  // other software.
   return HAS_OUR_TICKET.test(url) || url.startsWith(REDEEMED) || !HAS_SUBJECT.test(url);
 }
 
-/** Refuses a ticket on another route. Ignoring it would work on an open node, and fail only once there are users. */
+/**
+ * Throws `login_failed` if a ticket is sent to a route other than `GET /stream`. If it were ignored, the
+ * request would seem to work until authentication is enabled.
+ */
 export function assertNoStrayTicket(request: RequestHead): void {
   if (!HAS_OUR_TICKET.test(request.url ?? "") || isTicketAddress(request)) return;
   const detail = `a ticket counts only for GET ${PATH}: leave it out here, and send a login`;
   throw new JangadaError("login_failed", detail);
 }
 
-/** The value that the first proxy gave, by `X-Forwarded-NAME` or by `Forwarded` (RFC 7239). */
+/**
+ * Returns the original host or scheme as reported by the first proxy, in `X-Forwarded-*` or `Forwarded` (RFC
+ * 7239).
+ */
 function forwarded({ headers }: IncomingMessage, name: "host" | "proto"): string | undefined {
   const [first] = String(headers[`x-forwarded-${name}`] ?? "").split(",");
   return (
@@ -39,7 +52,10 @@ function forwarded({ headers }: IncomingMessage, name: "host" | "proto"): string
   );
 }
 
-/** Where the client reached the node. A client that lies here only spoils its own address. */
+/**
+ * Returns the origin (scheme and host) that the client used to reach the node. Trusting proxy headers is safe
+ * here, because forging them affects only the client's own response.
+ */
 export function publicOrigin(request: IncomingMessage): string {
   const { headers, socket } = request;
   const { localAddress = "localhost", localPort } = socket;
@@ -52,7 +68,7 @@ export function publicOrigin(request: IncomingMessage): string {
   return `${isSecure ? "https" : "http"}://${host}`;
 }
 
-/** A ticket has only characters that need no escape. */
+/** Returns the absolute stream URL for a ticket. Tickets are URL-safe, so no escaping is needed. */
 export function ticketAddress(request: IncomingMessage, ticket: string): string {
   return `${publicOrigin(request)}${publicPath(request, PATH)}?ticket=${ticket}`;
 }

@@ -1,7 +1,7 @@
 /**
- * The topic in a URL: one percent-encoded path segment (`/topics/room%2F1/messages`), in which `..` means nothing, or a
- * query parameter (`/topic/messages?topic=room/1`), since many proxies rewrite paths. Requests are converted to the
- * first form before routing.
+ * Extracts the topic from a URL. It is either one percent-encoded path segment (`/topics/room%2F1/messages`),
+ * in which `..` has no special meaning, or a query parameter (`/topic/messages?topic=room/1`), because many
+ * proxies rewrite paths. Requests are converted to the first form before routing.
  */
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
@@ -25,20 +25,26 @@ const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set([
   "series",
   "stream",
 ]);
-/** Only short paths of printable ASCII are echoed in an error. */
+/** Matches the paths that are safe to quote in an error message: short, printable ASCII. */
 const REPEATABLE = /^[\x21-\x7e]{1,200}$/;
 const ONLY_DEAD_LETTERS =
   "only the cluster writes to a topic under $dead/: a worker gives a message up by acknowledging it as `dead`";
 const EXAMPLE = { inPath: "/topics/room%2F1/messages", inQuery: "/topic/messages?topic=room/1" };
 
-/** The path of a request target, still escaped; proxies may put scheme and host before it (RFC 9112, 3.2.2). */
+/**
+ * Returns the still percent-encoded path of a request URL. It strips the scheme and host that proxies may
+ * include (RFC 9112, 3.2.2).
+ */
 export function pathOf(url: string): string {
   const path = url.startsWith("/") ? url : url.replace(/^https?:\/\/[^/?#]*/i, "");
   const end = path.search(/[?#]/);
   return end === -1 ? path : path.slice(0, end);
 }
 
-/** The path as the client sees it, with a proxy's `X-Forwarded-Prefix` if that has only safe characters. */
+/**
+ * Returns the path as the client sees it, by prepending a proxy's `X-Forwarded-Prefix` if that has only safe
+ * characters.
+ */
 export function publicPath({ headers }: Pick<IncomingMessage, "headers">, path: string): string {
   const prefix = headers["x-forwarded-prefix"];
   return typeof prefix === "string" && /^(?:\/[\w.~-]+)+\/?$/.test(prefix)
@@ -47,8 +53,8 @@ export function publicPath({ headers }: Pick<IncomingMessage, "headers">, path: 
 }
 
 /**
- * The still escaped path after `prefix`. Throws `not_found` if the prefix itself has an escape: the router accepts
- * that, but cutting by length would give a wrong name.
+ * Returns the still percent-encoded path after `prefix`. Throws `not_found` if the URL percent-encodes part
+ * of the prefix: the router accepts that, but slicing by length would give a wrong name.
  */
 function pathBelow(prefix: string, url: string): string {
   const path = pathOf(url);
@@ -67,8 +73,8 @@ export function decodeSegment(segment: string): string {
 }
 
 /**
- * Validates the segments of a request target that are `:name` in the route's `path`. Throws `invalid_request` with the
- * schema's message, or the error that a refinement names in `params.code`.
+ * Extracts and validates a URL's path parameters, which are written as `:name` in the route's `path`. Throws
+ * `invalid_request` with the schema's message, or the error code that a refinement sets in `params.code`.
  */
 export function paramsOf<Declared extends Fields>(
   url: string,
@@ -88,7 +94,7 @@ export function paramsOf<Declared extends Fields>(
   return Object.fromEntries(values);
 }
 
-/** The `params` of a path that begins with /topics/:topic. */
+/** The path parameter schemas of the routes under `/topics/:topic`. */
 export const topicParams = {
   topic: z
     .string()
@@ -101,7 +107,7 @@ export const topicParams = {
     ),
 };
 
-/** The segment after `/topics/` of a request target, decoded. Throws `invalid_request` for a malformed escape. */
+/** Returns the decoded path segment after `/topics/`. Throws `invalid_request` for a malformed escape. */
 export function topicSegment(url: string): string {
   const rest = pathBelow(TOPICS_PREFIX, url);
   const end = rest.indexOf("/");
@@ -109,9 +115,9 @@ export function topicSegment(url: string): string {
 }
 
 /**
- * How a path below /topics/ that has no route is written, in the path and in the query, when the slashes in it belong to the topic:
- * `/topics/a/b/messages` is `/topics/a%2Fb/messages` and `/topic/messages?topic=a/b`. An example where the path is not fit to be repeated; `null`
- * for other paths.
+ * Suggests correct URLs for an unmatched path whose topic probably has unescaped slashes. For
+ * `/topics/a/b/messages` it returns `/topics/a%2Fb/messages` and `/topic/messages?topic=a/b`. Returns a
+ * generic example if the path is unsuitable for quoting, and `null` if it is not under `/topics/`.
  */
 export function topicSpellings(url: string): { readonly inPath: string; readonly inQuery: string } | null {
   const path = pathOf(url);
@@ -129,7 +135,7 @@ export function assertWritable(name: string): void {
   throw new JangadaError("invalid_topic", consumerOfDeadTopic(name) === null ? undefined : ONLY_DEAD_LETTERS);
 }
 
-/** The topic of a request target that publishes. Throws `invalid_topic`. */
+/** Returns the topic in a publish URL. Throws `invalid_topic` if clients cannot publish to that name. */
 export function topicNameOf(url: string): string {
   const name = topicSegment(url);
   if (!isReplyTopic(name)) assertWritable(name);
@@ -146,21 +152,24 @@ function whyNotStored(name: string): string {
   return ERROR_CODES.invalid_topic + cause;
 }
 
-/** The topic of a request target that reads. Throws `invalid_topic`. */
+/**
+ * Returns the topic in the URL of a read request. Throws `invalid_topic` if no messages can be stored under
+ * that name.
+ */
 export function storedNameOf(url: string): string {
   const name = topicSegment(url);
   assertStored(name);
   return name;
 }
 
-/** The valid filter in a request target. Throws `invalid_filter`. */
+/** Returns the topic filter in a request URL. Throws `invalid_filter` if it is not valid. */
 export function topicFilterOf(url: string): string {
   const filter = topicSegment(url);
   if (!isTopicFilter(filter)) throw new JangadaError("invalid_filter");
   return filter;
 }
 
-/** The endings of a topic's paths. */
+/** The path suffixes that may follow `/topics/:topic`. */
 const PARTS = [
   "",
   "/messages",
@@ -171,7 +180,7 @@ const PARTS = [
   "/series",
   "/stream",
 ] as const;
-/** Before `PARTS` when the topic is in the query. */
+/** The path prefix that replaces `/topics/:topic` when the topic is given as `?topic=`. */
 const IN_QUERY = "/topic";
 
 /** Rewrites a request target to have its topic in the path. Throws `invalid_request` for a missing or malformed topic. */
@@ -186,8 +195,9 @@ export function withTopicInPath(url: string): string {
 }
 
 /**
- * Rewrites `/session?id=ID` and `/client?id=ID` to have the id in the path. Clients resolve the ids `.` and `..` in a
- * path, and proxies change slashes. Throws `invalid_request` for a missing id.
+ * Rewrites `/session?id=ID` and `/client?id=ID` to have the id in the path. The query form exists because
+ * HTTP clients normalize `.` and `..` in paths, and proxies change slashes. Throws `invalid_request` for a
+ * missing id.
  */
 export function withIdInPath(url: string): string {
   const path = pathOf(url);
@@ -196,8 +206,9 @@ export function withIdInPath(url: string): string {
 }
 
 /**
- * Clients that also support older nodes name the topic in both places. The query wins if the path could be a proxy's
- * rewriting of the same topic; otherwise it is ignored.
+ * Normalizes a URL that has the topic in both its path and its query, as sent by clients that also support
+ * older nodes. The query is used if the path could be a proxy's rewrite of the same topic, and is otherwise
+ * ignored.
  */
 function withTopicOfQuery(url: string, path: string): string {
   const [topic, another] = new Query(url).all("topic");

@@ -1,7 +1,7 @@
 /**
- * Names the query parameters that a route does not know, in a response header and in the log, so that `?ttl=5` does not pass
- * for an expiry. The known ones are those that the route declares. Values are never repeated: they may be secrets.
- * routes/unheeded.ts refuses those that a change must not ignore.
+ * Reports query parameters that a route does not declare, in a response header and in the log, so that a
+ * mistake such as `?ttl=5` for `?expires=5` is noticed. Values are never reported, because they may be
+ * secrets. routes/unheeded.ts rejects the parameters that a write must not ignore.
  */
 import { unescape as unescaped } from "node:querystring";
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
@@ -13,17 +13,28 @@ import type { RequestHead } from "./request-head.js";
 
 export const UNKNOWN_PARAMETERS_HEADER = "Jangada-Unknown-Parameters";
 
-/** These bound the header, for which proxies have little room. */
+/**
+ * The maximum number of names in `Jangada-Unknown-Parameters`. Proxies limit the size of response headers.
+ */
 const NAMES_MAX = 8;
 const NAME_LENGTH_MAX = 40;
-/** Lines beyond so many different mistakes are counted by route, since any client can invent names. */
+/**
+ * The maximum number of distinct unknown parameters that get their own log rate limit. Further ones share one
+ * limit per route, because any client can invent names.
+ */
 const MISTAKES_MAX = 100;
 
-/** Cache busters, a bare number among them, and the parameters of `EventSource` polyfills that only ask for padding. */
+/**
+ * Matches unknown parameters that are not reported: cache busters, including a bare number, and the padding
+ * options of `EventSource` polyfills.
+ */
 const SILENT =
   /^(?:_.*|[\d.]*|[rtv]|ts|cb|rnd|rand(?:om)?|time(?:stamp)?|no[-_]?cache|(?:cache[-_]?)?bust(?:er)?|evs_preamble|padding)$/is;
 
-/** Parameters, and the words that other brokers and other routes have for them, in lower case. */
+/**
+ * Maps each parameter to the lowercase names that other brokers and routes use for it, in order to suggest
+ * the right name.
+ */
 const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   expires: ["ttl", "expiry", "expiration", "expires_in", "expiresin", "maxage", "max_age"],
   delay: ["delayseconds", "delay_seconds", "delayms", "delay_ms", "after", "in", "defer"],
@@ -58,7 +69,10 @@ interface Described {
 
 interface Known {
   readonly names: readonly string[];
-  /** Finds the start of a parameter that may be unknown, without taking the query apart. */
+  /**
+   * Matches the start of any parameter that may be unknown, so that a correct query does not have to be
+   * parsed.
+   */
   readonly suspect: RegExp;
 }
 
@@ -68,12 +82,12 @@ export interface Unknown {
 }
 
 function knownOf({ params, query }: Described): Known {
-  // A name of the path may also stand in the query.
+  // Include path parameters, because they may also be given in the query.
   const fields = Object.entries({ ...query, ...params }).map(([name, field]) => ({
     name,
     isAlias: field.meta()?.["x-alias-of"] !== undefined,
   }));
-  // A flag's alias is ignored with any other value.
+  // Treat a flag's alias as known only with the value `true` or `false`, because any other value is ignored.
   const forms = fields.map(({ name, isAlias }) => (isAlias ? `${name}=(?:true|false)` : name));
   return {
     names: fields.filter(({ isAlias }) => !isAlias).map(({ name }) => name),
@@ -94,21 +108,23 @@ function knownTo(route: Described): Known {
 
 export interface Undeclared {
   readonly name: string;
-  /** `undefined` without an equals sign. */
+  /** The parameter's value, or `undefined` if it has no equals sign. */
   readonly value: string | undefined;
   readonly isFirst: boolean;
 }
 
 const NONE: readonly Undeclared[] = [];
 
-/** The parameters of a request target that its route does not declare. If there are none, it allocates nothing. */
+/**
+ * Returns the URL's query parameters that the route does not declare. It allocates nothing if there are none.
+ */
 export function undeclaredIn(url: string, route: Described): readonly Undeclared[] {
   if (!url.includes("?")) return NONE;
   const { suspect } = knownTo(route);
   if (!suspect.test(url)) return NONE;
   const pairs = url.slice(url.indexOf("?") + 1).split("&");
   return pairs.flatMap((pair, nth) => {
-    // Unlike `Query`, this takes malformed escapes: a route that reads no parameter serves them.
+    // Tolerate malformed escapes, unlike `Query`, because a route that reads no parameters accepts them.
     const [name = "", value] = pair.split("=", 2).map((piece) => unescaped(piece.replaceAll("+", " ")));
     const isKnown = !suspect.test(`&${encodeURIComponent(name)}=${encodeURIComponent(value ?? "")}`);
     return isKnown || pair === "" ? [] : { name, value, isFirst: nth === 0 };
@@ -117,13 +133,16 @@ export function undeclaredIn(url: string, route: Described): readonly Undeclared
 
 export const isCacheBuster = (name: string): boolean => SILENT.test(name);
 
-/** The declared parameter that was probably meant. */
+/** Returns the declared parameter that an unknown name probably meant, by synonym or similar spelling. */
 export function nearestParameter(name: string, route: Described): string | undefined {
   const { names } = knownTo(route);
   return names.find((known) => SYNONYMS[known]?.includes(name.toLowerCase())) ?? nearestWord(name, names);
 }
 
-/** The value of the header: `ttl; nearest=expires, colour`, with percent-encoded names. */
+/**
+ * Formats the `Jangada-Unknown-Parameters` header, such as `ttl; nearest=expires, colour`. Names are
+ * percent-encoded.
+ */
 export function unknownHeader(unknown: readonly Unknown[]): string {
   return unknown
     .map(({ name, nearest }) => `${encodeURIComponent(name)}${nearest ? `; nearest=${nearest}` : ""}`)
@@ -138,7 +157,10 @@ export class UnknownParameters {
     this.#log = new RateLimitedLog(logger, clock);
   }
 
-  /** The unknown parameters of a request; `null` if it has none, which allocates nothing. */
+  /**
+   * Returns a request's unknown query parameters with suggested corrections, or `null` if it has none. The
+   * usual case allocates nothing.
+   */
   of({ url = "" }: RequestHead, route: Described): readonly Unknown[] | null {
     const undeclared = undeclaredIn(url, route);
     if (undeclared.length === 0) return null;
@@ -164,7 +186,7 @@ export class UnknownParameters {
     }
   }
 
-  /** Logs the unknown parameters of a request, and names them through `setHeader`. */
+  /** Logs a request's unknown query parameters, and lists them in a response header. */
   report(
     request: RequestHead,
     route: Described,

@@ -1,4 +1,7 @@
-/** Tells the sender of a request, and the log, about a value that was taken as written but is probably a mistake. */
+/**
+ * Warns about request values that were accepted but are probably mistakes, in a response header and in the
+ * log.
+ */
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
@@ -7,7 +10,7 @@ import type { WholeResponse } from "./request-head.js";
 
 export const WARNING_HEADER = "Jangada-Warning";
 
-/** These bound the header, for which proxies have little room. */
+/** The maximum number of warnings in `Jangada-Warning`. Proxies limit the size of response headers. */
 const WARNINGS_MAX = 3;
 const LENGTH_MAX = 400;
 
@@ -18,16 +21,20 @@ export class Warnings {
     this.#log = new RateLimitedLog(logger, clock);
   }
 
-  /** Takes all warnings of one request, before its answer begins. */
+  /**
+   * Returns the callback that collects all warnings for one request. It must be used before the response
+   * headers are sent.
+   */
   to(response: Pick<WholeResponse, "req" | "setHeader">): Warn {
     const said = new Set<string>();
     return (text) => {
-      // A warning may quote the request, and the shortcut does not check the values of headers.
+      // Sanitize the warning, because it may quote the request, and the publish fast path does not validate
+      // header values.
       const warning = text.slice(0, LENGTH_MAX).replace(/[^ -~]/g, "?");
       if (said.size === WARNINGS_MAX || said.has(warning)) return;
       response.setHeader(WARNING_HEADER, [...said.add(warning)].join(". "));
       const facts = { warning, from: response.req.socket.remoteAddress };
-      // Without its numbers, since any client can invent them.
+      // Strip numbers from the log's rate limit key, because a client could vary them endlessly.
       this.#log.warn(
         warning.replace(/[\d.]+/g, ""),
         facts,

@@ -1,4 +1,7 @@
-/** Sets fastify up and adds all routes. Every error is sent as a problem; a known path with the wrong method gets 405. */
+/**
+ * Configures Fastify and registers all routes. Errors are sent as `application/problem+json`, and a known
+ * path with the wrong method gets 405.
+ */
 
 import type { IncomingMessage, ServerResponse } from "node:http";
 import Fastify, {
@@ -68,14 +71,17 @@ import { webSocketRoute } from "./websocket.js";
 
 declare module "fastify" {
   interface FastifyContextConfig {
-    /** Pages have none: their queries are for their scripts. */
+    /**
+     * The route's API declaration. Static pages have none, because their query parameters are read by their
+     * own scripts.
+     */
     readonly operation?: Operation;
   }
 }
 
 const atEdgesToo = (route: Route): Route => ({ ...route, isAnsweredByEdges: true });
 
-/** All routes but those that publish and the pages, in the order of /openapi.json. */
+/** All routes except the publish routes and static pages, in the order in which /openapi.json lists them. */
 const ROUTES: readonly Route[] = [
   ...streamRoutes.map(atEdgesToo),
   ...topicRoutes,
@@ -108,11 +114,13 @@ const ROUTES: readonly Route[] = [
   atEdgesToo(webSocketRoute),
 ];
 
-/** The methods of each path, to tell 404 from 405 with `Allow`. */
+/**
+ * Records the HTTP methods of each path, in order to choose between a 404 and a 405 with an `Allow` header.
+ */
 export class RouteTable {
   readonly #routes = new Map<string, { readonly pattern: RegExp; readonly methods: Set<string> }>();
 
-  /** Takes a route as fastify names it: `:name` stands for one segment. */
+  /** Registers a route. `url` uses Fastify's syntax, in which `:name` matches one path segment. */
   add(method: string | readonly string[], url: string): void {
     let route = this.#routes.get(url);
     if (route === undefined) {
@@ -138,7 +146,7 @@ export class RouteTable {
     return this.methodsOf(shorter) === null ? tidy : tidy.replace(path, shorter);
   }
 
-  /** The methods of the path of a request target, as `Allow` says them; `null` when there is no such path. */
+  /** Returns the `Allow` header value for the URL's path, or `null` if no route has that path. */
   methodsOf(url: string): string | null {
     const path = pathOf(url);
     const methods = new Set<string>();
@@ -151,11 +159,11 @@ export class RouteTable {
 
 export interface App {
   route(request: IncomingMessage, response: ServerResponse): void;
-  /** See `ShortcutOptions`. */
+  /** Handles a publish on the fast path. Returns false to leave the request to Node's HTTP server. */
   take(response: WholeResponse, body: Buffer): boolean;
 }
 
-/** Converts a thrown error, including fastify's own, into a problem. */
+/** Converts a thrown error, including Fastify's own errors, into an error response. */
 function problemOfFastify(error: unknown): Problem {
   if (error instanceof JangadaError) return problemOfError(error);
   const { code, statusCode = 500 } = error as Partial<FastifyError>;
@@ -169,7 +177,7 @@ function problemOfFastify(error: unknown): Problem {
   return problemOf("internal");
 }
 
-/** Headers that a route sets before it throws, and that the problem response keeps. */
+/** The headers that are copied to the error response if a route set them before throwing. */
 const KEPT_HEADERS = ["Allow", "Upgrade", "Connection"];
 
 function replyWith(
@@ -190,12 +198,13 @@ function createApp(context: HttpContext): FastifyInstance {
   return Fastify({
     logger: false,
     routerOptions: {
-      // A topic of 1 KiB is three times as long when it is escaped; the ceiling on headers comes first.
+      // Let only the header size limit restrict path parameters. A 1 KiB topic can triple in length when
+      // escaped.
       maxParamLength: limits.headerBytesMax,
-      // Our routes read the query themselves, strictly.
+      // Disable Fastify's query parser, because the routes use a stricter one.
       querystringParser: () => ({}),
     },
-    // Given here, fastify does not load its own compilers, and the bundle leaves them out.
+    // Supply stub compilers, so that Fastify does not load its own and the bundle can omit them.
     schemaController: {
       compilersFactory: {
         buildValidator: (() => () => () => true) as never,
@@ -208,7 +217,7 @@ function createApp(context: HttpContext): FastifyInstance {
   });
 }
 
-/** Counts a large answer; gives the refusal when too many of them wait. */
+/** Charges a response body to the response memory budget. Returns the error to send if it does not fit. */
 function refusalOf(context: HttpContext, reply: FastifyReply, payload: unknown): JangadaError | undefined {
   if (typeof payload !== "string" && !Buffer.isBuffer(payload)) return undefined;
   try {
@@ -236,7 +245,7 @@ function readBody(
     done(isTooLarge ? new JangadaError("payload_too_large", detail) : asError(reason));
   };
   try {
-    // Copied, because the handler runs after the callback has returned.
+    // Copy the body, because it is valid only during this callback and the route handler runs later.
     bodies.read(request.raw, bytesMax, (body) => done(null, Buffer.from(body)), refused);
   } catch (error) {
     refused(error);
@@ -257,10 +266,10 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
   });
   // An onSend hook costs publishes and streams nothing, since they bypass fastify's reply.
   app.addHook("onSend", (request, reply, payload, done) => {
-    // A preflight response already has its own CORS headers.
+    // Add CORS headers unless they are already set, as on a preflight response.
     if (!reply.hasHeader("Access-Control-Allow-Origin")) reply.headers(context.cors.headersOf(request.raw));
     reply.header("X-Content-Type-Options", "nosniff");
-    // An answer that waits for its reader stays out of the heap.
+    // Convert a large string to a buffer, so that it does not occupy the heap while the client reads it.
     const sent = typeof payload === "string" ? new AnswerText().add(payload).whole() : payload;
     const refused = refusalOf(context, reply, sent);
     if (refused === undefined) done(null, sent);
@@ -309,7 +318,7 @@ function answerUnrouted(
   const methods = routes.methodsOf(url);
   if (methods === null) return replyWith(context, notFound(url), request, reply);
   reply.header("Allow", methods);
-  // Tells the client the supported codings before it compresses a body (RFC 7694, 3).
+  // Advertise the supported encodings, so that a client can check before compressing a body (RFC 7694, 3).
   if (/POST|PUT|PATCH/.test(methods)) reply.header("Accept-Encoding", ACCEPTED_CODINGS);
   if (request.method !== "OPTIONS")
     return replyWith(
@@ -328,12 +337,13 @@ function addPublishRoutes(app: FastifyInstance, publish: PublishRoute): void {
       publish.handle(request.raw, reply.raw, operation);
     };
     const config = { operation, requires: operation.requires, guardsItself: true };
-    // Taken over before fastify reads the body; the handler is there because a route has to have one.
+    // Handle the request in `onRequest`, before Fastify reads the body. The handler is passed only because
+    // Fastify requires one.
     app.post(operation.path, { config, onRequest: takeOver }, takeOver);
   }
 }
 
-/** The responses that stay open, which the HTTP server ends when it stops. */
+/** The long-lived responses (event streams and consumer pulls), which the HTTP server ends when it stops. */
 type OpenResponses = Pick<RouteContext, "streams" | "pulls">;
 
 function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses): void {
@@ -347,14 +357,15 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
-    // An edge reads several pages at once, because each mostly waits for the round trip to its member.
+    // Let an edge read several history pages concurrently, because each read mostly waits for a round trip to
+    // its member.
     pastReads: new PastReads(broker, clock, http.member?.isWorker === false ? limits.httpReadsAtOnce : 1),
     seriesTurns: new RequestQueue(clock, 3 * limits.httpReadsAtOnce, {
       restShare: 0,
       ofOneUser: limits.httpReadsAtOnce,
     }),
     seriesCache: new RunCache(memoryBounds(givenMemory().totalBytes).seriesCacheBytes),
-    // Built at the first request, so that a start does not wait for it.
+    // Build the OpenAPI document on first use, so that it does not slow down startup.
     openApi: () => (openApi ??= openApiText([...PUBLISHING, ...ROUTES])),
   };
   for (const route of ROUTES) {
@@ -370,7 +381,8 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
       config: { operation: route, requires: route.requires, isPassedOn: member !== undefined },
       onRequest: assertRights === undefined ? [] : [async ({ raw }) => assertRights(raw, context)],
       handler(request, reply) {
-        // Also before it is passed on, because the member may be of a release that ignores it.
+        // Reject unsupported input before forwarding too, because the member may run an older release that
+        // silently ignores it.
         assertHeeded(request.raw, route, request.body);
         if (ignoresKey(request.raw, route))
           context.warnings.to(reply.raw)("this route ignores Idempotency-Key: a repeat is carried out again");
@@ -380,7 +392,10 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
   }
 }
 
-/** Normalises `request.url` to the spelling that routes know; returns a problem if that fails. */
+/**
+ * Rewrites `request.url` into the canonical form that routes expect. Returns an error response if the URL is
+ * invalid, or else `null`.
+ */
 function addressProblem(routes: RouteTable, request: RequestHead): Problem | null {
   try {
     request.url = withIdInPath(withTopicInPath(routes.withoutSlashes(request.url ?? "")));
@@ -391,7 +406,10 @@ function addressProblem(routes: RouteTable, request: RequestHead): Problem | nul
   }
 }
 
-/** A publish that the shortcut leaves to Node is logged there. */
+/**
+ * Tries to handle a publish on the fast path, and returns whether it did. Unknown parameters are logged only
+ * in that case, because otherwise the normal path logs them.
+ */
 function takePublish(
   { unknownParameters }: HttpContext,
   publish: PublishRoute,

@@ -1,6 +1,6 @@
 /**
- * Tracks the listener's connections: their limit, stalled requests and clients that speak no HTTP. Errors are written
- * to the bare socket, because there may be no request to answer.
+ * Tracks HTTP connections: enforces the connection limit, and rejects stalled uploads and non-HTTP input.
+ * Errors are written directly to the socket, because there may be no request object.
  */
 import type { Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -10,7 +10,10 @@ import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
 import { type Problem, problemBytes, problemOf } from "../problem.js";
 
-/** Connections beyond the limit that still get an error response; further ones are dropped. */
+/**
+ * The number of connections above the limit that are still accepted in order to send them an error. Any more
+ * are dropped.
+ */
 export const REFUSED_AT_ONCE_MAX = 256;
 export const BODY_STALLED = problemOf(
   "invalid_request",
@@ -31,7 +34,7 @@ export interface ConnectionOptions {
   readonly requestTimeoutMs?: number;
 }
 
-/** The problem for an error or a timeout of Node's HTTP parser. */
+/** Returns the error response for a parse error or timeout reported by Node's HTTP server. */
 function problemOfClientError(code: string | undefined): Problem {
   if (code === "HPE_HEADER_OVERFLOW") return HEADERS_TOO_LARGE;
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") {
@@ -46,24 +49,26 @@ function problemOfClientError(code: string | undefined): Problem {
 }
 
 /**
- * Whether a request was read whole and its answer is not out: an error that the parser finds after it must not look like its
- * answer (a publish that is committed later would seem refused), nor land in the middle of a stream.
+ * Returns whether the connection has a pending response, in which case a parser error must not be written to
+ * the socket. The error could land in the middle of a stream, or be mistaken for that response, so that a
+ * publish that later commits would appear rejected.
  */
 function isBusy(response: ServerResponse | undefined): boolean {
   if (response === undefined || response.writableFinished) return false;
-  // The response is queued, so bytes written now would be taken for the answer to an earlier request.
+  // The response is queued behind others, so bytes written now would be read as the response to an earlier
+  // request.
   if (response.socket === null) return true;
   return response.headersSent || response.req.complete;
 }
 
 function isUploading(response: ServerResponse): boolean {
-  // Node may not be reading a pipelined request yet.
+  // Exclude a queued pipelined request, because Node may not have started reading its body.
   const isWaiting = response.socket === null && !response.writableFinished;
   return !response.req.complete && !isWaiting;
 }
 
 export class Connections {
-  /** Connections, and streams of HTTP/2, which `Http2Connections` counts here. */
+  /** The number of open connections. `Http2Connections` counts each concurrent HTTP/2 stream here as one. */
   open = 0;
   readonly #options: ConnectionOptions;
   readonly #sockets = new Set<Socket>();
@@ -85,19 +90,22 @@ export class Connections {
       });
     });
     server.on("clientError", ({ code }: NodeJS.ErrnoException, socket) => {
-      // Deferred, so that a request before the error in the same chunk reads its body first.
+      // Defer the error, so that a valid request earlier in the same chunk can read its body first.
       process.nextTick(() => {
         if (code === "ECONNRESET" || !socket.writable || isBusy(this.#newest.get(socket))) socket.destroy();
         else this.#refuse(socket, problemOfClientError(code));
       });
     });
-    // Node's timeout covers the whole request, even one that makes progress.
+    // Disable Node's request timeout, which would also abort slow uploads that are making progress.
     server.requestTimeout = 0;
     server.keepAliveTimeout = limits.httpKeepAliveMs;
     server.once("close", this.#watchUploads());
   }
 
-  /** Whether this connection came when the ceiling was reached: its first request is refused. */
+  /**
+   * Returns whether to reject this connection's request, because it arrived above the connection limit and
+   * the limit is still exceeded.
+   */
   isRefused(socket: Socket): boolean {
     return this.open > this.#options.connectionsMax && this.#refused.has(socket);
   }
@@ -110,7 +118,10 @@ export class Connections {
     return before;
   }
 
-  /** Releases a connection for an upgrade; false if an earlier response is unfinished and could never be sent. */
+  /**
+   * Stops tracking a connection that is being upgraded. Returns false if an earlier response is unfinished,
+   * because it could not be sent after the upgrade.
+   */
   release(socket: Socket): boolean {
     this.#sockets.delete(socket);
     return this.#newest.get(socket)?.writableFinished ?? true;
@@ -119,7 +130,10 @@ export class Connections {
   /** Whether the connection has had a request, and all its responses are sent. */
   readonly hasAnswered = (socket: Socket): boolean => this.#newest.get(socket)?.writableFinished === true;
 
-  /** Closes idle connections, and others as soon as their complete last response is sent. */
+  /**
+   * Closes idle connections, except those for which `isSpared` is true. A connection that is still flushing
+   * its last response is closed once that is sent.
+   */
   closeIdle(isSpared: (socket: Socket) => boolean): void {
     for (const socket of this.#sockets) {
       if (isSpared(socket)) continue;
@@ -155,7 +169,7 @@ export class Connections {
 
 const CHECKS_PER_TIMEOUT = 6;
 
-/** The last point at which a request had made enough progress. */
+/** The byte count and time at which an upload last made enough progress not to count as stalled. */
 interface Mark {
   readonly bytes: number;
   readonly atMs: number;
@@ -174,12 +188,18 @@ export class UploadWatch {
     this.#bytesMin = (limits.httpBodyBytesPerSecondMin * timeoutMs) / 1_000;
   }
 
-  /** Calls `check` as often as `isStalled` has to be asked. */
+  /**
+   * Starts a timer that calls `check` several times per stall timeout. `check` should call `isStalled` for
+   * each upload.
+   */
   watch(check: () => void): Cancel {
     return this.#clock.every(this.#timeoutMs / CHECKS_PER_TIMEOUT, check);
   }
 
-  /** Judges the unfinished request of `response` by a count of bytes that grows with its body. */
+  /**
+   * Returns whether the upload for `response` has stayed below the minimum rate for the whole timeout.
+   * `bytes` is any counter that grows as the body arrives.
+   */
   isStalled(response: object, bytes: number): boolean {
     const nowMs = this.#clock.monotonicMs();
     const mark = this.#marks.get(response);

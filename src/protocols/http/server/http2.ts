@@ -1,6 +1,7 @@
 /**
- * The connections that have chosen HTTP/2 in their TLS handshake. Each stream is a request like one of HTTP/1.1, and
- * counts as a connection. WebSockets over HTTP/2 (RFC 8441) are not offered, so browsers open an HTTP/1.1 connection for them.
+ * Serves connections that negotiated HTTP/2 in their TLS handshake. Each stream is handled like an HTTP/1.1
+ * request, and counts toward the connection limit. WebSockets over HTTP/2 (RFC 8441) are not offered, so
+ * browsers open an HTTP/1.1 connection for them.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import {
@@ -32,19 +33,20 @@ import {
 export interface Http2Options extends ConnectionOptions, Pick<HttpContext, "cors"> {
   readonly connections: Connections;
   readonly logger: Logger;
-  /** How long a new connection may take for its first request. */
+  /** The time within which a new connection must send its first request. */
   readonly headersTimeoutMs: number;
   readonly answer: (request: IncomingMessage, response: ServerResponse) => void;
 }
 
 const SESSION_OPTIONS: ServerOptions = {
   maxSessionMemory: limits.http2SessionBytesMax / 2 ** 20,
-  // As many as Node takes in HTTP/1.1. Browsers send each cookie as a field of its own.
+  // Allow as many headers as Node does in HTTP/1.1. In HTTP/2, browsers send each cookie as a separate field.
   maxHeaderListPairs: 2_000,
   settings: {
     maxConcurrentStreams: limits.http2StreamsMax,
     initialWindowSize: limits.http2StreamWindowBytes,
-    // Beyond this Node resets the stream without a word, so it lies well above the size that gets 431.
+    // Set this well above our own header limit, so that the client gets a 431. Above this size, Node resets
+    // the stream without a response.
     maxHeaderListSize: 4 * limits.headerBytesMax,
   },
 };
@@ -57,7 +59,10 @@ const UNKNOWN_EXPECTATION = problemOf("invalid_request", "Expect is 100-continue
 const FLOODED =
   "an HTTP/2 connection was closed for too many resets, pings or settings: let the client keep its streams open, or use more connections";
 
-/** The checks that Node's parser makes in HTTP/1.1. */
+/**
+ * Applies to an HTTP/2 request the header checks that Node makes for HTTP/1.1. Returns the error response, or
+ * `null` if they pass.
+ */
 function problemOfHead({ headers, method, rawHeaders }: Http2Request): Problem | null {
   let bytes = 0;
   for (const text of rawHeaders) bytes += text.length;
@@ -68,7 +73,10 @@ function problemOfHead({ headers, method, rawHeaders }: Http2Request): Problem |
     : UNKNOWN_EXPECTATION;
 }
 
-/** The routes are written against HTTP/1.1's types, and use only what these classes have too. */
+/**
+ * Casts an HTTP/2 request and response to Node's HTTP/1.1 types. This is safe because the routes use only
+ * members that the adapters implement.
+ */
 function asHttp1(response: Http2Response): [IncomingMessage, ServerResponse] {
   return [response.req as unknown as IncomingMessage, response as unknown as ServerResponse];
 }
@@ -77,7 +85,7 @@ const ignore = (): void => undefined;
 
 interface Shared extends Http2Options {
   readonly log: RateLimitedLog;
-  /** Responses whose request has a body. */
+  /** The responses whose request body may still be arriving. They are checked for stalled uploads. */
   readonly uploads: Set<Http2Response>;
 }
 
@@ -85,13 +93,13 @@ class Http2Connection {
   readonly #socket: TLSSocket;
   readonly #session: ServerHttp2Session;
   readonly #shared: Shared;
-  /** It came when the limit of connections was reached. */
+  /** Whether the connection limit had already been reached when this connection arrived. */
   readonly #isOverLimit: boolean;
   readonly #spareSockets: StreamSocket[] = [];
   #streams = 0;
   #idleSinceMs: number | null = null;
   #cancelTimer: Cancel;
-  /** What is left of `limits.http2ControlBurst`. */
+  /** The tokens left in the bucket that rate-limits pings, settings frames and stream resets. */
   #credit: number = limits.http2ControlBurst;
   #creditAtMs: number;
   #isFlooded = false;
@@ -104,13 +112,14 @@ class Http2Connection {
     this.#isOverLimit = connections.open > shared.connectionsMax;
     this.#creditAtMs = clock.monotonicMs();
     this.#cancelTimer = clock.after(shared.headersTimeoutMs, this.#closeIfIdle);
-    // HTTP/2 cannot go on without the client's frames.
+    // Close the socket when the client closes its side, because HTTP/2 needs frames in both directions.
     socket.allowHalfOpen = false;
     socket.once("close", () => {
       this.#cancelTimer();
       connections.open -= 1;
     });
-    // Node waits without end for the client to close its side.
+    // Destroy the socket shortly after our side ends, because Node would wait forever for the client to close
+    // it.
     socket.once("finish", () => this.#destroySoon());
     this.#session = performServerHandshake(socket, SESSION_OPTIONS);
     this.#session.setLocalWindowSize(limits.http2ConnectionWindowBytes);
@@ -119,7 +128,7 @@ class Http2Connection {
     this.#session.on("stream", this.#open as () => void);
   }
 
-  /** Sends GOAWAY. The open streams go on, and the connection closes behind the last. */
+  /** Sends GOAWAY. Open streams continue, and the connection closes after the last one ends. */
   close(): void {
     this.#session.close();
   }
@@ -128,14 +137,17 @@ class Http2Connection {
     this.#socket.destroy();
   }
 
-  /** Gives the last frames a moment to arrive. */
+  /** Destroys the socket after a short delay, so that the last frames can reach the client. */
   #destroySoon(): void {
     if (this.#socket.destroyed) return;
     this.#cancelTimer();
     this.#cancelTimer = this.#shared.clock.after(LINGER_MS, () => this.destroy());
   }
 
-  /** One timer for many requests: it looks at the time since the last one. */
+  /**
+   * Closes the connection if it has been idle for the keep-alive timeout, and otherwise reschedules itself.
+   * This avoids resetting a timer for every request.
+   */
   readonly #closeIfIdle = (): void => {
     const { clock } = this.#shared;
     const sinceMs = this.#streams > 0 ? clock.monotonicMs() : this.#idleSinceMs;
@@ -147,7 +159,10 @@ class Http2Connection {
     }
   };
 
-  /** Counts something that costs the node work and brings the client no answer. */
+  /**
+   * Counts a ping, settings frame or stream reset against the flood limit, and closes the connection if that
+   * is exceeded. These frames cause work without completing a request.
+   */
   readonly #charge = (): void => {
     const { clock, log, metrics } = this.#shared;
     const nowMs = clock.monotonicMs();
@@ -159,7 +174,8 @@ class Http2Connection {
     metrics.refused("overloaded");
     log.warn("http2-flood", { address: this.#socket.remoteAddress }, FLOODED);
     this.#session.goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM);
-    // Node writes the frame at the end of this turn of the real event loop, unless the session is gone by then.
+    // Destroy the session only after this turn of the real event loop, at the end of which Node writes the
+    // GOAWAY frame.
     systemClock.soon(() => this.#session.destroy());
     this.#destroySoon();
   };
@@ -171,10 +187,10 @@ class Http2Connection {
     raw: string[],
   ): void => {
     const { answer, connections, connectionsMax, metrics } = this.#shared;
-    // Every error closes the stream, which is all that its request has to know.
+    // Ignore stream errors. Each one also closes the stream, and the `close` handler cleans up the request.
     stream.on("error", ignore);
     if (this.#isFlooded) return;
-    // The connection itself has been counted for its first stream.
+    // The first stream adds nothing to the connection count, which already includes the connection itself.
     const isFirst = this.#streams === 0;
     if (!isFirst && connections.open >= connectionsMax + REFUSED_AT_ONCE_MAX) {
       metrics.refused(TOO_MANY.code);
@@ -197,14 +213,16 @@ class Http2Connection {
     const socket = this.#spareSockets.pop() ?? new StreamSocket(this.#socket);
     socket.stream = stream;
     const response = new Http2Response(stream, new Http2Request(stream, fields, raw, socket));
-    // After a reset without an error code, Node would keep the stream until its body is read.
+    // Destroy an aborted stream. After a reset without an error code, Node would keep it until its body is
+    // read.
     stream.on("aborted", () => process.nextTick(() => stream.destroy()));
     stream.on("close", () => this.#end(response));
     if (response.req.complete) return response;
     uploads.add(response);
     stream.on("finish", () => {
       if (response.req.complete || !response.writableEnded || stream.destroyed) return;
-      // Tells the client to stop sending (RFC 9113, 8.1). Some drop the answer if they are told at once.
+      // Tell the client to stop sending the body (RFC 9113, 8.1). Wait first, because some clients discard
+      // the response if the reset follows it immediately.
       const cancel = clock.after(LINGER_MS, () => stream.close());
       stream.on("close", cancel);
     });
@@ -223,7 +241,8 @@ class Http2Connection {
     response.closed(!this.#socket.destroyed);
     if (!socket.destroyed) this.#spareSockets.push(socket);
     else if (!isBrokenByNode && !response.writableFinished) this.#charge();
-    // Node 20.15 loses the answer if its session is closed in the turn that writes it.
+    // Defer the close, because Node 20.15 loses a response if the session closes in the event loop turn that
+    // writes it.
     if (!response.shouldKeepAlive) systemClock.soon(() => this.close());
   }
 }
@@ -248,7 +267,7 @@ export class Http2Connections {
     });
   }
 
-  /** Tells all clients to open no more streams here. */
+  /** Sends GOAWAY on every connection, so that clients open no new streams. */
   close(): void {
     for (const connection of this.#open) connection.close();
   }
@@ -269,7 +288,8 @@ export class Http2Connections {
         else {
           metrics.refused(BODY_STALLED.code);
           sendProblem(asHttp1(response)[1], BODY_STALLED);
-          // The rest of the body may still come, and must not be published after this answer.
+          // Destroy the request, so that it is not published if the rest of the body arrives after the error
+          // response.
           req.destroy();
         }
       }

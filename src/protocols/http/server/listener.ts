@@ -1,6 +1,6 @@
 /**
- * The HTTP and HTTPS ports, open from the node's first moment. Until the HTTP server takes over, which may need a majority of
- * the group, /healthz succeeds and all other requests get `not_ready`.
+ * Owns the HTTP and HTTPS ports, which open at the very beginning of startup. Until the HTTP server takes
+ * over, which may require a cluster quorum, `/healthz` succeeds and all other requests get `not_ready`.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -22,28 +22,34 @@ import { refuseUpgrade, ServerRequest } from "./websocket.js";
 
 export interface HttpListenerOptions extends ConnectionOptions, TransportOptions {
   readonly host: string;
-  /** 0 picks a free one. */
+  /** The TCP port to listen on, or 0 for any free port. */
   readonly port: number;
-  /** Sockets of all protocol servers. */
+  /** The limit on open sockets that all protocol servers share. */
   readonly sockets: SocketBudget;
   /** Origins that browsers may call from; "*" for any. */
   readonly corsOrigins: readonly string[];
-  /** Accepted `Host` names besides addresses, `localhost`, the machine's name and the hosts of `corsOrigins`; "*" for any. */
+  /**
+   * Additional allowed `Host` names, or "*" for any. IP addresses, `localhost`, the machine's name and the
+   * hosts of `corsOrigins` are always allowed.
+   */
   readonly httpHosts?: readonly string[];
-  /** How long a request's headers may take; `limits.connectTimeoutMs` when left out. */
+  /** The timeout for receiving a request's headers. Defaults to `limits.connectTimeoutMs`. */
   readonly headersTimeoutMs?: number;
   readonly logger?: Logger;
-  /** Says which members the starting node waits for. */
+  /** Describes which cluster members the starting node is waiting for, for the `not_ready` error. */
   readonly waiting?: () => string;
 }
 
 /** Handles the listener's requests. */
 export interface Service {
-  /** `before` is the previous response on the same connection. */
+  /** Handles a request. `before` is the previous response on the same connection, if any. */
   answer(request: IncomingMessage, response: ServerResponse, before: ServerResponse | undefined): void;
-  /** See `ShortcutOptions`. */
+  /** Handles a publish on the fast path. Returns false to leave the request to Node's HTTP server. */
   readonly take: ShortcutOptions["take"];
-  /** Takes a request that asks for an upgrade, and its connection; `head` are the bytes behind it. */
+  /**
+   * Takes over the connection of an HTTP upgrade request. `head` holds the bytes already received after the
+   * headers.
+   */
   upgrade(request: IncomingMessage, head: Buffer): void;
 }
 
@@ -57,7 +63,7 @@ const NO_SHORTCUT =
 const ALIVE = JSON.stringify({ status: "ok" });
 
 export class HttpListener {
-  /** Does not listen: it gets its connections from the ports. */
+  /** Node's HTTP server. It never listens itself: `Ports` accepts connections and passes them to it. */
   readonly server: Server;
   readonly connections: Connections;
   readonly #ports: Ports;
@@ -128,7 +134,8 @@ export class HttpListener {
   }
 
   async #listen(): Promise<string> {
-    // At this event Node begins to track connections and to look for slow headers.
+    // Emit `listening` manually, which makes Node start tracking connections and enforcing the headers
+    // timeout.
     this.server.emit("listening");
     try {
       return joinPeer(await this.#ports.open(this.#options.port));
@@ -138,29 +145,35 @@ export class HttpListener {
     }
   }
 
-  /** `host:port` of the TLS port, after `open`. */
+  /** The `host:port` of the HTTPS listener, or `null` without TLS or before `open`. */
   get secureAddress(): string | null {
     const { secure } = this.#ports;
     return secure && joinPeer(secure);
   }
 
-  /** Replaces the service that answers during the start. */
+  /** Replaces the startup handler, which responds with `not_ready`, with the real request handler. */
   handOver(service: Service): void {
     this.#service = service;
   }
 
-  /** Accepts no more connections, and no more streams of HTTP/2. `server.close()` would also cut off responses that are not fully sent. */
+  /**
+   * Stops accepting connections and new HTTP/2 streams. It avoids `server.close()`, which would also cut off
+   * responses that are not fully sent.
+   */
   stopListening(): void {
     void this.#ports.close();
     this.sendAwayHttp2();
   }
 
-  /** Tells the clients of HTTP/2 to take their next request to a new connection, which a balancer may give to another node. */
+  /**
+   * Sends GOAWAY to HTTP/2 clients, so that their next request uses a new connection, which a load balancer
+   * can route to another node.
+   */
   sendAwayHttp2(): void {
     this.#http2.close();
   }
 
-  /** Closes the connections on which no request is being answered. */
+  /** Closes the connections that have no request in progress. */
   closeIdle(): void {
     this.connections.closeIdle((socket) => this.#shortcuts.isAnswering(socket));
   }
@@ -170,14 +183,14 @@ export class HttpListener {
     this.#http2.destroy();
   }
 
-  /** Resolves when the last connection is gone. */
+  /** Stops listening, and resolves when the last connection has closed. */
   async ended(): Promise<void> {
     await this.#ports.close();
-    // Stops Node's timer that looks for slow requests.
+    // Close the server to stop Node's timer that checks for request timeouts.
     this.server.close();
   }
 
-  /** Closes everything after a failed start. */
+  /** Closes the ports and all connections after a failed startup. */
   abandon(): void {
     this.server.close();
     this.stopListening();
@@ -185,18 +198,22 @@ export class HttpListener {
   }
 }
 
-/** Answers /healthz and refuses all other requests. */
+/**
+ * Returns the request handler used during startup. It serves `/healthz`, and rejects everything else with
+ * `not_ready`.
+ */
 function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">): Service {
   const { waiting, httpHosts = [], corsOrigins } = context;
   const hostNames = new HostNames(httpHosts, corsOrigins, hostname(), context.tls?.service.certificate);
-  // A page that uses DNS rebinding must not learn the members' addresses.
+  // Include details only for an allowed `Host`, so that a page using DNS rebinding cannot learn the members'
+  // addresses.
   const problemFor = ({ headers }: IncomingMessage): Problem =>
     waiting !== undefined && hostNames.has(headers.host)
       ? problemOf("not_ready", `the node is starting: ${waiting()}`)
       : STARTING;
   return {
     answer(request, response) {
-      // The client's next request starts on a new connection.
+      // Disable keep-alive, so that the client's next request uses a new connection.
       response.shouldKeepAlive = false;
       if (!/^\/healthz(\?|$)/.test(request.url ?? ""))
         refuseUnread(context, request, response, problemFor(request));

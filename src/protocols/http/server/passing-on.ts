@@ -1,7 +1,8 @@
 /**
- * An edge passes management on to a member, which has the disk and the peers. The edge checks the request and says whose it is; the
- * member judges that login by its own rules, does the work and writes the audit line. The connection between them has proved the
- * cluster's secret, and carries one request.
+ * Forwards management requests from an edge to a cluster member, which has the disk and the peer connections.
+ * The edge checks the request and attaches the client's identity. The member authorizes that identity with
+ * its own access rules, does the work and writes the audit line. Each connection is authenticated with the
+ * cluster secret, and carries one request.
  */
 import { once } from "node:events";
 import {
@@ -33,21 +34,33 @@ const CLIENT_HEADER = "jangada-client";
 interface PassedClient extends PassedOn {
   readonly login: Login;
   readonly address: string | undefined;
-  /** By the log's time. Missing from an edge of behaviour 6. */
+  /** The log time at which the edge forwarded the request. Edges at cluster version 6 omit it. */
   readonly passedAtMs?: number;
 }
 
-/** By `operationId`. They are about the process that answers. */
+/**
+ * The `operationId`s of the routes that report on the local process, which an edge therefore does not
+ * forward.
+ */
 const OF_THIS_PROCESS: ReadonlySet<string> = new Set(["node", "metrics", "clients", "usage"]);
 
-/** The edge has dealt with these: they are about the connection, the body's coding, or the page that asks. */
+/**
+ * Matches request headers that are not forwarded, because the edge has already handled them: those about the
+ * connection, the body encoding, and the calling web page.
+ */
 const NOT_PASSED =
   /^(?:connection|keep-alive|te|upgrade|expect|transfer-encoding|content-(?:length|encoding)|host|origin|cookie|sec-.*)$/;
 const NOT_RETURNED = /^(?:connection|keep-alive|transfer-encoding|date|vary|access-control-.*)$/;
 
-/** A member that does not begin to answer for so long is frozen. Deleting many topics takes a while. */
+/**
+ * How long an edge waits for the member's response to begin before treating the member as hung. It is long
+ * because deleting many topics is slow.
+ */
 const ANSWER_MS_MAX = 120_000;
-/** A login may have kilobytes of groups. */
+/**
+ * The header size limit for forwarded requests. It is raised because the attached identity may list kilobytes
+ * of groups.
+ */
 const HEADER_BYTES_MAX = 4 * limits.headerBytesMax;
 
 export function isPassedOn(
@@ -65,13 +78,14 @@ export async function passOn(
   reply: FastifyReply,
 ): Promise<void> {
   const answer = await ask(context, member, request, reply.raw);
-  // The client's next request to this edge must see the change.
+  // After a successful write, wait until this edge has applied it, so that the client's next request sees the
+  // change.
   if (!isReading(request.method) && (answer.statusCode ?? 0) < 300)
     await context.cluster.readBarrier().catch(() => undefined);
   const headers = { ...without(answer.headers, NOT_RETURNED), ...context.cors.headersOf(request.raw) };
   const response = reply.hijack().raw;
   response.writeHead(answer.statusCode ?? 502, headers);
-  // An error destroys the response, so that a backup that broke off does not look whole.
+  // On an error, `pipeline` destroys the response, so that a truncated backup does not look complete.
   await pipeline(answer, response).catch(() => undefined);
 }
 
@@ -124,7 +138,10 @@ function without(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeade
   );
 }
 
-/** The member's side: gives the function that serves one connection. An edge without a secret cannot vouch for a login. */
+/**
+ * Returns the function with which a member serves a connection that carries a forwarded request. The attached
+ * identity is trusted only if the edge has the cluster secret.
+ */
 export function passedOnServer(
   { guard, broker }: HttpContext,
   route: (request: IncomingMessage, response: ServerResponse) => void,
@@ -133,7 +150,8 @@ export function passedOnServer(
   const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) => {
     const client = clientOf(request);
     if (client === null) return void request.socket.destroy();
-    // A change that was held up on its way must not undo one that its sender has made since.
+    // Drop a write that was delayed too long in transit, so that it cannot undo a newer change by the same
+    // client.
     const waitedMs = broker.nowMs() - (client.passedAtMs ?? Number.POSITIVE_INFINITY);
     if (waitedMs > limits.submitPatienceMs && !isReading(request.method))
       return void request.socket.destroy();

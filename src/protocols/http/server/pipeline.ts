@@ -1,18 +1,19 @@
 /**
- * Pipelined requests (RFC 9112, 9.3.2). Node's parser emits all requests of a chunk at once and buffers each response
- * until the earlier ones are sent. So a request starts only in its turn. Consecutive publishes start at once: their
- * responses are small, and they can share a commit.
+ * Schedules pipelined requests (RFC 9112, 9.3.2). Node emits all requests in a chunk at once, and buffers
+ * each response until the earlier ones are sent. To avoid that buffering, a request starts only after the
+ * previous response. Consecutive publishes start immediately, because their responses are small and they can
+ * share a commit.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { limits } from "../../../base/limits/limits.js";
 
-/** The requests of a connection behind the one that is being answered. */
+/** The state of the pipelined requests that wait behind a connection's current request. */
 interface Queue {
   waiting: number;
-  /** Waiting requests that have not started. */
+  /** The number of waiting requests whose handling has not started. */
   deferred: number;
-  /** The current request and all waiting ones are publishes. */
+  /** Whether the current request and all waiting requests are publishes. */
   isAllPublishes: boolean;
 }
 
@@ -24,12 +25,13 @@ function isPublish({ method, url = "" }: IncomingMessage): boolean {
 
 export class Pipeline {
   readonly #queues = new WeakMap<Socket, Queue>();
-  /** Requests that have not begun, of all connections. */
+  /** The number of pipelined requests whose handling has not started, across all connections. */
   #deferred = 0;
 
   /**
-   * Queues a response that has no socket yet; `front` is the previous one. Calls `begin` now or in its turn, unless the
-   * connection ends first. Returns false, without queueing, when too many wait.
+   * Queues a pipelined request. `front` is the previous response on its connection. Calls `begin` immediately
+   * or when the request reaches the front, unless the connection closes first. Returns false, without
+   * queueing, if too many requests are waiting.
    */
   enter(response: ServerResponse, front: ServerResponse | undefined, begin: () => void): boolean {
     const { req } = response;

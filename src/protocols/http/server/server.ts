@@ -32,9 +32,9 @@ export type { ServeMqtt } from "./websocket.js";
 export interface HttpServerOptions extends Omit<HttpListenerOptions, "logger" | "waiting">, NodeServices {
   readonly httpHosts: readonly string[];
   readonly clusterSecret?: HttpContext["clusterSecret"];
-  /** Buffers of all protocol servers. */
+  /** The limit on connection buffer memory that all protocol servers share. */
   readonly buffers: BufferBudget;
-  /** Receives each opened WebSocket. */
+  /** Passes each new WebSocket connection to the MQTT server. */
   readonly serveMqtt: ServeMqtt;
 }
 
@@ -43,9 +43,12 @@ const TOO_MANY_WAIT = problemOf(
   "too many requests on this connection wait for their answers: read some answers before you send more",
 );
 const IS_AN_EDGE = "this is an edge, and only a member feeds edges: name members in --edge-of";
-/** How long answers may take once the HTTP server is told to stop. */
+/** How long in-progress responses may take to finish after the HTTP server begins to stop. */
 const STOP_GRACE_MS = 2_000;
-/** The part of it in which requests may still get their replies. */
+/**
+ * How long request-reply calls may still wait for their replies during shutdown. It is shorter than
+ * `STOP_GRACE_MS`.
+ */
 const REPLY_GRACE_MS = 1_000;
 const STOP_POLL_MS = 20;
 
@@ -58,7 +61,7 @@ export class HttpServer implements ProtocolServer {
   readonly #context: HttpContext;
   readonly #proxies: ProxyWatch;
   #isStopping = false;
-  /** Serves a request that an edge passes on, over a connection that the edge gate has taken. */
+  /** Serves a request that an edge forwards, on a connection that `edgeGate` has accepted. */
   servePassedOn: (socket: Socket, hasSecret: boolean) => void = (socket) => socket.destroy();
 
   constructor(options: HttpServerOptions, listener: HttpListener) {
@@ -89,12 +92,14 @@ export class HttpServer implements ProtocolServer {
     this.#webSockets = new WebSockets(this.#context, listener.connections, options.serveMqtt);
   }
 
-  /** Also counts publishers, which `clients()` does not list. */
+  /** The number of open HTTP connections. It includes publishers, which `clients()` does not list. */
   get connectionsOpen(): number {
     return this.#listener.connections.open;
   }
 
-  /** See `ProxyWatch.sign`. */
+  /**
+   * Recent evidence that a proxy exposes this node while authentication is disabled. See `ProxyWatch.sign`.
+   */
   get signOfProxy(): string | undefined {
     return this.#proxies.sign;
   }
@@ -134,13 +139,16 @@ export class HttpServer implements ProtocolServer {
     this.endPulls();
   }
 
-  /** Answers the pulls that wait, without messages, and sends GOAWAY to the clients of HTTP/2. */
+  /** Completes all waiting consumer pulls with no messages, and sends GOAWAY to HTTP/2 clients. */
   endPulls(): void {
     this.#pulls.endAll();
     this.#listener.sendAwayHttp2();
   }
 
-  /** As `endPulls`, and ends the streams that have got all that this node has. */
+  /**
+   * Prompts clients to move to another node: calls `endPulls`, and closes the event streams that have
+   * received all of this node's messages.
+   */
   sendAway(reason: string): void {
     this.endPulls();
     this.#streams.sendAway(reason);
@@ -188,7 +196,10 @@ export class HttpServer implements ProtocolServer {
   }
 }
 
-/** Makes the HTTP server; nothing listens before `start`, unless the listener that is given does. */
+/**
+ * Creates the HTTP server. It does not listen until `start` is called, unless the given listener is already
+ * open.
+ */
 export function createHttpServer(
   options: HttpServerOptions,
   listener: HttpListener = new HttpListener(options),

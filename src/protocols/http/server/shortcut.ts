@@ -1,7 +1,10 @@
 /**
- * Takes the publishes of a kept connection past Node's HTTP server, whose request and response objects cost more than the publish itself.
- * The shortcut sees each chunk before Node's parser. While every chunk is one whole POST, the parser stands between two requests, and either
- * side can serve the next. The first other chunk gives the connection to the parser for good.
+ * The fast path for publishes on keep-alive connections. It bypasses Node's HTTP server, whose request and
+ * response objects cost more than the publish itself.
+ *
+ * The fast path sees each chunk before Node's parser. As long as every chunk is exactly one complete POST,
+ * the parser is between requests, so either can handle the next one. After any other chunk, Node's parser
+ * handles the connection permanently.
  */
 
 import { createServer, STATUS_CODES } from "node:http";
@@ -14,21 +17,28 @@ import type { RequestHead, WholeResponse } from "../request/request-head.js";
 
 export interface WholePost {
   readonly url: string;
-  /** By lower-case name, as in Node's requests. */
+  /** The request headers, keyed by lowercase name as in Node's requests. */
   readonly headers: Record<string, string>;
-  /** A view of the chunk. */
+  /** The request body, as a view of the received chunk rather than a copy. */
   readonly body: Buffer;
 }
 
 const HEAD_END = Buffer.from("\r\n\r\n");
-/** Printable ASCII only, one space after each colon, no empty value and no folded line. */
+/**
+ * Matches the request line and headers of a simple POST: printable ASCII only, one space after each colon,
+ * and no empty values or folded lines.
+ */
 const HEAD = /^POST \/[!-~]* HTTP\/1\.1(?:\r\n[A-Za-z][A-Za-z\d-]*: [!-~](?:[ -~]*[!-~])?)+$/;
-/** These change the reading of the body, or the future of the connection. */
+/**
+ * Headers that exclude a request from the fast path, because they affect how the body is read or what happens
+ * to the connection.
+ */
 const SPECIAL = new Set(["content-encoding", "expect", "proxy-connection", "transfer-encoding", "upgrade"]);
 
 /**
- * Recognises a chunk that is exactly one POST in its most ordinary spelling (RFC 9112). This is no HTTP parser: it refuses nothing, and any
- * doubt leaves the chunk to Node's. Where both read a chunk, they must agree on the headers and on the end of the body.
+ * Parses a chunk that is exactly one POST request in its most common form (RFC 9112). Returns `null` for
+ * anything else, leaving it to Node's parser to accept or reject. For any chunk that it parses, it must agree
+ * with Node on the headers and the end of the body.
  */
 export function readWholePost(chunk: Buffer): WholePost | null {
   const headBytes = chunk.indexOf(HEAD_END);
@@ -52,9 +62,12 @@ export function readWholePost(chunk: Buffer): WholePost | null {
 
 export interface ShortcutOptions {
   readonly clock: Pick<Clock, "nowMs">;
-  /** Whether Node has answered a request on this connection, and has none left. Its timeouts rely on seeing the first. */
+  /**
+   * Returns whether Node has responded to a request on this connection and has none pending. Node must handle
+   * the first request, because its timeouts depend on seeing it.
+   */
   readonly hasAnswered: (socket: Socket) => boolean;
-  /** Returns false to leave the request, untouched, to Node. */
+  /** Handles a publish on the fast path. Returns false to leave the request to Node's HTTP server. */
   readonly take: (response: WholeResponse, body: Buffer) => boolean;
 }
 
@@ -62,13 +75,16 @@ type ChunkListener = (chunk: Buffer) => void;
 
 const KEPT = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.httpKeepAliveMs / 1_000}\r\n`;
 
-/** What Node spends on closing a connection with an open event stream, most of it in later callbacks. */
+/**
+ * The estimated time that Node needs to close a connection with an open event stream, mostly in later
+ * callbacks. It is charged to the scheduler.
+ */
 const CLOSING_MS = 0.1;
 
 /**
- * Tries on a server of its own what `Shortcuts.open` relies on and Node does not promise: the server adds one listener
- * for `data` and one for `end`, after all others, and the first parses a chunk at once. Another release of Node, or a
- * monitoring agent that patches it, may do otherwise.
+ * Uses a temporary server to verify the undocumented behaviour that `Shortcuts.open` relies on: Node's HTTP
+ * server appends exactly one `data` and one `end` listener to a socket, and the `data` listener parses
+ * synchronously. Another Node release, or a monitoring agent that patches Node, may differ.
  */
 export function areListenersAsExpected(): boolean {
   const socket = new Duplex({ read: () => undefined, write: (_chunk, _encoding, done) => done() });
@@ -98,7 +114,7 @@ export function areListenersAsExpected(): boolean {
 
 export class Shortcuts {
   readonly #options: ShortcutOptions;
-  /** Connections with a publish that was taken and is not answered yet. */
+  /** The connections with a fast-path publish whose response has not been sent yet. */
   readonly #answering = new Set<Socket>();
   #date = { second: 0, line: "" };
 
@@ -110,13 +126,17 @@ export class Shortcuts {
     return this.#answering.has(socket);
   }
 
-  /** Takes a socket that was just given to Node's HTTP server, whose listeners are therefore the last. */
+  /**
+   * Installs the fast path on a socket. The socket must have just been passed to Node's HTTP server, so that
+   * the server's listeners are the last ones.
+   */
   open(socket: Socket): void {
     const parse = socket.listeners("data").at(-1) as ChunkListener;
     const leave = (): Socket => socket.on("data", parse).off("data", read);
     const read: ChunkListener = (chunk) => {
       if (this.#answering.has(socket)) {
-        // A pipelined request waits for the answer before it (RFC 9112, 9.3.2).
+        // Hand a pipelined request to Node's parser, but pause until the previous response is sent (RFC 9112,
+        // 9.3.2).
         leave().pause().unshift(chunk);
         return;
       }
@@ -132,7 +152,8 @@ export class Shortcuts {
 
   #take(request: RequestHead, body: Buffer): boolean {
     const { socket } = request;
-    // Node stops reading from a client that leaves its answers unread.
+    // Skip the fast path while output is buffered, so that Node applies backpressure to a client that does
+    // not read its responses.
     if (!socket.writable || socket.writableLength > 0 || !this.#options.hasAnswered(socket)) return false;
     this.#answering.add(socket);
     if (this.#options.take(new ShortResponse(request, this.#send), body)) return true;
@@ -148,7 +169,7 @@ export class Shortcuts {
     else if (socket.isPaused()) socket.resume();
   };
 
-  /** RFC 9110, 6.6.1. */
+  /** Returns the `Date` header line (RFC 9110, 6.6.1), which is cached for each second. */
   #dateLine(): string {
     const second = Math.floor(this.#options.clock.nowMs() / 1_000);
     if (second !== this.#date.second)
@@ -158,8 +179,10 @@ export class Shortcuts {
 }
 
 /**
- * Node's server pauses a client that leaves its answers unread, and drops these answers when the input ends. A socket with a listener for
- * `data` reports that end even during the pause, so the report waits. After an upgrade (`isHttp` is false) the server must not hear of it.
+ * Withholds a socket's `end` event from Node's HTTP server while the socket is paused. The server pauses a
+ * client that is not reading its responses, and discards those responses on `end`, which a socket with a
+ * `data` listener emits even while paused. After an upgrade (`isHttp` returns false), the server must not
+ * receive the event at all.
  */
 function endAfterPause(socket: Socket, isHttp: () => boolean): void {
   const tellServer = socket.listeners("end").at(-1) as () => void;
@@ -167,20 +190,28 @@ function endAfterPause(socket: Socket, isHttp: () => boolean): void {
     if (socket.destroyed || !isHttp()) return;
     systemScheduler.charge(CLOSING_MS);
     if (socket.isPaused()) socket.once("resume", () => setImmediate(ended));
-    // A request behind an answer that is still being written has not begun, and Node pauses only for large answers.
+    // Also wait for buffered output. A pipelined request behind it has not started yet, and Node pauses the
+    // socket only for large responses.
     else if (socket.writable && socket.writableLength > 0) socket.write("", () => setImmediate(ended));
     else tellServer();
   };
-  // Thousands of streams that end at once would otherwise hold up heartbeats for a second.
+  // Handle `end` through the scheduler. Otherwise thousands of streams closing at once would delay heartbeats
+  // for a second.
   socket.off("end", tellServer).on("end", () => systemScheduler.run(ended, "departures"));
 }
 
 type Send = (socket: Socket, head: string, body: string, isLast: boolean) => void;
 
-/** Header values are not checked: they are the node's own, or printable ASCII from the request. */
+/**
+ * A minimal response for the publish fast path. Header values are not validated, because they are either
+ * generated by the node or printable ASCII from the request.
+ */
 class ShortResponse implements WholeResponse {
   readonly req: RequestHead;
-  /** Never true: `end` must be called even for a closed connection, to forget it. */
+  /**
+   * Always false, so that callers call `end` even if the connection has closed. That call releases its
+   * tracking state.
+   */
   readonly destroyed = false;
   readonly #send: Send;
   #head = "";

@@ -1,6 +1,6 @@
 /**
- * A WebSocket as a byte stream, with one binary message for each write. Message boundaries mean nothing (MQTT-6.0.0-2);
- * a text message ends the connection (MQTT-6.0.0-1).
+ * Adapts a WebSocket to a byte stream, sending one binary message per write. Message boundaries are ignored
+ * (MQTT-6.0.0-2), and a text message closes the connection (MQTT-6.0.0-1).
  */
 import { Duplex } from "node:stream";
 import { type RawData, WebSocket } from "ws";
@@ -8,36 +8,45 @@ import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { GatheringStream } from "../../listen/channel.js";
 
-/** RFC 6455, 7.4.1. */
+/** The WebSocket close codes that the server uses (RFC 6455, 7.4.1). */
 export const CloseCode = { Normal: 1000, GoingAway: 1001, UnsupportedData: 1003 } as const;
 
-/** Limit on an incomplete message before the server's first answer: a CONNECT plus framing. */
+/**
+ * The size limit for an incomplete WebSocket message until the server first responds. It fits a CONNECT
+ * packet plus framing.
+ */
 const UNANSWERED_BYTES_MAX = 2 * limits.connectPacketBytesMax;
 /** The shortest and the longest header of a client's frame (RFC 6455, 5.2). */
 const FRAME_HEADER_BYTES = { min: 6, max: 14 } as const;
-/** The objects with which `ws` keeps one chunk. They matter if a client sends a byte at a time. */
+/**
+ * The estimated memory overhead of each chunk that `ws` buffers. It matters if a client sends one byte at a
+ * time.
+ */
 const CHUNK_OVERHEAD_BYTES = 256;
 
 export interface WebSocketStreamOptions {
   readonly webSocket: WebSocket;
   /** The underlying socket, whose incoming bytes are counted. */
   readonly socket: Duplex;
-  /** The code for a clean close by the server. */
+  /** Returns the WebSocket close code to send when the server closes the connection cleanly. */
   readonly closeCode: () => number;
-  /** The client broke the protocol: the connection is closed. */
+  /** Called when the connection is closed because the client violated the protocol. */
   readonly onRefused: (code: ErrorCode) => void;
 }
 
 type Done = (error?: Error | null) => void;
 
-/** Errors of `ws` for an oversized message, an unrepresentable length and too many fragments. */
+/** The `ws` error codes for an oversized message, an unrepresentable length, and too many fragments. */
 const TOO_LARGE: ReadonlySet<string> = new Set([
   "WS_ERR_UNSUPPORTED_MESSAGE_LENGTH",
   "WS_ERR_UNSUPPORTED_DATA_PAYLOAD_LENGTH",
   "WS_ERR_TOO_MANY_BUFFERED_PARTS",
 ]);
 
-/** `null` for socket errors, which are an ordinary end of the connection. */
+/**
+ * Maps a `ws` protocol error to an error code. Returns `null` for socket errors, which count as an ordinary
+ * disconnect.
+ */
 function refusalOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
   if (code?.startsWith("WS_ERR_") !== true) return null;
   return TOO_LARGE.has(code) ? "payload_too_large" : "invalid_request";
@@ -46,9 +55,15 @@ function refusalOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
 export class WebSocketStream extends Duplex implements GatheringStream {
   onGathered: GatheringStream["onGathered"] = () => undefined;
   readonly #options: WebSocketStreamOptions;
-  /** Bytes since the last complete message; counted until the server's first answer. */
+  /**
+   * The bytes received since the last complete message. They are counted only until the server first
+   * responds.
+   */
   #unansweredBytes = 0;
-  /** An estimate of what `ws` holds of an incomplete message, which it does not report. */
+  /**
+   * The estimated bytes of an incomplete message that `ws` is buffering. The library does not expose this
+   * number.
+   */
   #partialBytes = 0;
   #partialChunks = 0;
   #chunkBytes = 0;
@@ -63,10 +78,11 @@ export class WebSocketStream extends Duplex implements GatheringStream {
     webSocket.on("message", (data, isBinary) => this.#received(data, isBinary));
     webSocket.on("error", (error) => this.#failed(error));
     webSocket.on("close", () => this.#end());
-    // Runs before the listener of `ws`, so that a message completed by this chunk resets the count.
+    // Count each chunk before `ws` handles it, so that a message completed by the chunk resets the count.
     socket.prependListener("data", this.#count);
     socket.on("data", (chunk: Buffer) => this.onGathered(chunk.length));
-    // Within a message a control frame stays counted, because a fragment keeps its whole chunk in memory.
+    // Release a control frame's bytes only between messages. Within a fragmented message, each fragment keeps
+    // its whole chunk in memory.
     const control = ({ length }: Buffer): void => {
       if (this.#partialBytes === length + FRAME_HEADER_BYTES.min) this.#completed(length);
     };
@@ -96,7 +112,9 @@ export class WebSocketStream extends Duplex implements GatheringStream {
     socket.uncork();
   }
 
-  /** Lifts the limit on reading, so that the closing handshake can finish. */
+  /**
+   * Closes the WebSocket. It first lifts the initial read limit, so that the closing handshake can finish.
+   */
   override _final(done: Done): void {
     const { webSocket, closeCode } = this.#options;
     this.#markAnswered();
@@ -113,7 +131,7 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   #send(chunk: Buffer, done: Done | undefined): void {
     const { webSocket } = this.#options;
     if (webSocket.readyState === WebSocket.OPEN) webSocket.send(chunk, { binary: true }, done);
-    // The connection is closing, which the reader learns separately; the bytes are dropped.
+    // Drop the bytes, because the connection is closing. The stream's reader is notified of that separately.
     else done?.();
   }
 
@@ -131,14 +149,20 @@ export class WebSocketStream extends Duplex implements GatheringStream {
     this.#pauseOrResume();
   }
 
-  /** After a complete message, `ws` holds at most the rest of the present chunk. */
+  /**
+   * Updates the estimate of buffered bytes after a complete message, when `ws` holds at most the rest of the
+   * current chunk.
+   */
   #completed(payloadBytes: number): void {
     const restBytes = this.#partialBytes - payloadBytes - FRAME_HEADER_BYTES.max;
     this.#partialBytes = Math.max(0, Math.min(restBytes, this.#chunkBytes));
     this.#partialChunks = 0;
   }
 
-  /** Counts a chunk, and pauses a client whose message grows too long before it is accepted. */
+  /**
+   * Counts an incoming chunk, and pauses reading if a message grows too large before the server has first
+   * responded.
+   */
   readonly #count = (chunk: Buffer): void => {
     this.#chunkBytes = chunk.length;
     this.#partialBytes += chunk.length;

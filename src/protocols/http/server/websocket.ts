@@ -1,6 +1,7 @@
 /**
- * The WebSocket handshake (RFC 6455, 4.2), at /mqtt or any other path, since clients and proxies differ. Its origin is
- * checked like that of a write, because browsers send no preflight. The MQTT server gets the resulting stream.
+ * Performs the WebSocket handshake (RFC 6455, 4.2), and passes the resulting stream to the MQTT server. Any
+ * path is accepted besides `/mqtt`, because clients and proxies use different ones. `Origin` is checked as
+ * for a write request, because browsers send no CORS preflight for WebSockets.
  */
 import { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
@@ -22,18 +23,27 @@ export type ServeMqtt = (stream: Duplex, address: string, channel: Channel) => v
 
 const PATH = "/mqtt";
 const VERSION = "13";
-/** By preference: MQTT 3.1.1 and 5.0 (MQTT-6.0.0-3), then the name that older clients use. */
+/**
+ * The supported subprotocols in order of preference: the name for MQTT 3.1.1 and 5.0 (MQTT-6.0.0-3), then the
+ * name that older clients use.
+ */
 const SUBPROTOCOLS = ["mqtt", "mqttv3.1"] as const;
-/** RFC 9110, 15.5.22 and 7.8; RFC 6455, 4.4. */
+/** The headers of a 426 Upgrade Required response (RFC 9110, 15.5.22 and 7.8; RFC 6455, 4.4). */
 const UPGRADE_HEADERS = {
   Upgrade: "websocket",
   Connection: "Upgrade",
   "Sec-WebSocket-Version": VERSION,
 } as const;
-/** Detects vanished clients that use no MQTT keep-alive. */
+/**
+ * The idle time before TCP keep-alive probes start. They detect dead clients that do not use MQTT keep-alive.
+ */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
-/** Whether an edge asks for a connection to this member (src/replica/feed/net/proof.ts). Only at its path, so that a proxy's rules for paths hold. */
+/**
+ * Returns whether this is the upgrade request with which an edge connects to a member
+ * (src/replica/feed/net/proof.ts). Only one path is accepted, so that a proxy's path-based access rules
+ * cannot be bypassed.
+ */
 export function isFromEdge({ method, url, headers }: IncomingMessage): boolean {
   return method === "GET" && headers.upgrade === "jangada-edge" && url === "/cluster/edges";
 }
@@ -41,29 +51,32 @@ export function isFromEdge({ method, url, headers }: IncomingMessage): boolean {
 function isAskedFor({ method, url = "", headers, httpVersionMinor }: IncomingMessage): boolean {
   if (method !== "GET" || httpVersionMinor < 1 || headers.upgrade?.toLowerCase() !== "websocket")
     return false;
-  // Some proxies add `Upgrade` to every request; only a real handshake has a key.
+  // On other paths, require `Sec-WebSocket-Key`, because some proxies add `Upgrade` to every request.
   return headers["sec-websocket-key"] !== undefined || pathOf(url) === PATH;
 }
 
 const asking = new WeakSet<IncomingMessage>();
 
 /**
- * Node gives every request with `Upgrade` to the listener of that event, once there is one, and takes its connection away from HTTP. Clients
- * that offer HTTP/2 send that header with everything (RFC 9110, 7.8: a server may ignore it). So only a WebSocket and an edge count
- * as one; all else stays an ordinary request.
+ * An `IncomingMessage` that ignores `Upgrade` headers other than those of WebSockets and edges, as RFC 9110,
+ * 7.8 permits. Clients that offer HTTP/2 send that header with every request, and Node would otherwise detach
+ * their connections from HTTP and emit `upgrade`.
  */
 export class ServerRequest extends IncomingMessage {
   get upgrade(): boolean {
     return asking.has(this) && (this.method === "CONNECT" || isAskedFor(this) || isFromEdge(this));
   }
 
-  /** Set by Node's parser. */
+  /** Records that the request asks for an upgrade. Node's HTTP parser calls this setter. */
   set upgrade(isAsking: boolean | null) {
     if (isAsking === true) asking.add(this);
   }
 }
 
-/** Checks version and subprotocol; `ws` checks the key and the header syntax. */
+/**
+ * Returns the error response for an unsupported WebSocket version or subprotocol, or else `null`. `ws` checks
+ * the key and the header syntax.
+ */
 function refusalOf({ headers }: IncomingMessage): Problem | null {
   if (headers["sec-websocket-version"] !== VERSION) {
     return problemOf("upgrade_required", `Sec-WebSocket-Version is ${VERSION}`);
@@ -75,7 +88,10 @@ function refusalOf({ headers }: IncomingMessage): Problem | null {
   return problemOf("invalid_request", detail);
 }
 
-/** Counts and refuses an upgrade request on its bare socket, which Node has detached from HTTP. */
+/**
+ * Rejects an upgrade request and counts the error. The response is written directly to the socket, which Node
+ * has detached from HTTP.
+ */
 export function refuseUpgrade(
   { cors, metrics }: Pick<HttpContext, "cors" | "metrics">,
   { socket, headers: { origin } }: IncomingMessage,
@@ -83,7 +99,7 @@ export function refuseUpgrade(
 ): void {
   metrics.refused(problem.code);
   const extra = problem.code === "upgrade_required" ? UPGRADE_HEADERS : {};
-  // Node took its own listeners off.
+  // Handle socket errors here, because Node removes its own listeners on an upgrade.
   socket.on("error", () => socket.destroy());
   socket.resume();
   const headers = { ...problem.headers, ...cors.headersFor(origin), ...extra };
@@ -103,13 +119,13 @@ export class WebSockets {
     this.#serve = serve;
     this.#server = new WebSocketServer({
       noServer: true,
-      // A message must fit a whole packet with the largest payload.
+      // Allow WebSocket messages large enough for a whole MQTT packet with the maximum payload.
       maxPayload: Math.max(
         limits.webSocketMessageBytesMax,
         context.payloadBytesMax + 2 * limits.messagePropertiesBytesMax,
       ),
-      // Deflate costs each connection hundreds of KiB and allows decompression bombs, while payloads are mostly small
-      // or compressed.
+      // Disable compression. It costs hundreds of KiB per connection and allows decompression bombs, and most
+      // payloads are small or already compressed.
       perMessageDeflate: false,
       handleProtocols: (offered) => SUBPROTOCOLS.find((name) => offered.has(name)) ?? false,
     });
@@ -127,7 +143,10 @@ export class WebSockets {
     });
   }
 
-  /** Serves a request that asks for an upgrade; `head` are the bytes behind it. */
+  /**
+   * Accepts or rejects a WebSocket upgrade request. `head` holds the bytes already received after the
+   * headers.
+   */
   upgrade(request: IncomingMessage, head: Buffer): void {
     const problem = this.#problemOf(request);
     if (problem === null) this.#open(request, head);
@@ -155,7 +174,8 @@ export class WebSockets {
         closeCode: () => (isStopping() ? CloseCode.GoingAway : CloseCode.Normal),
         onRefused: (code) => metrics.refused(code),
       });
-      // A browser shows its certificate for the pages of any site.
+      // Ignore the client certificate for untrusted origins, because a browser presents it on behalf of any
+      // site's pages.
       const channel = channelOf(socket, cors.takesCookies(request.headers));
       this.#serve(stream, `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`, channel);
     });
@@ -168,7 +188,10 @@ export class WebSockets {
   }
 }
 
-/** Describes the handshake, and answers the requests that ask for no upgrade. */
+/**
+ * Documents the WebSocket handshake in the OpenAPI, and responds with 426 to requests that do not ask for an
+ * upgrade.
+ */
 export const webSocketRoute: Route = {
   operationId: "mqttOverWebSocket",
   method: "GET",

@@ -1,18 +1,22 @@
 /**
- * Builds the bytes of a batch and frames them as one HTTP/1.1 chunk (RFC 9112, 7.1) that all streams share. HTTP/1.0
- * has no chunks: such clients get a view of the same buffer without the framing.
+ * Builds the bytes of a message batch, and frames them as one HTTP/1.1 chunk (RFC 9112, 7.1) that all event
+ * streams share. HTTP/1.0 has no chunked encoding, so its clients get a view of the same buffer without the
+ * framing.
  */
 
 const INITIAL_BYTES = 64 * 1024;
 /** A buffer that grew beyond this size is released at the next `reset`. */
 const KEPT_BYTES_MAX = 1024 * 1024;
 
-/** Gathers one batch in a reused buffer. As fast as joining strings for payloads of 100 bytes, ten times faster at 16 KiB. */
+/**
+ * A reusable buffer for encoding one batch of messages. It is as fast as string concatenation for 100-byte
+ * payloads, and ten times faster at 16 KiB.
+ */
 export class BatchBuffer {
   #bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   #length = 0;
 
-  /** Bytes gathered since the last `reset`. */
+  /** The number of bytes written since the last `reset`. */
   get length(): number {
     return this.#length;
   }
@@ -28,7 +32,7 @@ export class BatchBuffer {
     this.#length += 1;
   }
 
-  /** Text of which every character is below U+0080. Meant for short text: ids, field names. */
+  /** Appends text that must be pure ASCII. It is intended for short strings, such as ids and field names. */
   ascii(text: string): void {
     this.#ensure(text.length);
     const bytes = this.#bytes;
@@ -40,7 +44,7 @@ export class BatchBuffer {
     this.#length = at;
   }
 
-  /** Any text, as UTF-8. */
+  /** Appends text, encoded as UTF-8. */
   utf8(text: string): void {
     this.#ensure(text.length * 3);
     this.#length += this.#bytes.write(text, this.#length, "utf8");
@@ -65,15 +69,21 @@ export class BatchBuffer {
   }
 }
 
-/** Bytes that any number of responses may share. Both are empty when there is nothing to send. */
+/**
+ * Encoded stream data that any number of responses can share, with and without chunk framing. Both buffers
+ * are empty if there is nothing to send.
+ */
 export interface SharedBytes {
-  /** As one chunk, with its size line and its line end. */
+  /** The data as one HTTP/1.1 chunk, including the size line and the trailing CRLF. */
   readonly framed: Buffer;
-  /** Without framing. */
+  /** The data without HTTP/1.1 chunk framing. */
   readonly bare: Buffer;
 }
 
-/** Has no framing either, because an empty chunk would end the response. */
+/**
+ * Empty stream data. Its `framed` buffer is empty too, because a zero-length HTTP chunk would end the
+ * response.
+ */
 export const NO_BYTES: SharedBytes = Object.freeze({ framed: Buffer.alloc(0), bare: Buffer.alloc(0) });
 
 function frame(length: number, copyInto: (target: Buffer, at: number) => void): SharedBytes {
@@ -86,12 +96,12 @@ function frame(length: number, copyInto: (target: Buffer, at: number) => void): 
   return { framed, bare: framed.subarray(sizeLine.length, sizeLine.length + length) };
 }
 
-/** The writer's bytes as one chunk. */
+/** Copies the writer's contents into one HTTP/1.1 chunk. */
 export function chunkOfWritten(writer: BatchBuffer): SharedBytes {
   return frame(writer.length, (target, at) => writer.copyTo(target, at));
 }
 
-/** A text as one chunk. */
+/** Encodes text as one HTTP/1.1 chunk. */
 export function chunkOf(text: string): SharedBytes {
   const bytes = Buffer.from(text, "utf8");
   return frame(bytes.length, (target, at) => bytes.copy(target, at));

@@ -1,24 +1,31 @@
 /**
- * A reader's cursor: an event id, and suffixes for what the position alone does not tell. The reader brings them back
- * with its reconnect, so no node has to remember it. They need no escaping in URLs or headers (RFC 3986, 2.3).
+ * Encodes an event stream's cursor: an event id, plus suffixes for state that the position does not capture.
+ * The client sends the cursor back when it reconnects, so no node has to store that state. The suffixes need
+ * no escaping in URLs or headers (RFC 3986, 2.3).
  */
 
 const SUFFIXES = /(?:~(?:retained|open|end)){1,3}$/;
 
-/** The reader lacks retained messages, so they are sent again after a reconnect. */
+/**
+ * Marks a cursor to show that the client has not yet received all retained messages, so that they are sent
+ * again after a reconnect.
+ */
 export function withRetainedToCome(id: string): string {
   return `${id}~retained`;
 }
 
 /**
- * The stream has not reached its end. One that begins right after an earlier end has that message's id as its place, and
- * its reconnect would else be answered 204.
+ * Marks a cursor to show that a stream with `until=end` has not ended. A stream that starts right after an
+ * earlier end message has that message's id as its cursor, so without the suffix a reconnect would get 204.
  */
 export function withEndToCome(id: string): string {
   return `${id}~open`;
 }
 
-/** The stream has ended. This holds even after retention has removed its last message, or the topic was deleted. */
+/**
+ * Marks a cursor to show that a stream with `until=end` has ended. The suffix stays valid even after
+ * retention removes the end message or the topic is deleted.
+ */
 export function withEndReached(id: string): string {
   return `${id}~end`;
 }
@@ -26,7 +33,10 @@ export function withEndReached(id: string): string {
 export interface Cursor {
   readonly id: string;
   readonly isRetainedToCome: boolean;
-  /** "unknown" for the plain id of a message, which may have been the last. */
+  /**
+   * Whether a stream with `until=end` has ended. It is "unknown" for a plain message id, because that message
+   * may be the end message.
+   */
   readonly end: "reached" | "to come" | "unknown";
 }
 

@@ -6,17 +6,23 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { SharedBytes } from "./chunked.js";
 
 interface Known {
-  /** Several messages may have the same payload object. */
+  /** The message's position, which distinguishes messages that share one payload object. */
   readonly position: number;
   readonly block: WeakRef<ArrayBufferLike>;
 }
 
-/** The encodings of one format. Each stays only as long as a stream or a batch holds its bytes. */
+/**
+ * Caches the encodings of large messages in one stream format. The references are weak, so an entry lasts
+ * only while a stream or batch holds its bytes.
+ */
 export class LargeEvents<Encoded extends SharedBytes> {
   readonly #byPayload = new WeakMap<Uint8Array, Known>();
   readonly #byBlock = new WeakMap<ArrayBufferLike, Encoded>();
 
-  /** Calls `encode`, unless the batch is one large message whose encoding is still in memory. */
+  /**
+   * Returns the cached encoding if the batch is a single large message that is still cached. Otherwise calls
+   * `encode`.
+   */
   encoded(messages: readonly StoredMessage[], nowMs: number, encode: () => Encoded): Encoded {
     const [message] = messages;
     if (message === undefined || messages.length > 1) return encode();

@@ -1,20 +1,28 @@
-/** Where the bytes of one event stream go: the socket of an HTTP/1 connection, or one stream of an HTTP/2 connection. */
+/**
+ * Abstracts the transport of an event stream: either an HTTP/1 socket, or one stream of an HTTP/2 connection.
+ */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
 import { Http2Response } from "../http2-exchange.js";
 
 export interface Outlet {
-  /** Takes the body's bytes past Node's response. Its buffer and its `drain` belong to this stream alone. */
+  /**
+   * The socket or HTTP/2 stream to which the body is written directly, bypassing Node's response object. Its
+   * buffer and `drain` event are not shared with other event streams.
+   */
   readonly wire: Writable;
-  /** Whether the bytes need the framing of HTTP/1.1's chunks. */
+  /** Whether the body uses HTTP/1.1 chunked encoding. */
   readonly isChunked: boolean;
   readonly isEncrypted: boolean;
   readonly address: string;
   readonly protocol: "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
-  /** Follows the end of the response: closes a connection that served only this stream. */
+  /** Closes the connection if it serves only this event stream. Call it after ending the response. */
   hangUp(): void;
-  /** Drops the unsent bytes and breaks the stream off. Other streams of an HTTP/2 connection go on. */
+  /**
+   * Aborts the event stream and discards its unsent bytes. Other streams on an HTTP/2 connection are
+   * unaffected.
+   */
   abort(): void;
 }
 
@@ -63,7 +71,7 @@ class Http2Outlet implements Outlet {
   }
 
   hangUp(): void {
-    // The end of the response closes the stream, and the connection serves others.
+    // Nothing to do: ending the response closes the HTTP/2 stream, and the connection stays open for others.
   }
 
   abort(): void {
@@ -71,7 +79,7 @@ class Http2Outlet implements Outlet {
   }
 }
 
-/** `null` if the client has left. */
+/** Returns the transport for an event stream's response, or `null` if the client has disconnected. */
 export function outletOf(request: IncomingMessage, response: ServerResponse): Outlet | null {
   if (response instanceof Http2Response) return response.stream.writable ? new Http2Outlet(response) : null;
   const { socket } = response;

@@ -1,7 +1,10 @@
 /**
- * Notices when the client of a stream with a presence has lost its network. HTTP/2 has PING for that. A client of HTTP/1.1 says
- * nothing after its request, so one that is known to reconnect has its stream renewed, which also works through a proxy. Of any
- * other client, only TCP knows whether it is there.
+ * Detects when the client of an event stream that holds a presence has lost its network connection.
+ *
+ * - An HTTP/2 client is probed with PING frames.
+ * - An HTTP/1.1 client sends nothing after its request. If it is known to reconnect, its stream is
+ *   periodically renewed: closed so that it must connect again. This also works through a proxy.
+ * - For other clients, only the state of the TCP connection is checked.
  */
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:http";
 import type { Http2Session } from "node:http2";
@@ -12,17 +15,26 @@ import { Http2Response } from "../http2-exchange.js";
 import { isEventSource } from "./stream-formats.js";
 
 export interface WatchedStream {
-  /** Ends the stream so that its client comes back at once, unless that would harm it now. */
+  /**
+   * Closes the stream so that the client reconnects immediately, which proves that it is alive. Does nothing
+   * if a reconnect is currently unsafe.
+   */
   renew(): void;
-  /** Breaks the stream off. */
+  /** Aborts the stream because its client is unreachable. */
   lost(): void;
 }
 
-/** Renewals are spread over the last quarter of their period, so that a crowd which came together does not return together. */
+/**
+ * The fraction of the renewal period over which forced reconnects are spread, so that clients that connected
+ * together do not all reconnect together.
+ */
 const SPREAD = 1 / 4;
-/** A renewal that was put off is tried again after this time. */
+/** The delay before retrying a stream renewal (a forced reconnect) that was skipped. */
 const RENEW_AGAIN_MS = 5_000;
-/** Multiples of this lie evenly between whole numbers. */
+/**
+ * The fractional parts of this number's multiples are evenly distributed, which spreads out timers without
+ * randomness.
+ */
 const GOLDEN_RATIO = 0.618_034;
 
 function reconnects(headers: IncomingHttpHeaders): boolean {
@@ -32,7 +44,7 @@ function reconnects(headers: IncomingHttpHeaders): boolean {
 export class PresenceWatch {
   readonly #clock: Clock;
   readonly #findUnanswered: typeof findUnanswered;
-  /** The PING that is under way on a connection, which all its streams share. */
+  /** The outstanding PING of each HTTP/2 connection. All event streams on the connection share it. */
   readonly #pings = new WeakMap<Http2Session, Promise<void>>();
   readonly #sockets = new Map<WatchedStream, Ends>();
   #cancelLooks: Cancel = () => undefined;
@@ -43,7 +55,7 @@ export class PresenceWatch {
     this.#findUnanswered = find;
   }
 
-  /** Watches until the returned function is called. */
+  /** Monitors whether the stream's client is still reachable, until the returned function is called. */
   add(request: IncomingMessage, response: ServerResponse, stream: WatchedStream): Cancel {
     const session = response instanceof Http2Response ? response.stream.session : undefined;
     if (session !== undefined) return this.#byPing(session, stream);
@@ -55,7 +67,10 @@ export class PresenceWatch {
     };
   }
 
-  /** Periods are counted, not time, so that a pause of this process is not taken for the client's silence. */
+  /**
+   * Monitors an HTTP/2 client with PING frames. It counts timer ticks rather than elapsed time, so that a
+   * pause of this process is not mistaken for an unresponsive client.
+   */
   #byPing(session: Http2Session, stream: WatchedStream): Cancel {
     let unanswered = 0;
     return this.#clock.every(limits.presencePingPeriodMs, () => {
@@ -68,7 +83,10 @@ export class PresenceWatch {
     });
   }
 
-  /** Never resolves without an answer. Node sends no PING after GOAWAY, and such a connection's streams have to move anyway. */
+  /**
+   * Sends a PING unless one is outstanding, and resolves only if it is acknowledged. After GOAWAY Node sends
+   * no PING, so it never resolves, but that connection's streams must reconnect anyway.
+   */
   #ping(session: Http2Session): Promise<void> {
     const ping =
       this.#pings.get(session) ??
@@ -86,7 +104,7 @@ export class PresenceWatch {
   #byRenewal(stream: WatchedStream): Cancel {
     this.#renewed += 1;
     const part = 1 - SPREAD * ((this.#renewed * GOLDEN_RATIO) % 1);
-    // Node keeps a list of timers for each distinct period.
+    // Round to 100 ms, because Node keeps a separate timer list for each distinct duration.
     const periodMs = 100 * Math.floor((part * limits.presenceRenewalMs) / 100);
     const renew = (): void => {
       cancel = this.#clock.after(RENEW_AGAIN_MS, renew);

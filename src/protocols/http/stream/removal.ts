@@ -1,20 +1,27 @@
-/** What retention has removed of a stream with `until=end`, whose reader would otherwise wait for an end that is long past. */
+/**
+ * Determines whether retention has removed messages of a stream with `until=end`. Its client could otherwise
+ * wait forever for an end message that has been removed.
+ */
 import type { Broker } from "../../../replica/broker.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
-/** "all": the stream has one topic, and no message of it is left. */
+/**
+ * How many of a stream's messages retention has removed. "all" applies only to a single-topic stream with no
+ * messages left.
+ */
 export type Removal = "none" | "some" | "all";
 
 /**
- * Of the messages after a position. Unlike a subscription's gap, this counts only certain losses: once very many topics have ended,
- * that gap also comes for a new topic, whose first message is still to be published.
+ * Returns whether retention has removed none, some or all of the matching messages after position `after`.
+ * Only definite losses count. A subscription's gap notification is less precise: once very many topics have
+ * been removed, it also occurs for a new topic that has no messages yet.
  */
 export function removalOf(
   broker: Pick<Broker, "topics" | "messages">,
   filters: FilterSet,
   after: number,
 ): Removal {
-  // Damaged messages are left out, because sound ones may lie before them.
+  // Ignore messages lost to corruption, because intact messages may precede them.
   const through = broker.messages.trimmedThrough(filters, after, after);
   if (through === 0) return "none";
   const { exactTopic } = filters;

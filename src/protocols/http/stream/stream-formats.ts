@@ -1,7 +1,7 @@
 /**
- * The three formats of a stream: raw payloads or envelopes as Server-Sent Events (WHATWG HTML, 9.2.5 and 9.2.6), and
- * envelopes as NDJSON. An HTTP server has one encoder for each style, which is the key under which subscribers share a
- * batch's bytes.
+ * Encodes the three stream formats: raw payloads or JSON records as Server-Sent Events (WHATWG HTML, 9.2.5
+ * and 9.2.6), and JSON records as NDJSON. An HTTP server has one encoder per `StreamStyle`, and subscribers
+ * with the same encoder share a batch's encoded bytes.
  */
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
@@ -19,33 +19,44 @@ import { LargeEvents } from "./large-events.js";
 const CR = 13;
 const LF = 10;
 
-/** A comment: keeps proxies awake, is no event. */
+/** An empty SSE comment. It keeps proxies from timing out, and triggers no event. */
 export const COMMENT = ":\n\n";
 
-/** How long a reader waits before it reconnects, milliseconds. */
+/** Returns the SSE `retry` field, which sets the client's reconnect delay in milliseconds. */
 export function retryField(retryMs: number): string {
   return `retry: ${retryMs}\n`;
 }
 
-/** Sets the client's last event id without an event (9.2.6), so that it can resume even before its first message. */
+/**
+ * Returns an SSE block that sets the client's last event id without dispatching an event (WHATWG HTML,
+ * 9.2.6), so that the client can resume even before its first message.
+ */
 export function idOnly(id: string): string {
   return `id: ${id}\n\n`;
 }
 
-/** `idOnly` without the blank line, so the field joins the next event, whose own id replaces it. */
+/**
+ * Returns an SSE `id` field without a terminating blank line. It becomes part of the next event, whose own id
+ * overrides it.
+ */
 function idField(id: string): string {
   return `id: ${id}\n`;
 }
 
-/** `idOnly` for an `EventSource`: Firefox and WebKit drop an id without data. A named event sets it and bypasses `onmessage`. */
+/**
+ * Returns a `position` event, which updates an `EventSource`'s last event id. Firefox and WebKit ignore an id
+ * without data, and a named event does not trigger `onmessage`.
+ */
 function positionEvent(id: string): string {
   return `event: position\nid: ${id}\ndata:\n\n`;
 }
 
 /**
- * Whether the client is an `EventSource`; other clients may mistake any event for a message. It accepts only this type
- * and bypasses caches (WHATWG HTML, 9.2.2) with both headers (Fetch, 4.6), which proxies must forward (RFC 9111, 5.2),
- * unlike `User-Agent`.
+ * Returns whether the client is an `EventSource`. Other clients may mistake control events for messages.
+ *
+ * An `EventSource` accepts only `text/event-stream` and bypasses caches (WHATWG HTML, 9.2.2), so it sends
+ * both `Cache-Control` and `Pragma` (Fetch, 4.6). Unlike `User-Agent`, these must be forwarded by proxies
+ * (RFC 9111, 5.2).
  */
 export function isEventSource(headers: IncomingHttpHeaders): boolean {
   const { accept, pragma, "cache-control": cacheControl } = headers;
@@ -57,9 +68,12 @@ export function isEventSource(headers: IncomingHttpHeaders): boolean {
 const FETCH_OR_HTTPX = /^(?:Mozilla\/|node|undici|Bun\/|Deno\/|python-httpx\/)/;
 
 /**
- * Whether the client may take every blank line for a message, against 9.2.6, as `@microsoft/fetch-event-source` and
- * `httpx-sse` do. Both ask for the type by name, through `fetch` or httpx. Other libraries need the
- * blank line to keep their place; so does `jangada sub`, which like `@jangada/client` also accepts problems.
+ * Returns whether the client may treat every blank line as a message, contrary to WHATWG HTML, 9.2.6.
+ * `@microsoft/fetch-event-source` and `httpx-sse` do, and are recognized by an explicit `text/event-stream`
+ * with a `fetch` or httpx user agent.
+ *
+ * Other libraries need the blank line to update their last event id. So does `jangada sub`, which, like
+ * `@jangada/client`, is recognized by also accepting `application/problem+json`.
  */
 function mayMistakeBlankLines(headers: IncomingHttpHeaders): boolean {
   const { accept = "", "user-agent": agent = "" } = headers;
@@ -67,7 +81,10 @@ function mayMistakeBlankLines(headers: IncomingHttpHeaders): boolean {
   return isNamed && FETCH_OR_HTTPX.test(agent);
 }
 
-/** How a client is told its place: by `idOnly`, by `positionEvent`, or so that a blank line only ever ends an event. */
+/**
+ * The kind of SSE client, which decides how its last event id is updated between messages: by an id-only
+ * block, by a `position` event, or by an `id` field without a blank line.
+ */
 export type Reader = "standard" | "eventSource" | "withoutBlankLines";
 
 export function readerOf(headers: IncomingHttpHeaders): Reader {
@@ -76,33 +93,38 @@ export function readerOf(headers: IncomingHttpHeaders): Reader {
 }
 
 /**
- * Advances the client's last event id on a quiet stream, so that it resumes at the present. The comment repeats the id
- * for parsers that report comments but not ids without data.
+ * Returns an SSE heartbeat that advances the client's last event id on a quiet stream, so that a reconnect
+ * resumes at the current position. A comment repeats the id for parsers that report comments but not ids
+ * without data.
  */
 function heartbeat(id: string, place = idOnly): string {
   return `:${id}\n${place(id)}`;
 }
 
 /**
- * Reports trimmed messages between two ids. With `movesOn` none is left, and the client's last id becomes `resumedAt`.
- * Without it, messages of other topics in that range follow.
+ * Returns the SSE `gap` event, which reports that retention removed messages between two event ids. If
+ * `movesOn` is true, none remain in that range, and the client's last event id becomes `resumedAt`. Otherwise
+ * messages of other topics in the range follow.
  */
 export function gapEvent(after: string, resumedAt: string, movesOn: boolean, nothingLeft = false): string {
   const id = movesOn ? `id: ${resumedAt}\n` : "";
   return `event: gap\n${id}data: ${gapJson(after, resumedAt, nothingLeft)}\n\n`;
 }
 
-/** The topic was deleted; the stream ends after this. */
+/** Returns the SSE event which reports that the topic was deleted. It is the stream's last event. */
 export function deletedEvent(topic: string): string {
   return `event: deleted\ndata: {"topic":${JSON.stringify(topic)}}\n\n`;
 }
 
-/** Follows the last message of a stream with `until=end`. A browser reconnects with `id`, and is answered 204. */
+/**
+ * Returns the SSE `end` event, which follows the last message of a stream with `until=end`. A browser then
+ * reconnects with `id` and gets a 204, which stops it from retrying.
+ */
 function endEvent(topic: string, id: string): string {
   return `event: end\nid: ${id}\ndata: {"topic":${JSON.stringify(topic)}}\n\n`;
 }
 
-/** `name` has passed `isEventName`. */
+/** Writes the SSE `event:` field. `name` must already have been validated with `isEventName`. */
 function writeName(writer: BatchBuffer, name: string): void {
   writer.ascii("event: ");
   writer.utf8(name);
@@ -123,9 +145,11 @@ function writeLines(writer: BatchBuffer, text: Uint8Array): void {
 }
 
 /**
- * One payload as an event; a null `id` keeps the client's last id. Bytes that are not UTF-8 come as `event: binary`,
- * whatever their name: its listener would take the base64 for the text.
- * Each CRLF, LF or CR begins a new `data:` field, which clients join with LF; only the envelope preserves CR.
+ * Writes a raw payload as an SSE event. A null `id` leaves the client's last event id unchanged.
+ *
+ * A payload that is not UTF-8 is sent in base64 as `event: binary`, ignoring `name`, whose listener would
+ * mistake the base64 for text. Each CRLF, LF or CR starts a new `data:` field, and clients join these with
+ * LF, so only the JSON format preserves CR.
  */
 export function writePayload(
   writer: BatchBuffer,
@@ -152,7 +176,7 @@ export function writePayload(
   writer.byte(LF);
 }
 
-/** One record as an event. `json` is on one line: JSON escapes every line end. */
+/** Writes a JSON record as an SSE event. One `data:` field is enough, because JSON escapes line breaks. */
 export function writeRecord(
   writer: BatchBuffer,
   id: string | null,
@@ -174,45 +198,73 @@ export interface End {
   readonly position: number;
 }
 
-/** A batch as bytes, with how many messages are in them (expired ones are left out). */
+/** An encoded batch and the number of messages in it. Expired messages are omitted. */
 export interface EncodedBatch extends SharedBytes {
   readonly messages: number;
   /** The earliest expiry among the messages, if any has one. */
   readonly staleAtMs: number | undefined;
-  /** The first end among the messages, if the stream asks for one. A batch of the stream is cut off after it. */
+  /**
+   * The batch's first end-of-stream message if the stream uses `until=end`, or else `null`. The batch is
+   * truncated after it, unless it is a batch of retained messages.
+   */
   readonly end: End | null;
 }
 
 export interface StreamFormat {
   readonly mediaType: string;
   readonly encoder: BatchEncoder<EncodedBatch>;
-  /** Shows proxies that the stream lives; the reader has everything up to `id`. */
+  /**
+   * Returns a heartbeat, which keeps proxies from timing out. The client has been sent every message up to
+   * `id`.
+   */
   heartbeat(id: string): string;
-  /** The first bytes. */
+  /** The text that is sent at the start of every stream. */
   readonly opening: string;
-  /** Asks the client to come back at once. The next opening restores its usual wait. */
+  /**
+   * The text that tells the client to reconnect immediately. The next stream's `opening` restores the normal
+   * reconnect delay.
+   */
   readonly renewal: string;
-  /** Tells the reader that it has everything up to `id`, so that it resumes there. */
+  /**
+   * Returns the text that sets the client's last event id, so that it resumes after `id` when it reconnects.
+   */
   place(id: string): string;
-  /** Retained messages, before the stream. As events they carry no id: the reader's last id must not go back to theirs. */
+  /**
+   * Encodes the retained messages that precede the live stream. Their SSE events have no `id` field, because
+   * the client's last event id must not move backwards.
+   */
   retained(messages: readonly StoredMessage[]): EncodedBatch;
-  /** `movesOn`: nothing is left between the two ids (a stream of one topic). `nothingLeft`: nor after them. */
+  /**
+   * Returns the notification that messages between two event ids were removed. `movesOn` means that none
+   * remain in that range, as in a single-topic stream. `nothingLeft` means that none remain after it either.
+   */
   gap(after: string, resumedAt: string, movesOn: boolean, nothingLeft?: boolean): string;
   deleted(topic: string): string;
   end(topic: string, id: string): string;
 }
 
-/** What a reader has asked for. Readers with the same style share the bytes of a batch. */
+/**
+ * The encoding options that a stream's client has requested. Clients with the same style share a batch's
+ * encoded bytes.
+ */
 export interface StreamStyle {
-  /** The payload as `data:`, the envelope as `data:`, or the envelope as a line of NDJSON. */
+  /**
+   * How each message is sent: as its raw payload in SSE, as a JSON record in SSE, or as a JSON record in
+   * NDJSON.
+   */
   readonly body: "raw" | "json" | "lines";
-  /** What names the events. Lines have no names. */
+  /**
+   * The source of SSE event names: none, the publisher's event name, or the topic. It is ignored for NDJSON.
+   */
   readonly naming: "none" | "name" | "topic";
   readonly untilEnd: boolean;
 }
 
 export interface StreamFormats {
-  /** The same object for the same arguments. Only the frames between messages depend on `reader`. */
+  /**
+   * Returns the cached format for a style and kind of client. `reader` affects only control output such as
+   * heartbeats, not the encoding of messages.
+   */
   of(style: StreamStyle, reader?: Reader): StreamFormat;
 }
 
@@ -253,7 +305,10 @@ const lineFrame: Frame = {
   end: endLine,
 };
 
-/** The frame of a stream with `until=end`: see `withEndToCome`. */
+/**
+ * Adapts a format for a stream with `until=end`, by marking each cursor that it sends as not yet ended. See
+ * `withEndToCome`.
+ */
 function awaitingEnd(frame: Frame): Frame {
   return {
     ...frame,
@@ -317,7 +372,8 @@ function encodingOf(
     const { framed, bare } = chunkOfWritten(writer);
     return { framed, bare, messages: written, staleAtMs, end };
   };
-  // An end that has expired is not sent, but still ends the stream: the reader would else wait for ever.
+  // An expired end-of-stream message is not sent, but still ends the stream. Otherwise the client would wait
+  // forever.
   const endIn = (messages: readonly StoredMessage[]): End | null => {
     const last = style.untilEnd ? messages.find(({ properties }) => marksOf(properties).end) : undefined;
     return last === undefined ? null : { topic: last.topic.name, position: last.position };
@@ -344,7 +400,7 @@ function kept<Value>(values: Map<string, Value>, key: string, make: () => Value)
   return value;
 }
 
-/** The formats of one HTTP server; ids and the time come from its broker. */
+/** Creates the stream formats for one HTTP server. `broker` supplies event ids and the current time. */
 export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs" | "state">): StreamFormats {
   const writer = new BatchBuffer();
   const encodings = new Map<string, Encoding>();

@@ -1,7 +1,13 @@
 /**
- * Reads the request for a stream: its filters, presence, cursor and format. The cursor, from the strongest: the
- * `Last-Event-ID` header (a browser reconnects with it while its URL still holds the first one), `?lastEventId=`
- * (polyfills), `?from=` with an id, `?last=` and `?since=`, `?from=earliest`.
+ * Parses a stream request into its filters, presence, start position and format. The start position comes
+ * from the first of these that is present:
+ *
+ * 1. The `Last-Event-ID` header. A reconnecting browser sends it while its URL still has the original
+ *    position.
+ * 2. `?lastEventId=`, which polyfills use.
+ * 3. `?from=` with an event id.
+ * 4. `?last=` and `?since=`.
+ * 5. `?from=earliest`.
  */
 import type { IncomingMessage } from "node:http";
 import { invalid, JangadaError } from "../../../base/errors.js";
@@ -28,12 +34,17 @@ import {
   type StreamStyle,
 } from "./stream-formats.js";
 
-/** The part of a request that needs rights: what the stream reads, and the presence that it holds. */
+/**
+ * The parts of a stream request that require permissions: the filters that it reads, and the presence topic
+ * that it writes.
+ */
 export interface StreamSubject {
-  /** Empty for a stream that only holds a presence. */
+  /**
+   * The topic filters to subscribe to. The set is empty if the stream only announces its client's presence.
+   */
   readonly filters: FilterSet;
   readonly presence: PresenceRequest | null;
-  /** Whether events carry bare payloads unless `?format=` says otherwise. */
+  /** Whether events default to raw payloads instead of JSON records. `?format=` overrides it. */
   readonly isBare: boolean;
 }
 
@@ -42,19 +53,25 @@ export interface StreamPlan {
   readonly filters: FilterSet;
   readonly presence: PresenceRequest | null;
   readonly format: StreamFormat;
-  /** Where it begins: after a position, live, or with the earliest message that is kept. */
+  /** Where the stream starts: after a position, with new messages only, or with the oldest stored message. */
   readonly start: number | "live" | "earliest";
-  /** `last` and `since`, unless an id is stronger. The start that they lead to replaces `start`. */
+  /**
+   * The replay requested by `?last=` and `?since=`, or `null` if there is none or an event id overrides it.
+   * Once resolved to a position, it replaces `start`.
+   */
   readonly past: Past | null;
-  /** What the reader's id tells about the end; `null` without `until=end`. */
+  /**
+   * Whether the client's cursor shows that the stream has already ended. It is `null` without `until=end`.
+   */
   readonly end: Cursor["end"] | null;
-  /** Whether the node has chosen a `start` that may lie before its newest message. */
+  /** Whether the node computed `start` itself, in which case it may be before the newest message. */
   readonly isStartFound: boolean;
-  /** The reader's id, if a restore or a recovery lost that part of the stream. */
+  /** The client's last event id, set only if that message was lost in a restore or recovery. */
   readonly lostId?: string | undefined;
   /**
-   * The retained messages to send first: "none" after a normal reconnect; "older" (than the start) if the connection
-   * broke while they were being sent, since newer ones come in the stream.
+   * Which retained messages to send first. It is "none" after a normal reconnect. It is "older" (only those
+   * up to `start`) if the connection broke while they were being sent, because the stream itself delivers
+   * newer ones.
    */
   readonly retained: "none" | "older" | "all";
 }
@@ -77,7 +94,10 @@ export function filtersOf(names: readonly string[]): FilterSet {
   return new FilterSet(names.map((filter) => ({ filter, qos: 0 })));
 }
 
-/** The value of a parameter that is one of a few words. */
+/**
+ * Returns a query parameter that must be one of `words`, or `undefined` if it is absent. Throws for any other
+ * value.
+ */
 function wordOf<const Word extends string>(
   query: Query,
   name: string,
@@ -101,7 +121,7 @@ function styleOf(request: IncomingMessage, query: Query, isBare: boolean): Strea
   throw invalid("?format=raw needs Accept: text/event-stream; a line of NDJSON is a record");
 }
 
-/** The id that the header brings; the empty one means none (WHATWG HTML, 9.2.4). */
+/** Returns the `Last-Event-ID` header. An empty value counts as absent (WHATWG HTML, 9.2.4). */
 function headerCursor(request: IncomingMessage): string | undefined {
   const header = request.headers["last-event-id"];
   const id = Array.isArray(header) ? header[0] : header;
@@ -113,14 +133,20 @@ function queryCursor(query: Query): string | undefined {
   return id === "" ? undefined : id;
 }
 
-/** `info` and `grace` are ignored without `presence`: older nodes did not know them, so programs may send them for other ends. */
+/**
+ * Parses the presence parameters, or returns `null` without `?presence=`. In that case `info` and `grace` are
+ * ignored, as in older releases, because programs may send them for other purposes.
+ */
 function presenceIn(query: Query): PresenceRequest | null {
   const presence = query.one("presence");
   if (presence === undefined) return null;
   return presenceOf({ presence, info: query.one("info"), grace: query.one("grace") }, (name) => `?${name}=`);
 }
 
-/** The subject that a URL names, in its path (`single`) or its query. Throws `JangadaError` for an invalid one. */
+/**
+ * Parses a stream URL's filters and presence. If `single` is true, the one filter is in the path instead of
+ * the query. Throws `JangadaError` for invalid values.
+ */
 export function subjectOf(url: string, single: boolean): StreamSubject {
   const query = new Query(url);
   const names = single ? [topicFilterOf(url)] : query.all("topic");
@@ -130,7 +156,9 @@ export function subjectOf(url: string, single: boolean): StreamSubject {
   return { filters, presence, isBare: single && filters.exactTopic !== null };
 }
 
-/** Throws `JangadaError` for an invalid request. */
+/**
+ * Parses a stream request's start position, format and options. Throws `JangadaError` if they are invalid.
+ */
 export function streamPlanOf(
   context: Pick<HttpContext, "broker">,
   formats: StreamFormats,
@@ -174,7 +202,10 @@ function startOf(
   return broker.positionOf(cursor);
 }
 
-/** The same plan with a start that was found for it. A retained message above that start comes once, in its place. */
+/**
+ * Returns a copy of the plan that starts after a position computed by the node. Retained messages after that
+ * position are delivered only once, in stream order.
+ */
 export function startingAfter(plan: StreamPlan, start: number): StreamPlan {
   return { ...plan, start, isStartFound: true, retained: plan.retained === "none" ? "none" : "older" };
 }

@@ -1,4 +1,7 @@
-/** The presence of one stream. It is held before the stream opens, so that a refusal can still be answered as a problem. */
+/**
+ * Manages the presence that an event stream holds. It is acquired before the stream opens, so that a failure
+ * can still be sent as an HTTP error.
+ */
 import type { Login } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -6,7 +9,9 @@ import type { Hold, PresenceRequest, Presences } from "../../../services/presenc
 import { refusal } from "../access/requirement.js";
 
 export class StreamPresence {
-  /** Called when the right to write the topic has ended. The open stream sets it. */
+  /**
+   * Called when the client loses permission to write the presence topic. It is set once the stream is open.
+   */
   onRevoked: () => void = () => undefined;
   readonly #hold: Hold;
   readonly #holdForRenewal: () => Hold;
@@ -14,7 +19,7 @@ export class StreamPresence {
   readonly #login: Login;
   #isRevoked = false;
 
-  /** The caller has checked the login's right to write the topic. */
+  /** Acquires the presence. The caller must have checked the client's permission to write its topic. */
   constructor(presences: Pick<Presences, "hold">, request: PresenceRequest, login: Login) {
     this.#topic = request.topic;
     this.#login = login;
@@ -27,7 +32,10 @@ export class StreamPresence {
       presences.hold({ ...request, graceMs: limits.renewalGraceMs, login, clientId: "", ended });
   }
 
-  /** Rejects if the cluster has refused the presence. A missing leader is no refusal: a browser would give up for good. */
+  /**
+   * Waits for the presence to be registered, and rejects if the cluster refuses it. A missing leader is not
+   * treated as an error, because a browser would stop reconnecting.
+   */
   async accepted(): Promise<void> {
     const code = await this.#hold.refusal;
     this.assertHeld();
@@ -36,14 +44,15 @@ export class StreamPresence {
     throw new JangadaError(code, `the presence at ${JSON.stringify(this.#topic)} was refused: ${cause}`);
   }
 
-  /** Throws the refusal if the right has ended since the hold began. */
+  /** Throws an access error if the permission to write the presence topic has been revoked. */
   assertHeld(): void {
     if (this.#isRevoked) throw refusal(this.#login, `write ${JSON.stringify(this.#topic)}`);
   }
 
   /**
-   * Makes the presence outlast a renewal of its stream, however short its grace is, by a second hold that ends at once. Resolves with
-   * false if the cluster has no room for a hold: it would refuse the client's next stream too.
+   * Keeps the presence alive across a forced reconnect, however short its grace period, by briefly acquiring
+   * it again with `limits.renewalGraceMs`. Resolves to false if the cluster has no capacity for that, in
+   * which case it would also reject the client's next stream.
    */
   async prolong(): Promise<boolean> {
     const hold = this.#holdForRenewal();

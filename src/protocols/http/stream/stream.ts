@@ -1,7 +1,8 @@
 /**
- * One open stream: a subscriber whose sink is a wire, which is a socket or an HTTP/2 stream. The head goes through Node's
- * response; batches go straight to the wire, as bytes that all streams of the format share. Once the wire buffers its
- * limit (plus one batch) the stream is not writable, and it resumes from its cursor after the wire has drained.
+ * Implements an open event stream: a subscriber that writes to a socket or an HTTP/2 stream. The headers go
+ * through Node's response object. Batches are written directly, as bytes shared by all streams of the same
+ * format. When the output buffer reaches its limit (plus at most one batch), delivery pauses, and it resumes
+ * from the cursor once the buffer has drained.
  */
 
 import type { ServerResponse } from "node:http";
@@ -26,7 +27,10 @@ import type { End, StreamFormat } from "./stream-formats.js";
 
 const RETAINED_PAGE_MESSAGES = 256;
 
-/** Calls of `heartbeat` per `limits.sseCommentPeriodMs`. A comment comes early by at most one such interval. */
+/**
+ * How often `heartbeat` is called per `limits.sseCommentPeriodMs`. A keep-alive comment is sent at most one
+ * such interval early.
+ */
 export const HEARTBEATS_PER_PERIOD = 5;
 
 export interface StreamOptions {
@@ -35,15 +39,21 @@ export interface StreamOptions {
   readonly outlet: Outlet;
   readonly format: StreamFormat;
   readonly login: Login;
-  /** Narrowed to the rights of the login. */
+  /** The stream's filters, restricted to the topics that the client may read. */
   readonly filters: FilterSet;
-  /** Retained messages that come first; empty when none were asked for. */
+  /** The retained messages to send before any others. The queue is empty if none were requested. */
   readonly retained: RetainedQueue;
-  /** `null` starts at the earliest kept message, and reports no gap before it unless it has `removal`. */
+  /**
+   * The event id after which the stream starts, or `null` to start at the oldest stored message. With `null`,
+   * an initial gap is reported only if `removal` confirms it.
+   */
   readonly startId: string | null;
-  /** Only with `until=end`; see `removalOf`. */
+  /**
+   * Returns whether retention has removed messages after a position (see `removalOf`). It is `null` unless
+   * the stream uses `until=end`.
+   */
   readonly removal: ((after: number) => Removal) | null;
-  /** The reader's id, if a restore or a recovery lost that part of the stream. */
+  /** The client's last event id, set only if that message was lost in a restore or recovery. */
   readonly lostId?: string | undefined;
   readonly connectedAtMs: number;
   readonly metrics: ProtocolMetrics;
@@ -68,13 +78,18 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   readonly #isChunked: boolean;
   #filters: FilterSet;
   #subscription: Subscription | null = null;
-  /** Calls of `heartbeat` since something was written. */
+  /** The number of `heartbeat` calls since the last write. */
   #silentFor = 0;
   #hasBegun = false;
-  /** All retained messages are sent, so ids no longer need `withRetainedToCome`. */
+  /**
+   * Whether all retained messages have been sent, so that event ids no longer need the `~retained` suffix.
+   */
   #isPlaced = false;
   #over = false;
-  /** The first end among the retained messages. The stream goes on until its cursor has reached it. */
+  /**
+   * The first retained message with the end-of-stream flag, if any. The stream ends when its cursor reaches
+   * that message.
+   */
   #retainedEnd: End | null = null;
   #isComplete = false;
   #isEvicted = false;
@@ -97,7 +112,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     });
   }
 
-  /** Sends the head and the first bytes in one write, and follows the subscription from here on. */
+  /**
+   * Sends the response headers and the stream's first bytes in one write, and starts delivering the
+   * subscription's messages.
+   */
   open(subscription: Subscription, headers: Readonly<Record<string, string>>): void {
     const { format, response } = this.#options;
     this.#subscription = subscription;
@@ -119,12 +137,12 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return this.#options.login;
   }
 
-  /** Whether it has ended because of `until=end`. */
+  /** Whether the stream uses `until=end` and has reached its end-of-stream message. */
   get isComplete(): boolean {
     return this.#isComplete;
   }
 
-  /** Whether it has sent all that this node has for it. */
+  /** Whether the stream has sent every matching message that this node has. */
   get isCaughtUp(): boolean {
     return this.#isPlaced && this.#subscription?.behind === false && this.#output.backlogBytes === 0;
   }
@@ -133,7 +151,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return this.#filters;
   }
 
-  /** The same filters with more readable parts, from the present head on. */
+  /**
+   * Replaces the filters after the client has gained read permissions. The change applies only to messages
+   * published from now on.
+   */
   widen(filters: FilterSet): void {
     this.#filters = filters;
     this.#subscription?.change(filters);
@@ -149,7 +170,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return batch.through;
   }
 
-  /** A retained end is older than the start, or retention may have removed it from the stream, so no batch need bring it. */
+  /**
+   * Called when the cursor advances. Ends the stream once the cursor reaches a retained end-of-stream
+   * message. That message may never appear in a batch, because it can precede the start or have been removed
+   * by retention.
+   */
   moved(cursor: number): void {
     const end = this.#retainedEnd;
     if (end !== null && this.#isPlaced && cursor >= end.position) this.#complete(end);
@@ -161,7 +186,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   gap(after: number, resumedAt: number): void {
     const { eventId, filters, format, removal, startId } = this.#options;
-    // A reader with a retained end has the outcome, and does not wait in vain.
+    // Skip the retention check if the client has received a retained end-of-stream message, because its
+    // stream will end anyway.
     const removed = removal === null || this.#retainedEnd !== null ? "none" : removal(after);
     if (startId === null && !this.#hasBegun && removed === "none") return;
     const movesOn = filters.exactTopic !== null;
@@ -178,7 +204,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.destroy();
   }
 
-  /** Sends a comment with the cursor after a period of silence, unless the wire still has unsent bytes. */
+  /**
+   * Sends a keep-alive comment with the current cursor if the stream has been quiet for a whole period and
+   * has no unsent output.
+   */
   heartbeat(): void {
     const { eventId, format } = this.#options;
     this.#silentFor += 1;
@@ -197,21 +226,30 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#output.whenFlushed(() => this.#options.response.end());
   }
 
-  /** Ends a stream that has caught up, and tells the client where to go on. Its connection stays for the next request. */
+  /**
+   * Ends a caught-up stream, telling the client to reconnect immediately and where to resume. The connection
+   * stays open for that request.
+   */
   renew(): void {
     const { eventId, format } = this.#options;
     if (this.#subscription !== null)
       this.end(format.renewal + format.place(eventId(this.#subscription.cursor)));
   }
 
-  /** Ends a stream that has lost its right. A reader that keeps up keeps its connection, which a pool may reuse at once. */
+  /**
+   * Ends a stream whose client has lost its permission. If no output is pending, the connection stays open,
+   * because a connection pool may reuse it immediately.
+   */
   revoke(): void {
     if (this.#over) return;
     if (this.#output.backlogBytes > 0) this.destroy();
     else this.end();
   }
 
-  /** Closes the connection, at once when the reader is not reading. */
+  /**
+   * Ends the stream and closes its connection. If output is still pending, aborts it instead of waiting for
+   * the client.
+   */
   disconnect(): void {
     if (this.#output.backlogBytes > 0) this.destroy();
     else {
@@ -225,7 +263,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#finish();
   }
 
-  /** See `BufferOwner`. The subscription ends in the next tick, because it may be delivering now. */
+  /**
+   * Closes the stream because the shared buffer limit is exceeded. The subscription is closed on the next
+   * tick, because it may be in the middle of a delivery.
+   */
   evict(): void {
     this.#isEvicted = true;
     this.#over = true;
@@ -286,7 +327,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return !this.#isEvicted && this.#output.backlogBytes < limits.subscriberBufferBytesMax;
   }
 
-  /** Sends retained messages as fast as the client reads, then the start id. Live messages wait behind the cursor. */
+  /**
+   * Sends retained messages as fast as the client reads them, followed by the start event id. Live messages
+   * are held back until then.
+   */
   #sendRetained(): void {
     const { filters, format, retained, scheduler, startId } = this.#options;
     for (let page = 0; !retained.isEmpty && !this.#over && this.#hasRoom(); page += 1) {
@@ -300,7 +344,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     }
     if (this.#isPlaced || this.#over || !retained.isEmpty) return;
     this.#isPlaced = true;
-    // Before the place: a reader that resumed from there would never be told of a retained end.
+    // Check for a retained end-of-stream message before sending the start id, because a client that resumed
+    // from that id would never see the end.
     if (this.#subscription !== null) this.moved(this.#subscription.cursor);
     if (startId !== null && !this.#over) this.#write(chunkOf(format.place(startId)));
   }

@@ -1,4 +1,7 @@
-/** All open streams of this HTTP server: opens them, keeps them awake with one timer, lists them, ends them. */
+/**
+ * Manages an HTTP server's event streams: opens, lists and closes them, and sends their heartbeats from one
+ * shared timer.
+ */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Login } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
@@ -26,7 +29,7 @@ import type { StreamFormat } from "./stream-formats.js";
 import type { StreamPlan } from "./stream-plan.js";
 import type { StreamPresence } from "./stream-presence.js";
 
-/** Headers that keep proxies and caches from holding a stream back. */
+/** Response headers that stop proxies and caches from buffering an event stream. */
 const STREAM_HEADERS = Object.freeze({
   "Cache-Control": "no-cache, no-transform",
   "X-Accel-Buffering": "no",
@@ -47,7 +50,7 @@ const RENEWED: Departure = {
 const SILENT: Departure = { code: "connection_lost", detail: "the client has stopped answering" };
 const TOPIC_DELETED: Departure = { code: "topic_not_found", detail: "the stream's topic was deleted" };
 
-/** The head of a stream's response. */
+/** Returns the response headers for an event stream. */
 export function streamHeaders(format: StreamFormat, { by }: Login): Readonly<Record<string, string>> {
   const unstored = by === "open" ? {} : { "Cache-Control": `no-store, ${STREAM_HEADERS["Cache-Control"]}` };
   return { "Content-Type": format.mediaType, ...STREAM_HEADERS, ...unstored };
@@ -58,7 +61,7 @@ export class EventStreams {
   readonly #buffers: BufferBudget;
   readonly #open = new Map<string, EventStream>();
   readonly #log: ConnectionLog;
-  /** Streams whose departure is logged. They stay open until their last bytes are sent. */
+  /** The streams whose disconnect has already been logged. They stay open until their last bytes are sent. */
   readonly #ended = new WeakSet<EventStream>();
   readonly #cancelHeartbeat: Cancel;
   readonly #presenceWatch: PresenceWatch;
@@ -78,8 +81,9 @@ export class EventStreams {
   }
 
   /**
-   * Opens a stream on an unsent response, which releases `presence` at its end. Returns false if the client has left.
-   * Throws a refusal, or an error of `Broker.subscribe`.
+   * Opens an event stream on a response that has not started. The stream releases `presence` when it closes.
+   * Returns false if the client has disconnected. Throws a permission or quota error, or an error from
+   * `Broker.subscribe`.
    */
   open(
     request: IncomingMessage,
@@ -124,7 +128,8 @@ export class EventStreams {
         leavePlace();
         presence?.release();
         if (stream.isComplete) this.#ending(stream, COMPLETE);
-        // Otherwise a stream ends its response by itself only when its topic is deleted.
+        // If no reason has been logged yet, a cleanly ended response means that the stream's topic was
+        // deleted.
         this.#ending(
           stream,
           response.writableEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
@@ -152,7 +157,11 @@ export class EventStreams {
     return true;
   }
 
-  /** `null` for live. Where `last` or `since` found nothing because all was removed, a stream with `until=end` starts before the gap. */
+  /**
+   * Returns the position after which the subscription starts, or `null` for new messages only. If `last` or
+   * `since` found nothing because retention removed every message, a stream with `until=end` starts at 0, so
+   * that it reports the gap.
+   */
   #cursorOf({ start, past, end }: StreamPlan, filters: FilterSet, retained: RetainedQueue): number | null {
     if (
       past !== null &&
@@ -166,7 +175,8 @@ export class EventStreams {
 
   #watched(stream: EventStream, presence: StreamPresence): WatchedStream {
     const { broker } = this.#context;
-    // A client that is behind would see the end too late, and a browser that is refused its next stream gives up for good.
+    // Force a reconnect only if the client is caught up and the node can accept it again. A lagging client
+    // would notice the close too late, and a browser stops retrying once it is rejected.
     const mayRenew = (): boolean =>
       stream.isCaughtUp && broker.memory.lackFor(stream.login.user) === null && broker.readiness().ready;
     return {
@@ -177,14 +187,19 @@ export class EventStreams {
     };
   }
 
-  /** Logs the first reason for a stream's end. */
+  /**
+   * Logs why a stream is ending, unless a reason has already been logged. Returns the stream for chaining.
+   */
   #ending(stream: EventStream, departure: Departure): EventStream {
     if (!this.#ended.has(stream)) this.#log.left(stream.view(), departure);
     this.#ended.add(stream);
     return stream;
   }
 
-  /** Losses come first: widening a stream flushes a topic broker that it may share with others. */
+  /**
+   * Reauthorizes the affected streams after the access rules change. Revocations are applied first, because
+   * extending one stream's filters flushes pending messages to every stream that shares its topic broker.
+   */
   #review(isTouched: (login: Login) => boolean): void {
     const widened = new Map<EventStream, FilterSet>();
     for (const stream of this.#open.values()) {
@@ -208,20 +223,23 @@ export class EventStreams {
     return this.#open.has(id);
   }
 
-  /** Disconnects a stream; false when there is none of that id. */
+  /** Disconnects the stream with this id. Returns false if there is none. */
   kick(id: string): boolean {
     const stream = this.#open.get(id);
     if (stream !== undefined) this.#ending(stream, KICKED).disconnect();
     return stream !== undefined;
   }
 
-  /** Disconnects the streams that wait for new messages. The others may read the stored ones to the end. */
+  /**
+   * Disconnects the streams that are caught up, so that their clients can try another node. Lagging streams
+   * may finish reading the stored messages.
+   */
   sendAway(detail: string): void {
     for (const stream of this.#open.values())
       if (stream.isCaughtUp) this.#ending(stream, { code: "not_ready", detail }).disconnect();
   }
 
-  /** Ends every stream and the heartbeats. */
+  /** Disconnects every stream and stops the heartbeat timer. */
   close(): void {
     this.#cancelHeartbeat();
     for (const stream of this.#open.values()) this.#ending(stream, STOPPING).disconnect();
