@@ -37,8 +37,13 @@ export const traceHeaderSchemas = {
   [PARENT]: z
     .string()
     .optional()
-    .describe("W3C Trace Context: becomes a user property. A malformed one is ignored."),
-  [STATE]: z.string().optional().describe("Is passed on with a valid `traceparent`."),
+    .describe(
+      "The W3C Trace Context parent, stored as a user property of the message. A malformed value is ignored.",
+    ),
+  [STATE]: z
+    .string()
+    .optional()
+    .describe("The W3C Trace Context state, stored as a user property if `traceparent` is valid."),
 };
 
 export function isTraceName(name: string): boolean {

@@ -113,13 +113,13 @@ function sectionOf(route: Route, inQuery: Route | undefined): string {
     sentence(route.summary),
     joined(
       " ",
-      `It needs ${prose(right)}.`,
+      `Requires ${prose(right)}.`,
       inQuery && `You can also write ${code(`${inQuery.title}?${/\{(\w+)/.exec(route.title)?.[1]}=...`)}.`,
     ),
     titled("Parameters", [...within("path"), ...within("query")]),
     titled("Headers", within("header")),
     titled(requestBody?.required ? "Body" : "Optional body", itemsOf(requestBody?.content)),
-    titled("Answers", [...answers, `[Errors](#error-statuses): ${errors.join(", ")}`]),
+    titled("Responses", [...answers, `[Errors](#error-statuses): ${errors.join(", ")}`]),
   );
 }
 

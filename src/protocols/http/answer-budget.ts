@@ -29,7 +29,7 @@ interface Waiting {
 function noRoom(): JangadaError {
   return new JangadaError(
     "overloaded",
-    "too many large answers have not been read yet: ask for less, or try again later",
+    "too many large responses have not been read yet: ask for less, or try again later",
   );
 }
 

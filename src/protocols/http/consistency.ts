@@ -14,14 +14,16 @@ export const POSITION_HEADER = "Jangada-Position";
 
 /** The schema of the header that `positionHeader` makes. */
 export const positionHeaderSchema = {
-  [POSITION_HEADER]: z.string().describe("The newest message that this node has applied, as an event id."),
+  [POSITION_HEADER]: z.string().describe("The event id of the newest message that this node has applied."),
 };
 
 /** The schema of the `?consistency=` query parameter. */
 export const consistency = z
   .enum(["linearizable", "local"], "?consistency= is either local or linearizable")
   .default("linearizable")
-  .describe("`local`: what this node knows now, which may be a moment behind the cluster.");
+  .describe(
+    "The read consistency. `linearizable` includes every write acknowledged before the request. `local` returns this node's current state, which may lag behind the cluster.",
+  );
 
 /**
  * The query objects of requests that have already passed a read barrier. A queued request passes the barrier

@@ -23,9 +23,17 @@ export const problemSchema = z
     part: z
       .string()
       .optional()
-      .describe("With 412: the part of the transaction that failed, such as `if[0]`."),
-    topic: z.string().optional().describe("With `precondition_failed`."),
-    version: z.string().nullish().describe("With `precondition_failed`: the current one, or null for none."),
+      .describe("For status 412, the part of the transaction that failed, such as `if[0]`."),
+    topic: z
+      .string()
+      .optional()
+      .describe("For `precondition_failed`, the topic whose condition was not met."),
+    version: z
+      .string()
+      .nullish()
+      .describe(
+        "For `precondition_failed`, the current version of the retained message, or null if there is none.",
+      ),
   })
   .meta({ id: "Problem" });
 

@@ -124,7 +124,9 @@ function headersFor(
     Object.fromEntries(wanted.map(([name, value]) => [name, value === MASK ? kept(name) : value])),
   );
   if (url.username + url.password !== "" && valueIn(headers, "Authorization") !== undefined)
-    throw invalidHeaders("the login in the address is sent as Authorization too; leave one of them out");
+    throw invalidHeaders(
+      "the credentials in the address are sent as Authorization too; leave one of them out",
+    );
   return wanted.length === 0 ? undefined : headers;
 }
 

@@ -7,7 +7,7 @@ import type { PushOutcome } from "../../services/consumers/sender.js";
 import { RefusedAddress } from "../dial/addresses.js";
 import { masked } from "./destination.js";
 
-const CHECK_LOGIN = "; check the login in the address, and the secret that the receiver verifies with";
+const CHECK_LOGIN = "; check the credentials in the address, and the secret that the receiver verifies with";
 /**
  * The HTTP statuses that a proxy or a misconfiguration would return for every message. Each maps to a hint
  * that is appended to the failure reason.
@@ -75,8 +75,8 @@ const CAUSES: readonly (readonly [code: RegExp, cause: string])[] = [
   [/^EAI_/, "the name server gave no answer"],
   [/^ECONNREFUSED$/, "the connection was refused"],
   [/^E(HOST|NET)UNREACH$/, "there is no route to it"],
-  [DROPPED, "the connection was closed without an answer"],
-  [/^HPE_/, "its answer is not valid HTTP; check the port, and whether it needs https://"],
+  [DROPPED, "the connection was closed without a response"],
+  [/^HPE_/, "its response is not valid HTTP; check the port, and whether it needs https://"],
   [/^CERT_HAS_EXPIRED$/, "its TLS certificate has expired"],
   [/^ERR_TLS_CERT_ALTNAME_INVALID$/, "its TLS certificate is for another name"],
   [
@@ -93,7 +93,7 @@ export function outcomeOfError(error: NodeJS.ErrnoException, { host }: URL): Pus
   const { code, message } = error;
   if (error instanceof RefusedAddress) return { kind: "down", reason: message };
   if (code === "HPE_HEADER_OVERFLOW")
-    return { kind: "failed", reason: "the endpoint's answer has too many bytes of headers" };
+    return { kind: "failed", reason: "the endpoint's response has too many bytes of headers" };
   const cause = CAUSES.find(([pattern]) => pattern.test(code ?? ""))?.[1] ?? message;
   return {
     kind: DROPPED.test(code ?? "") ? "refused" : "down",

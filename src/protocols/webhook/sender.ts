@@ -127,7 +127,7 @@ class Call {
       .on("information", () => {
         interim += 1;
         if (interim > INTERIM_MAX)
-          this.#cutOff({ kind: "failed", reason: "the endpoint sends answers of status 1xx without end" });
+          this.#cutOff({ kind: "failed", reason: "the endpoint sent too many responses of status 1xx" });
       });
   }
 
@@ -140,7 +140,10 @@ class Call {
     this.#cutOff(
       this.#asked?.socket === null
         ? outcomeOfError(new Error(`there was no connection ${within}`), url)
-        : { kind: "failed", reason: `the endpoint gave no answer ${within}, the consumer's ackWaitSeconds` },
+        : {
+            kind: "failed",
+            reason: `the endpoint gave no response ${within}, the consumer's ackWaitSeconds`,
+          },
     );
   }
 

@@ -65,12 +65,12 @@ describe("the budget", () => {
     budget.count(old, 60 * MIB);
     clock.advance(9_000);
     budget.count(newer, 40 * MIB);
-    expect(() => budget.count(next, 50 * MIB)).toThrow("large answers");
+    expect(() => budget.count(next, 50 * MIB)).toThrow("large responses");
     clock.advance(2_000);
     budget.count(next, 50 * MIB);
     expect([old.socket?.destroyed, newer.socket?.destroyed]).toEqual([true, false]);
     expect(budget.bytes).toBe(90 * MIB);
-    expect(() => budget.count(response(), 20 * MIB)).toThrow("large answers");
+    expect(() => budget.count(response(), 20 * MIB)).toThrow("large responses");
     old.emit("close");
     expect(budget.bytes).toBe(90 * MIB);
   });

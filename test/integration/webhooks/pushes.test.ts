@@ -132,7 +132,7 @@ it("an endpoint that hangs spends the attempts, and one that answers without end
   const second = await consumer("endless", { to: endless.url });
   await Promise.all([first.publish("1"), second.publish("1")]);
   await second.shows({ done: 1 });
-  await first.shows({ dead: 1, lastError: { message: expect.stringContaining("no answer within 1 s") } });
+  await first.shows({ dead: 1, lastError: { message: expect.stringContaining("no response within 1 s") } });
   await until(() => [...hanging.sockets, ...endless.sockets].every(({ destroyed }) => destroyed));
 });
 

@@ -150,8 +150,8 @@ describe("no connection is an outage", () => {
 describe("an endpoint that misbehaves loses its connection", () => {
   const UPGRADE = "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n";
   it.each<[string, (socket: Socket) => unknown, unknown]>([
-    ["closes", (socket) => socket.end(), saying("refused", "closed without an answer")],
-    ["resets", (socket) => socket.resetAndDestroy(), saying("refused", "closed without an answer")],
+    ["closes", (socket) => socket.end(), saying("refused", "closed without a response")],
+    ["resets", (socket) => socket.resetAndDestroy(), saying("refused", "closed without a response")],
     ["speaks no HTTP", (socket) => socket.write("220 mail\r\n"), saying("down", "not valid HTTP")],
     ["switches protocols", (socket) => socket.write(UPGRADE), saying("failed", "101")],
     [
@@ -182,7 +182,7 @@ describe("an endpoint that misbehaves loses its connection", () => {
       clock.advance(25_000);
     });
     const { send, sockets } = testSender({ clock });
-    expect(await send(url, push)).toEqual(saying("failed", "no answer within 25 s"));
+    expect(await send(url, push)).toEqual(saying("failed", "no response within 25 s"));
     await until(() => sockets.open === 0);
   });
 

@@ -27,11 +27,11 @@ function lenient<Value extends z.ZodType>(read: (text: string) => unknown, value
   return z.preprocess((raw) => (typeof raw === "string" ? read(raw.trim().toLowerCase()) : raw), value);
 }
 
-export const groupList = z.array(z.string()).describe("With their `@`.");
-export const subject = z.string().describe("A user, or a group with its `@`.");
+export const groupList = z.array(z.string()).describe("The group names, each starting with `@`.");
+export const subject = z.string().describe("A user name, or a group name starting with `@`.");
 export const grantFilter = z
   .string()
-  .describe("A topic filter; `%u` stands for the user, `%c` for the MQTT client id.");
+  .describe("A topic filter, in which `%u` is replaced by the user name and `%c` by the MQTT client id.");
 export const grantRight = lenient(
   String,
   z.enum(["read", "write"], "must be read or write; to allow both, write two grants"),
@@ -45,7 +45,7 @@ const ceiling = lenient(
   z.int("must be a whole number").min(0),
 )
   .optional()
-  .describe("For each user on each node; 0 for no limit.");
+  .describe("The limit per user on each node, or 0 for no limit.");
 
 export const limitsSchema = z
   .strictObject({
@@ -62,7 +62,7 @@ export const grantRow = z
 const limitsRow = z.strictObject({ to: subject, ...limitsSchema.shape }).meta({ id: "DocumentLimits" });
 const issuerRow = z
   .looseObject({ name: z.string() })
-  .meta({ id: "DocumentIssuer", description: "The fields of `Issuer`." });
+  .meta({ id: "DocumentIssuer", description: "A token issuer, with the same fields as `Issuer`." });
 
 /**
  * The schema of the access document. Names and filters are validated later, once the document has been
@@ -74,7 +74,12 @@ export const documentSchema = z
       z
         .strictObject({
           name: z.string(),
-          passwordHash: z.string().nullish().describe("The stored one stays when left out; null removes it."),
+          passwordHash: z
+            .string()
+            .nullish()
+            .describe(
+              "The password hash. Omit it to keep the stored hash, or send null to remove the password.",
+            ),
           groups: groupList.default([]),
           blocked: blockedFlag.default(false),
         })

@@ -121,7 +121,7 @@ export class Guard {
       if (!gate.admits(ticket.login))
         throw new JangadaError(
           "login_failed",
-          "the login that made the ticket has ended; ask for a new ticket",
+          "the credentials that created the ticket are no longer valid; ask for a new ticket",
         );
       this.#given.set(request, ticket.login);
       return ticket;

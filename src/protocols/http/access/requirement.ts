@@ -12,11 +12,11 @@ import type { Gate } from "../../../services/security/gate.js";
  * requires ..." in /openapi.json, and some also appear in error messages.
  */
 export const REQUIREMENTS = {
-  nothing: "no login",
-  admission: "a login, or a grant to @everyone; topics that the client may not read are left out",
-  read: "the right to read the topic",
-  write: "the right to write the topic",
-  monitor: "the right to read $SYS/#",
+  nothing: "no credentials",
+  admission: "valid credentials, or a grant to @everyone; topics that the client may not read are omitted",
+  read: "permission to read the topic",
+  write: "permission to write the topic",
+  monitor: "permission to read $SYS/#",
   admin: "a user in @admins",
   "admin-or-node": "a user in @admins, or a joining node that has the cluster secret",
 } as const;
@@ -38,7 +38,7 @@ export function refusal(
   remedy = "an administrator can grant it",
 ): JangadaError {
   return user === ""
-    ? new JangadaError("login_required", `a client without a login may not ${deed}: ${HOW_TO_LOG_IN}`)
+    ? new JangadaError("login_required", `an unauthenticated client may not ${deed}: ${HOW_TO_LOG_IN}`)
     : new JangadaError("not_authorized", `${JSON.stringify(user)} may not ${deed}: ${remedy}`);
 }
 

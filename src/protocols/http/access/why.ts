@@ -56,7 +56,7 @@ export function explain(rules: AccessRules, gate: Gate, question: Question): Exp
   if (right === "write" && !isTopicName(topic)) throw new JangadaError("invalid_topic");
   if (!isTopicFilter(topic)) throw new JangadaError("invalid_filter");
   if (user.startsWith("@"))
-    throw invalid("ask about a user, not a group; leave the user out for a client without a login");
+    throw invalid("ask about a user, not a group; leave the user out for an unauthenticated client");
   if (gate.isOpen)
     return { allowed: true, reason: "the node is open until the first user is added", grants: [] };
   if (rules.user(user)?.blocked === true) return { allowed: false, reason: `${user} is blocked`, grants: [] };

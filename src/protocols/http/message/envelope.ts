@@ -8,9 +8,14 @@ import type { StoredMessage, TopicRef } from "../../../state-machine/effects.js"
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { base64Text, propertiesJson } from "./properties.js";
 
-export const eventId = z.string().describe("An event id: opaque, the place in the whole stream.");
-export const offset = z.int().min(0).describe("The place in the topic: contiguous from 0.");
-export const timestamp = z.int().describe("Milliseconds since 1970.");
+export const eventId = z
+  .string()
+  .describe("An opaque event id, which identifies a message's position across all topics.");
+export const offset = z
+  .int()
+  .min(0)
+  .describe("The message's sequence number within its topic, contiguous from 0.");
+export const timestamp = z.int().describe("A Unix timestamp in milliseconds.");
 
 /** The schema of the JSON message record that `envelopeJson` produces. */
 export const envelopeSchema = z
@@ -19,28 +24,36 @@ export const envelopeSchema = z
     topic: z.string(),
     offset,
     timestamp,
-    payload: z.string().optional().describe("The payload's own text, JSON or not."),
-    payloadBase64: base64Text.optional().describe("When it is not UTF-8."),
+    payload: z
+      .string()
+      .optional()
+      .describe("The payload as a string, if it is valid UTF-8. JSON payloads are not parsed."),
+    payloadBase64: base64Text.optional().describe("The payload in base64, if it is not valid UTF-8."),
     contentType: z.string().optional(),
-    retain: z.boolean().optional().describe("Only if the publisher set the retain flag."),
+    retain: z
+      .boolean()
+      .optional()
+      .describe("True if the publisher set the retain flag, and otherwise omitted."),
     expiresAt: z
       .int()
       .optional()
       .describe(
-        "Only if the message expires: when, in milliseconds since 1970. A publish sets it with `expires`.",
+        "When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`.",
       ),
     event: z
       .string()
       .optional()
-      .describe("The name from `?event=`, or from the user property `jangada-event`."),
+      .describe("The event name, set with `?event=` or the user property `jangada-event`."),
     end: z
       .boolean()
       .optional()
-      .describe("Only on a message with `?end=true`, or the user property `jangada-end`."),
+      .describe(
+        "True if the message marks the end of a stream, set with `?end=true` or the user property `jangada-end`.",
+      ),
     userProperties: z
       .array(z.tuple([z.string(), z.string()]))
       .optional()
-      .describe("In their order; a name may come several times."),
+      .describe("The MQTT 5 user properties, as ordered `[name, value]` pairs. Names may repeat."),
     responseTopic: z.string().optional(),
     correlationData: base64Text.optional(),
   })

@@ -38,12 +38,16 @@ export const propertyHeaderSchemas = {
   [PropertyHeader.User]: z
     .string()
     .optional()
-    .describe("`name=value`, both percent-encoded; may come several times, or several separated by commas."),
+    .describe(
+      "An MQTT 5 user property as `name=value`, with both parts percent-encoded. For several properties, repeat the header or separate them with commas.",
+    ),
   [PropertyHeader.ResponseTopic]: z
     .string()
     .optional()
-    .describe("A topic name, percent-encoded: where an answer is expected."),
-  [PropertyHeader.CorrelationData]: base64Text.optional().describe("What an answer carries back."),
+    .describe("The MQTT 5 Response Topic, on which a reply is expected, percent-encoded."),
+  [PropertyHeader.CorrelationData]: base64Text
+    .optional()
+    .describe("The MQTT 5 Correlation Data in base64, which a responder copies into its reply."),
 };
 
 /** The OpenAPI schemas of the response headers that `propertyHeaders` returns. */
@@ -52,7 +56,7 @@ export const answeredPropertySchemas = {
   [OMITTED_HEADER]: z
     .string()
     .optional()
-    .describe("The number of properties that did not fit into 4 KiB of headers."),
+    .describe("The number of message properties omitted because they did not fit into 4 KiB of headers."),
 };
 
 const USER = "jangada-user-property";

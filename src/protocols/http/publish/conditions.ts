@@ -25,8 +25,13 @@ export const conditionHeaders = {
   "If-Match": z
     .string()
     .optional()
-    .describe("Writes only if the retained message has this version; with `*`, if there is one."),
-  "If-None-Match": z.string().optional().describe("With `*`, writes only if there is no retained message."),
+    .describe(
+      "Writes only if the topic's retained message has this version (compare-and-swap). `*` matches any existing retained message.",
+    ),
+  "If-None-Match": z
+    .string()
+    .optional()
+    .describe("Set to `*` to write only if the topic has no retained message."),
 };
 
 /**

@@ -155,7 +155,7 @@ export class OpenRequests {
     const rights = gate.rightsOf(login);
     const presence = clientTopicOf(client);
     if (rights.mayRead(presence) || rights.mayRead("$SYS/#")) return;
-    const remedy = `leave ?client= out, or have the right to read ${JSON.stringify(presence)} granted`;
+    const remedy = `leave ?client= out, or ask for permission to read ${JSON.stringify(presence)}`;
     throw refusal(login, "ask whether that client is connected", remedy);
   }
 
@@ -233,7 +233,7 @@ export class OpenRequests {
     } catch {
       throw new JangadaError(
         "outcome_unknown",
-        "the reply came, but too many large answers of this node have not been read yet; ask again with the same Idempotency-Key",
+        "the reply came, but too many large responses of this node have not been read yet; ask again with the same Idempotency-Key",
       );
     }
   }

@@ -29,19 +29,22 @@ const publishedBatch = z
 const publishedRecords = z
   .object({ topic: z.string(), ids: z.array(eventId), firstOffset: offset, timestamp: count })
   .meta({ id: "PublishedRecords" });
-const QUEUED = { status: 202, description: "Queued." };
+const QUEUED = {
+  status: 202,
+  description: "The publish was queued with `ack=none`, and may not be committed yet.",
+};
 
 /**
  * The schema of an arbitrary JSON payload. The empty `allOf` allows any value, but makes
  * openapi-python-client generate a class, which it needs to distinguish JSON from bytes.
  */
-const jsonPayload = z.unknown().meta({ id: "JsonPayload", description: "The payload.", allOf: [{}] });
+const jsonPayload = z.unknown().meta({ id: "JsonPayload", description: "The message payload.", allOf: [{}] });
 
 const payloadBody = {
   // List plain text first, so that the API page at /docs shows a text field.
-  "text/plain": z.string().describe("The payload."),
+  "text/plain": z.string().describe("The message payload."),
   "application/json": jsonPayload,
-  ...anyBytes("The payload, kept byte for byte with its content type."),
+  ...anyBytes("The message payload, stored byte for byte with its content type."),
 };
 
 export const PUBLISH: Operation = {
@@ -49,7 +52,7 @@ export const PUBLISH: Operation = {
   method: "POST",
   path: "/topics/:topic/messages",
   tag: "messages",
-  summary: "Publishes the body, or a batch of lines that are committed together",
+  summary: "Publishes the body as one message, or its NDJSON lines as an atomic batch",
   requires: "write",
   isLenient: true,
   params: topicParams,
@@ -60,13 +63,13 @@ export const PUBLISH: Operation = {
     "application/x-ndjson": z
       .string()
       .describe(
-        "One payload a line, up to 10,000. A payload may be anything, JSON or not, and is kept without a content type; blank lines are left out.",
+        "Up to 10,000 payloads, one per line. They need not be JSON, and are stored without a content type. Blank lines are skipped.",
       ),
   },
   answers: [
     {
       status: 201,
-      description: "Committed.",
+      description: "The publish was committed.",
       body: z.xor([published, publishedBatch, delayedAnswer]),
       headers: replayedHeader,
     },
@@ -91,18 +94,22 @@ export const PUBLISH_RECORDS: Operation = {
   ...PUBLISH,
   operationId: "publishRecords",
   path: "/topics/:topic/records",
-  summary: "Publishes records, each with its own type and properties; they are committed together",
+  summary: "Publishes an atomic batch of JSON records, each with its own content type and properties",
   headers: { ...keyHeader, ...traceHeaderSchemas, ...conditionHeaders },
   body: {
     "application/x-ndjson": z
       .string()
       .describe(
-        "One record of the history a line, up to 10,000. Its id, topic, offset, timestamp, retain and expiresAt are ignored.",
+        "Up to 10,000 JSON records, one per line, in the format that history reads return. The fields `id`, `topic`, `offset`, `timestamp`, `retain` and `expiresAt` are ignored.",
       ),
-    "application/octet-stream": binary.describe("The same lines."),
+    "application/octet-stream": binary.describe("JSON records, one per line, as for `application/x-ndjson`."),
   },
   answers: [
-    { status: 201, description: "Committed.", body: z.xor([publishedRecords, delayedAnswer]) },
+    {
+      status: 201,
+      description: "The publish was committed.",
+      body: z.xor([publishedRecords, delayedAnswer]),
+    },
     QUEUED,
   ],
 };
@@ -113,7 +120,7 @@ export const REQUEST: Operation = {
   ...PUBLISH,
   operationId: "request",
   path: "/topics/:topic/requests",
-  summary: "Publishes the body with a Response Topic, and answers with the reply",
+  summary: "Publishes the body with an MQTT Response Topic, and returns the reply (request-reply)",
   query: requestQuery,
   headers: { ...keyHeader, ...traceHeaderSchemas, ...requestProperties },
   body: payloadBody,
@@ -121,7 +128,7 @@ export const REQUEST: Operation = {
     {
       status: 200,
       description:
-        "The reply. Its properties come as headers, up to 4 KiB of them. `jangada-error` is always among them.",
+        "The reply message. Up to 4 KiB of its properties are sent as headers. If it has the user property `jangada-error`, that is always included.",
       body: anyBytes("The reply's payload, with its content type."),
       headers: {
         ...replayedHeader,
@@ -129,7 +136,7 @@ export const REQUEST: Operation = {
         "Jangada-Topic": z
           .string()
           .optional()
-          .describe("With `reply`: the topic on which the reply came, percent-encoded."),
+          .describe("The percent-encoded topic on which the reply arrived, if the request used `reply`."),
       },
     },
   ],

@@ -87,22 +87,39 @@ function isAcknowledged(query: Query): boolean {
  * because a large fleet uses more URLs than the cache holds.
  */
 export const publishQuery = {
-  retain: z.boolean().optional().describe("Becomes the topic's retained message; an empty body deletes it."),
+  retain: z
+    .boolean()
+    .optional()
+    .describe("Makes this the topic's retained message. An empty body deletes the retained message."),
   retained: flagAlias("retain"),
   expires: z
     .int()
     .min(1)
     .optional()
-    .describe("Seconds after which it is not delivered. A unit works too: `10m`."),
-  qos: z.int().min(0).max(2).default(1).describe("The QoS that MQTT subscribers see at most."),
-  ack: z.enum(["none"]).optional().describe("Answers 202 as soon as it is queued."),
+    .describe(
+      "The message's TTL in seconds, after which it is no longer delivered. A duration such as `10m` is also accepted.",
+    ),
+  qos: z
+    .int()
+    .min(0)
+    .max(2)
+    .default(1)
+    .describe("The maximum QoS with which MQTT subscribers receive the message."),
+  ack: z
+    .enum(["none"])
+    .optional()
+    .describe(
+      "Set to `none` to get a 202 response as soon as the publish is queued, without waiting for the commit.",
+    ),
   event: z
     .string()
     .optional()
     .describe(
-      "Names the event for streams with `event=name`; in a batch, every message without a name of its own. Not gap, deleted, binary, position, end, error or open.",
+      "The SSE event name, used by streams with `event=name`. In a batch, it applies to every message without its own name. The names gap, deleted, binary, position, end, error and open are reserved.",
     ),
-  end: flag.describe("Ends the streams with `until=end` after this message; in a batch, after its last one."),
+  end: flag.describe(
+    "Ends streams that use `until=end` after this message, or after the last message of a batch.",
+  ),
   ...delayQuery,
 };
 

@@ -34,23 +34,25 @@ export const requestQuery = {
     .max(TIMEOUT_SECONDS_MAX)
     .default(TIMEOUT_SECONDS_DEFAULT)
     .describe(
-      "Seconds to wait for the reply, after which the request is not delivered. A unit works too: `500ms`.",
+      "How many seconds to wait for the reply. The request message expires at the same time. A duration such as `500ms` is also accepted.",
     ),
   reply: z
     .string()
     .optional()
     .describe(
-      "For a device that answers on topics of its own: a topic or a filter, whose next message is the reply. Needs the right to read all of it.",
+      "A topic or filter whose next message is the reply, for devices that reply on their own topics. Requires permission to read every matching topic.",
     ),
   match: z
     .string()
     .optional()
-    .describe(`With \`reply\`: ${FIELD_RULE}. The reply has the request's value there.`),
+    .describe(
+      `Used with \`reply\` to accept only a reply that has the same value as the request in one field. Give ${FIELD_RULE}.`,
+    ),
   client: z
     .string()
     .optional()
     .describe(
-      "Fails at once unless an MQTT client with this id is connected. Needs the right to read `$clients/ID`.",
+      "Makes the request fail immediately unless an MQTT client with this id is connected. Requires permission to read `$clients/ID`.",
     ),
   qos: publishQuery.qos,
   event: publishQuery.event,
@@ -94,7 +96,7 @@ function matchOf(query: Query): FieldPath | null {
   const match = query.one("match");
   if (match === undefined) return null;
   if (query.one("reply") === undefined)
-    throw invalid("?match= needs ?reply=, the topic on which the device answers");
+    throw invalid("?match= needs ?reply=, the topic on which the device replies");
   return parseFieldPath(match, (cause) => invalid(`?match= ${cause}: it is ${FIELD_RULE}`));
 }
 

@@ -15,10 +15,16 @@ export const keyHeader = {
     .min(1)
     .max(limits.idempotencyKeyBytesMax)
     .optional()
-    .describe("A repeat of the same request gives the first answer."),
+    .describe(
+      "A key for deduplicating retries. Repeating the same request with this key returns the original response.",
+    ),
 };
 
-export const replayedHeader = { "Idempotent-Replayed": z.string().describe("`true` on a repeated answer.") };
+export const replayedHeader = {
+  "Idempotent-Replayed": z
+    .string()
+    .describe("`true` if the request was recognized as a retry by its `Idempotency-Key`."),
+};
 
 export function checkedKey(request: RequestHead | IncomingMessage): string | undefined {
   const key = request.headers["idempotency-key"];

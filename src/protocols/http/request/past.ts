@@ -15,12 +15,14 @@ export const pastQuery = {
     .min(0)
     .max(limits.lastMax)
     .optional()
-    .describe("Begins with the last so many kept messages, oldest first. An event id is stronger."),
+    .describe(
+      "Starts with this many of the most recent stored messages, oldest first. Ignored if an event id gives the start.",
+    ),
   since: z
     .string()
     .optional()
     .describe(
-      `Begins with the kept messages since then: ${SINCE_RULE}. With \`last\`, the last so many of them. An event id is stronger.`,
+      `Starts with the messages stored since this time, given as ${SINCE_RULE}. \`last\` limits them to the most recent. Ignored if an event id gives the start.`,
     ),
 };
 

@@ -160,7 +160,7 @@ export const flag = z.boolean().default(false);
  * must not declare a default, because generated clients would send it and override the alias.
  */
 export function flagAlias(name: string): z.ZodType {
-  const description = `Another spelling of \`${name}\`, which counts where that is left out.`;
+  const description = `An alias of \`${name}\`, used only if \`${name}\` is omitted.`;
   return z.boolean().optional().meta({ description, "x-alias-of": name });
 }
 
@@ -174,12 +174,15 @@ export const pageQuery = {
     .min(1)
     .max(limits.listLimitMax)
     .default(limits.listLimitDefault)
-    .describe("The most entries in the answer."),
-  cursor: z.string().optional().describe("`next` of the page before."),
+    .describe("The maximum number of entries to return."),
+  cursor: z.string().optional().describe("The pagination cursor from the previous page's `next` field."),
 };
 export type AskedPage = ValuesOf<typeof pageQuery>;
 
-export const nextCursor = z.string().nullable().describe("`cursor` of the next page; null on the last.");
+export const nextCursor = z
+  .string()
+  .nullable()
+  .describe("The `cursor` value for the next page, or null on the last page.");
 
 export const cursorOfKey = (key: string): string => Buffer.from(key).toString("base64url");
 

@@ -36,7 +36,7 @@ export function isTicketAddress({ method, url = "" }: RequestHead): boolean {
  */
 export function assertNoStrayTicket(request: RequestHead): void {
   if (!HAS_OUR_TICKET.test(request.url ?? "") || isTicketAddress(request)) return;
-  const detail = `a ticket counts only for GET ${PATH}: leave it out here, and send a login`;
+  const detail = `a ticket is valid only for GET ${PATH}: leave it out here, and send credentials`;
   throw new JangadaError("login_failed", detail);
 }
 

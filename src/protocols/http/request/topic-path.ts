@@ -103,7 +103,7 @@ export const topicParams = {
       params: { code: "invalid_topic" },
     })
     .describe(
-      "An MQTT topic name, percent-encoded: `sensors/a` is `sensors%2Fa`. Behind proxies that change paths it stands in the query: see `/topic`.",
+      "An MQTT topic name, percent-encoded: `sensors/a` is `sensors%2Fa`. If a proxy rewrites paths, use the `/topic` routes, which take the topic in the query.",
     ),
 };
 

@@ -304,7 +304,7 @@ function notFound(url: string): JangadaError {
   const { inPath, inQuery } = spellings;
   const detail =
     `${ERROR_CODES.not_found}. Slashes of a topic are written as %2F: ${inPath}; ` +
-    `where a proxy changes paths, the topic stands in the query: ${inQuery}`;
+    `where a proxy changes paths, put the topic in the query: ${inQuery}`;
   return new JangadaError("not_found", detail);
 }
 

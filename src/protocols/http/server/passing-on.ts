@@ -125,7 +125,7 @@ async function ask(
   } catch {
     throw new JangadaError(
       isReading(raw.method) ? "not_ready" : "outcome_unknown",
-      "the edge lost its member before the answer came; ask again",
+      "the edge lost its member before the response arrived; ask again",
     );
   } finally {
     cancel();

@@ -40,7 +40,7 @@ export interface HttpServerOptions extends Omit<HttpListenerOptions, "logger" | 
 
 const TOO_MANY_WAIT = problemOf(
   "overloaded",
-  "too many requests on this connection wait for their answers: read some answers before you send more",
+  "too many requests on this connection wait for their responses: read some responses before you send more",
 );
 const IS_AN_EDGE = "this is an edge, and only a member feeds edges: name members in --edge-of";
 /** How long in-progress responses may take to finish after the HTTP server begins to stop. */

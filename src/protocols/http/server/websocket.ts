@@ -197,16 +197,20 @@ export const webSocketRoute: Route = {
   method: "GET",
   path: PATH,
   tag: "streams",
-  summary: "MQTT over WebSocket (RFC 6455), in binary messages; under every other path too",
+  summary:
+    "Opens an MQTT over WebSocket connection (RFC 6455) with binary messages; any other path also works",
   requires: "nothing",
   headers: {
-    "Sec-WebSocket-Protocol": z.string().optional().describe("Offers `mqtt`, or `mqttv3.1`."),
+    "Sec-WebSocket-Protocol": z
+      .string()
+      .optional()
+      .describe("The offered subprotocols, which must include `mqtt` or `mqttv3.1`."),
     Origin: z
       .string()
       .optional()
-      .describe("That of a web page has to be this node's own, or named in `--cors-origins`."),
+      .describe("The web page's origin, which must be the node's own or be listed in `--cors-origins`."),
   },
-  answers: [{ status: 101, description: "MQTT packets from now on." }],
+  answers: [{ status: 101, description: "The connection is now a WebSocket that carries MQTT packets." }],
   errors: ["invalid_request", "forbidden", "upgrade_required", "too_many_connections"],
   async serve({ raw }, reply) {
     reply.headers(UPGRADE_HEADERS);
