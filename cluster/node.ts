@@ -106,6 +106,8 @@ export class RaftNode {
   readonly behaviours: Behaviours;
   readonly catchUps: CatchUps;
   readonly diskPressure: DiskPressure;
+  /** Called before a peer begins to read a snapshot. If it resolves to false, the peer is refused. */
+  maySendSnapshot: (receiver: NodeId) => Promise<boolean> = async () => true;
   readonly #options: RaftNodeOptions;
   readonly #membership = new Membership();
   readonly #core: RaftCore;
@@ -174,6 +176,7 @@ export class RaftNode {
     this.#sender = new SnapshotSender({
       ...shared,
       bytesPerSecondMax: limits.snapshotBytesPerSecondMax,
+      maySend: (member) => this.maySendSnapshot(member),
       onFailed: (member) => this.#core.reportSnapshot(member, "failed"),
       onInstalled: (member) => this.#core.reportSnapshot(member, "installed"),
       onDamaged: (error) => this.#keeper?.renew(error),

@@ -27,6 +27,8 @@ export interface SnapshotSenderOptions {
   readonly bytesPerSecondMax: number;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly monotonicMs: () => number;
+  /** Decides whether a peer may begin to read the snapshot. By default it may. */
+  readonly maySend?: (peer: NodeId) => Promise<boolean>;
   readonly onFailed: (peer: NodeId) => void;
   readonly onInstalled: (peer: NodeId) => void;
   /** The newest snapshot of this node does not match its manifest. */
@@ -59,6 +61,7 @@ export class SnapshotSender {
   readonly #transfers = new Map<NodeId, Transfer>();
   /** When the next piece may go. */
   #freeAtMs = 0;
+  #isStopped = false;
   #isExamining = false;
   /** Pieces are read one at a time: on a slow disk several would occupy the threads that append to the log. */
   #lastRead: Promise<unknown> = Promise.resolve();
@@ -66,7 +69,7 @@ export class SnapshotSender {
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
     const { calls } = options;
-    calls.handle(SNAPSHOT_METHODS.open, async (from) => this.#open(from));
+    calls.handle(SNAPSHOT_METHODS.open, (from) => this.#open(from));
     calls.handle(SNAPSHOT_METHODS.read, async (from, params) => this.#read(from, params));
     calls.handle(SNAPSHOT_METHODS.close, async (from, params) => this.#close(from, params));
   }
@@ -116,6 +119,7 @@ export class SnapshotSender {
   }
 
   stop(): void {
+    this.#isStopped = true;
     for (const peer of [...this.#transfers.keys()]) this.#forget(peer);
   }
 
@@ -129,7 +133,12 @@ export class SnapshotSender {
     this.#transfers.delete(peer);
   }
 
-  #open(from: NodeId): Partial<CallAnswer> {
+  async #open(from: NodeId): Promise<Partial<CallAnswer>> {
+    if ((await this.#options.maySend?.(from)) === false || this.#isStopped)
+      throw new ClusterError(
+        "call_failed",
+        "this node is no longer the leader; the new one sends a snapshot",
+      );
     const held = this.#options.snapshots.hold();
     if (held === null) throw new ClusterError("call_failed", "this node has no snapshot");
     const { meta, files } = held.source;

@@ -1,5 +1,6 @@
 /** Runs in which retention removes much, and the model in retention/ has to account for every message. */
-import { expect, test } from "vitest";
+
+import { expect, onTestFinished, test, vi } from "vitest";
 import { sample } from "../support/effort.js";
 import { Group } from "./group.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
@@ -11,6 +12,7 @@ import {
   withBacklog,
 } from "./mutants/loss-mutants.js";
 import { PLENTY, profileOf } from "./profile.js";
+import { LossAudit } from "./retention/loss-audit.js";
 import { createSetting, type RunResult, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
 import { World } from "./world.js";
@@ -36,8 +38,8 @@ test.each([
   },
 );
 
-test("a new leader with a shorter retention ends a topic only when it is empty on all members", async () => {
-  const retentionAgeMs = 6_000;
+/** Three members store one reading. A fourth with a short retention has removed it, and is the leader. */
+async function withShortRetentionLeader(retentionAgeMs: number) {
   const world = new World(1);
   world.isCalm = true;
   const setting = createSetting(world, {
@@ -48,6 +50,7 @@ test("a new leader with a shorter retention ends a topic only when it is empty o
     memberSettings: { 4: { retentionAgeMs: 100 } },
     retentionPeriodMs: 50,
     topicEmptyMs: 100,
+    snapshotLogBytes: 6_000,
   });
   const group = new Group(setting, () => undefined);
   const until = async (isDone: () => boolean): Promise<void> => {
@@ -63,12 +66,15 @@ test("a new leader with a shorter retention ends a topic only when it is empty o
 
   for (const node of group.nodes) void node.start();
   await until(() => group.serving().length === 3);
-  const body = { payload: payloadOf("reading", 10), contentType: contentTypeOf("reading") };
-  const messages = [
-    { ...body, qos: 1, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) } as const,
-  ];
-  const options = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
-  group.door()?.submit({ kind: "publish", topic: "quiet", messages, ...options }, () => undefined);
+  const publish = (topic: string, id: string) => {
+    const body = { payload: payloadOf(id, 10), contentType: contentTypeOf(id) };
+    const messages = [
+      { ...body, qos: 1, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) } as const,
+    ];
+    const options = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
+    group.door()?.submit({ kind: "publish", topic, messages, ...options }, () => undefined);
+  };
+  publish("quiet", "reading");
   await until(() => storedMessages().every((count) => count === 1));
 
   const fourth = group.add("joins as voter");
@@ -76,10 +82,30 @@ test("a new leader with a shorter retention ends a topic only when it is empty o
   await until(() => fourth.isServing && setting.history.voters.has(fourth.id));
   const transfer = group.door()?.cluster.transferLeadership(fourth.id);
   await until(() => fourth.life?.raft.isLeader === true);
-  await world.runUntil(world.nowMs + retentionAgeMs / 2);
+  await world.runUntil(world.nowMs + 3_000);
   expect(world.violation).toBeNull();
   expect(await transfer).toBe(fourth.id);
   expect(storedMessages()).toEqual([1, 1, 1, 0]);
+  return { world, group, until, publish, storedMessages };
+}
 
+test("a new leader with a shorter retention ends a topic only when it is empty on all members", async () => {
+  const { until, storedMessages } = await withShortRetentionLeader(6_000);
   await until(() => storedMessages().every((count) => count === undefined));
+});
+
+test("a member that needs a snapshot gets it from a member with a longer retention than the leader's", async () => {
+  const { world, group, until, publish, storedMessages } = await withShortRetentionLeader(20_000);
+  const lagging = group.nodes[0]!;
+  void lagging.stop();
+  for (let count = 0; count < 500; count += 1) {
+    await world.runUntil(world.nowMs + 10);
+    publish("busy", `filler-${count}`);
+  }
+  const snapshotInstalled = vi.spyOn(LossAudit.prototype, "snapshotInstalled");
+  onTestFinished(() => snapshotInstalled.mockRestore());
+  void lagging.start();
+  await until(() => snapshotInstalled.mock.calls.length > 0);
+  await world.runUntil(world.nowMs + 1_000);
+  expect(storedMessages()).toEqual([1, 1, 1, 0]);
 });

@@ -14,16 +14,20 @@ import { retentionSettingsShape } from "../../replica/cluster-control.js";
 import type { DataDirectory } from "../../replica/data-directory.js";
 import type { Problem } from "../overview/report.js";
 import type { Service } from "../service.js";
+import { snapshotSourceCheck } from "./snapshot-source.js";
 
 export interface MemberSettingsOptions {
   readonly nodeId: string;
   readonly config: Pick<ServeConfig, RetentionKey | "explicitRetention">;
   readonly directory: Pick<DataDirectory, "inheritedRetention">;
-  readonly raft: Pick<RaftNode, "calls" | "peers">;
+  readonly raft: RaftNode;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
+const CALL = "retention-settings";
+/** The timeout for asking a peer before a snapshot. It is shorter than the receiver's own timeout. */
+const SNAPSHOT_CHECK_TIMEOUT_MS = 500;
 const COMPARISON_PERIOD_MS = 30_000;
 const REMEDY =
   "Give all members the same retention settings, or set a rule with `jangada retention set`, which applies on all of them.";
@@ -37,9 +41,16 @@ export class MemberSettings implements Service {
 
   constructor(options: MemberSettingsOptions) {
     this.#options = options;
-    this.#askMembers = askingMembers(options, "retention-settings", retentionSettingsShape, async () =>
-      this.current(),
-    );
+    this.#askMembers = askingMembers(options, CALL, retentionSettingsShape, async () => this.current());
+    options.raft.maySendSnapshot = snapshotSourceCheck({
+      ...options,
+      own: () => this.current(),
+      settingsOf: (node) =>
+        options.raft.calls
+          .call(node, CALL, {}, { timeoutMs: SNAPSHOT_CHECK_TIMEOUT_MS })
+          .then(({ params }) => retentionSettingsShape.parse(params))
+          .catch(() => null),
+    });
   }
 
   /** The settings in effect. They change only when the node joins its cluster, before it has any messages. */

@@ -1,0 +1,63 @@
+/**
+ * Chooses the member that sends a snapshot when the members have different retention settings. A snapshot
+ * replaces the receiver's messages with the leader's, so a leader with a short retention would delete history
+ * on the receiver. Such a leader first transfers the leadership to a voter that keeps more.
+ */
+import type { RaftNode } from "../../../cluster/node.js";
+import type { Clock } from "../../base/runtime/clock.js";
+import type { Logger } from "../../base/runtime/logger.js";
+import { RETENTION_KEYS, type RetentionSettings } from "../../config/serve-config.js";
+
+export interface SnapshotSourceOptions {
+  readonly raft: Pick<RaftNode, "changes" | "isLeader" | "peers" | "status">;
+  readonly own: () => RetentionSettings;
+  /** Asks a peer for its settings. Resolves to `null` if the peer does not respond. */
+  readonly settingsOf: (node: string) => Promise<RetentionSettings | null>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/**
+ * The minimum time between two transfers. If the other voter cannot lead, for example because its disk is
+ * full, this node sends the snapshot after all: the receiver is needed to tolerate the next failure.
+ */
+const TRANSFER_INTERVAL_MS = 60_000;
+
+/** Returns a check for `RaftNode.maySendSnapshot`. It resolves to false if another member has taken over. */
+export function snapshotSourceCheck(options: SnapshotSourceOptions): (receiver: string) => Promise<boolean> {
+  const { raft, clock, logger } = options;
+  let nextTransferAtMs = Number.NEGATIVE_INFINITY;
+  let transfer: Promise<unknown> = Promise.resolve();
+  return async (receiver) => {
+    const to = await findVoterThatKeepsMore(options, receiver);
+    if (to === undefined) return true;
+    if (raft.isLeader && clock.monotonicMs() >= nextTransferAtMs) {
+      nextTransferAtMs = clock.monotonicMs() + TRANSFER_INTERVAL_MS;
+      logger.info(
+        { to, receiver },
+        "a member with a longer retention takes over as leader to send a snapshot",
+      );
+      transfer = raft.changes.transfer(to).catch(() => undefined);
+    }
+    await transfer;
+    return raft.isLeader;
+  };
+}
+
+async function findVoterThatKeepsMore(
+  { raft, own, settingsOf }: SnapshotSourceOptions,
+  receiver: string,
+): Promise<string | undefined> {
+  const { voters, progress } = raft.status();
+  const canLead = (id: string): boolean =>
+    id !== receiver && voters.includes(id) && progress.get(id)?.awaitsSnapshot !== true;
+  const candidates = raft.peers().filter(({ id, isAlive }) => isAlive && canLead(id));
+  const settings = await Promise.all(candidates.map(({ id }) => settingsOf(id)));
+  return candidates[settings.findIndex((theirs) => theirs !== null && keepsMore(theirs, own()))]?.id;
+}
+
+/** Whether `one` has a higher limit than `other` and no lower one, so that transfers cannot form a cycle. */
+function keepsMore(one: RetentionSettings, other: RetentionSettings): boolean {
+  const differences = RETENTION_KEYS.filter((key) => one[key] !== other[key]);
+  return differences.length > 0 && differences.every((key) => one[key] > other[key]);
+}
