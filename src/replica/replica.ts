@@ -418,7 +418,7 @@ export class Replica implements StateMachine {
     this.#machine = Machine.load(records(), this.#options.ceilings, memory);
     const { isHollow: needsSnapshot = false, unerased, ...mark } = stored;
     this.#debt = new ErasureDebt(this.#machine, unerased);
-    messageStore.hideLetters?.(this.#debt.names);
+    messageStore.hideLetters(this.#debt.names);
     this.#mark = mark;
     this.#needsSnapshot = needsSnapshot;
     this.#durableIndex = this.#machine.appliedIndex;

@@ -308,7 +308,7 @@ export interface MessageStore {
   erase?(erasure: Erasure, policy: RewritePolicy): Promise<ErasureStep>;
 
   /** Until the next call, readers get the dead letters from these topics as erased. The caller may change the map. */
-  hideLetters?(deleted: DeletedNames): void;
+  hideLetters(deleted: DeletedNames): void;
 
   /** A deletion or an unfinished rewrite left room to free, and no hold is in the way. */
   readonly wantsRound: boolean;

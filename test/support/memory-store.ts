@@ -2,8 +2,10 @@
  * Memory twin of the message store: one array, the same answers. What a crash would leave lives in an image that a new store can
  * be opened on. Retention is by message here, where the disk goes by block and segment.
  */
+
 import { assertInvariant } from "../../src/base/errors.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
+import { type DeletedNames, unlessErased } from "../../src/store/erased-letters.js";
 import {
   type HeldBytes,
   type HoldAbove,
@@ -53,6 +55,7 @@ export class MemoryMessageStore implements MessageStore {
   #forgotten = new Set<number>();
   #lastPosition = 0;
   #staged: string | null = null;
+  #deleted: DeletedNames = new Map();
 
   constructor(image: MemoryMessageImage = { messages: [], floors: new Map(), syncedThrough: 0 }) {
     this.#image = image;
@@ -106,9 +109,13 @@ export class MemoryMessageStore implements MessageStore {
     for (const message of this.#messages) {
       if (message.position <= after || message.position > through) continue;
       if (!selects(topics, message.topic.id) || this.#forgotten.has(message.topic.id)) continue;
-      if (!page.add(message)) return page.finish(message.position, gap);
+      if (!page.add(unlessErased(message, this.#deleted))) return page.finish(message.position, gap);
     }
     return page.finish(through, gap);
+  }
+
+  hideLetters(deleted: DeletedNames): void {
+    this.#deleted = deleted;
   }
 
   async read(query: ReadQuery): Promise<ReadPage> {
