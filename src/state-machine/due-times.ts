@@ -3,6 +3,8 @@
  * stale. Equal deadlines are ordered by item number, so the order is the same on every node.
  */
 
+import { Heap } from "./heap.js";
+
 export interface Due {
   readonly number: number;
   /** 0 for never. */
@@ -12,22 +14,23 @@ export interface Due {
 interface Entry<Item extends Due> {
   readonly atMs: number;
   readonly item: Item;
+  place: number;
 }
 
 /** Stale entries that are tolerated in a heap of any size. */
 const SLACK = 1024;
 
 export class DueTimes<Item extends Due> {
-  readonly #entries: Entry<Item>[] = [];
+  readonly #entries = new Heap<Entry<Item>>(isBefore);
 
   /** Includes stale entries. */
   get entries(): number {
-    return this.#entries.length;
+    return this.#entries.size;
   }
 
   /** To be called after the item's `dueMs` changed. */
   changed(item: Item): void {
-    if (item.dueMs !== 0) this.#push({ atMs: item.dueMs, item });
+    if (item.dueMs !== 0) this.#entries.add({ atMs: item.dueMs, item, place: 0 });
   }
 
   /** The next time that is due; 0 for none. */
@@ -39,59 +42,24 @@ export class DueTimes<Item extends Due> {
   take(nowMs: number): Item | undefined {
     const first = this.#first();
     if (first === undefined || first.atMs > nowMs) return undefined;
-    this.#pop();
+    this.#entries.delete(first);
     return first.item;
   }
 
   /** Rebuilds the heap from all `count` items when most entries are stale. */
   tidy(items: Iterable<Item>, count: number): void {
-    if (this.#entries.length <= 2 * count + SLACK) return;
-    this.#entries.length = 0;
+    if (this.#entries.size <= 2 * count + SLACK) return;
+    this.#entries.clear();
     for (const item of items) this.changed(item);
   }
 
   /** The earliest entry that is not stale. */
   #first(): Entry<Item> | undefined {
     for (;;) {
-      const first = this.#entries[0];
+      const first = this.#entries.first;
       if (first === undefined || first.item.dueMs === first.atMs) return first;
-      this.#pop();
+      this.#entries.delete(first);
     }
-  }
-
-  #push(entry: Entry<Item>): void {
-    const entries = this.#entries;
-    let at = entries.length;
-    entries.push(entry);
-    while (at > 0) {
-      const above = (at - 1) >>> 1;
-      const other = entries[above];
-      if (other === undefined || !isBefore(entry, other)) break;
-      entries[at] = other;
-      at = above;
-    }
-    entries[at] = entry;
-  }
-
-  #pop(): void {
-    const entries = this.#entries;
-    const last = entries.pop();
-    if (last === undefined || entries.length === 0) return;
-    let at = 0;
-    for (;;) {
-      let below = 2 * at + 1;
-      let next = entries[below];
-      if (next === undefined) break;
-      const right = entries[below + 1];
-      if (right !== undefined && isBefore(right, next)) {
-        below += 1;
-        next = right;
-      }
-      if (!isBefore(next, last)) break;
-      entries[at] = next;
-      at = below;
-    }
-    entries[at] = last;
   }
 }
 

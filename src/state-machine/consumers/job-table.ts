@@ -3,9 +3,9 @@
  * No step but a rebuild takes longer with a million jobs that wait.
  */
 import { COSTS, textCost } from "../footprint.js";
+import { Heap } from "../heap.js";
 import type { JobSource } from "./commands.js";
 import type { Job } from "./consumer-view.js";
-import { JobHeap } from "./job-heap.js";
 
 /** Jobs are stored in pages of so many numbers, so that a checkpoint writes only those that have changed. */
 export const PAGE_JOBS = 64;
@@ -73,10 +73,10 @@ export class JobTable {
   readyBytes = 0;
   redrivenCount = 0;
   /** The waiting jobs that may be leased. */
-  readonly ready = new JobHeap<JobState>(isOlder);
+  readonly ready = new Heap<JobState>(isOlder);
   readonly open = new Set<JobState>();
-  readonly resting = new JobHeap<JobState>(isDueSooner);
-  readonly held = new JobHeap<JobState>(isHeldLonger);
+  readonly resting = new Heap<JobState>(isDueSooner);
+  readonly held = new Heap<JobState>(isHeldLonger);
   readonly dying = new Set<JobState>();
   /** By topic. */
   readonly bookmarks = new Map<number, JobState>();
@@ -287,7 +287,7 @@ export class JobTable {
   }
 
   /** `null` for a job that waits for an earlier one of its lane. */
-  #indexOf(job: JobState): Set<JobState> | JobHeap<JobState> | null {
+  #indexOf(job: JobState): Set<JobState> | Heap<JobState> | null {
     if (job.state === "leased") return this.open;
     if (job.state === "resting") return this.resting;
     if (job.state === "dying") return this.dying;

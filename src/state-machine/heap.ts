@@ -1,6 +1,9 @@
-/** A binary heap from which any job can be removed. A job is in one heap at a time, and remembers its place there. */
+/**
+ * A binary min-heap from which any item can be removed. Each item records its index in `place`, so it can be
+ * in only one heap at a time.
+ */
 
-export class JobHeap<Item extends { place: number }> {
+export class Heap<Item extends { place: number }> {
   #items: Item[] = [];
   readonly #isBefore: (one: Item, other: Item) => boolean;
 
