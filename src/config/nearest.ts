@@ -1,28 +1,6 @@
 /** The word that was probably meant: a synonym, a longer name, or the nearest by edit distance. Pure. */
 
-/** Insertions, deletions, replacements and swaps of neighbours between two short words (optimal string alignment). */
-function distance(from: string, to: string): number {
-  let older: number[] = [];
-  let previous = Array.from({ length: to.length + 1 }, (_, column) => column);
-  for (let row = 1; row <= from.length; row += 1) {
-    const current = [row];
-    for (let column = 1; column <= to.length; column += 1) {
-      const same = from[row - 1] === to[column - 1];
-      let best = Math.min(
-        (previous[column] ?? 0) + 1,
-        (current[column - 1] ?? 0) + 1,
-        (previous[column - 1] ?? 0) + (same ? 0 : 1),
-      );
-      const swapped =
-        row > 1 && column > 1 && from[row - 1] === to[column - 2] && from[row - 2] === to[column - 1];
-      if (swapped) best = Math.min(best, (older[column - 2] ?? 0) + 1);
-      current.push(best);
-    }
-    older = previous;
-    previous = current;
-  }
-  return previous[to.length] ?? 0;
-}
+import editDistance from "damerau-levenshtein";
 
 /** A longer word is no typing mistake, and comparing it would only cost time. */
 const WORD_LENGTH_MAX = 64;
@@ -36,7 +14,7 @@ export function nearestWord(word: string, words: readonly string[]): string | un
   let best: string | undefined;
   let bestDistance = Math.ceil(word.length / 3) + 1;
   for (const candidate of words) {
-    const candidateDistance = distance(word.toLowerCase(), candidate.toLowerCase());
+    const candidateDistance = editDistance(word.toLowerCase(), candidate.toLowerCase()).steps;
     if (candidateDistance < bestDistance && candidateDistance < candidate.length) {
       best = candidate;
       bestDistance = candidateDistance;

@@ -2,7 +2,7 @@
 import { JangadaError } from "../../base/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
-import { Recent } from "./recent.js";
+import { createAuthCache } from "./auth-cache.js";
 
 /** So many guesses at once, then one for each period. */
 interface Allowance {
@@ -32,7 +32,7 @@ export class Guesses {
   readonly #clock: Clock;
   readonly #allowance: Allowance;
   /** When all guesses under a key will have lapsed, by the monotonic clock. */
-  readonly #lapseAtMs = new Recent<number>();
+  readonly #lapseAtMs = createAuthCache<number>();
 
   constructor(clock: Clock, allowance = OF_PASSWORDS) {
     this.#allowance = allowance;

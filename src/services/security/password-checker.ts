@@ -3,6 +3,7 @@ import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { JangadaError } from "../../base/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
+import { createAuthCache } from "./auth-cache.js";
 import { Guesses, sourceOf } from "./guesses.js";
 import type { HashThread } from "./hash-thread.js";
 import { LoginQueue, tooManyLogins } from "./login-queue.js";
@@ -14,7 +15,6 @@ import {
   parseHash,
   type Recipe,
 } from "./passwords.js";
-import { Recent } from "./recent.js";
 
 /** The work that the thread is given ahead, so that it does not wait for the event loop between cheap hashes. */
 const AHEAD_MS = 50;
@@ -40,9 +40,9 @@ export class PasswordChecker {
   /** Clients cannot compute a fingerprint without it, so the time that comparing two takes tells them nothing. */
   readonly #pepper = randomBytes(16).toString("hex");
   /** By user. */
-  readonly #right = new Recent<Attempt>();
+  readonly #right = createAuthCache<Attempt>();
   /** By fingerprint. A device that repeats an outdated password is not guessing, and must not lock out others of its name. */
-  readonly #wrong = new Recent<true>();
+  readonly #wrong = createAuthCache<true>();
   readonly #pending = new Map<string, Promise<boolean>>();
 
   constructor(thread: Pick<HashThread, "digest">, clock: Clock) {

@@ -10,11 +10,11 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import type { AccessListener } from "../../replica/broker.js";
+import { createAuthCache } from "./auth-cache.js";
 import { sourceOf } from "./guesses.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
 import { LoginQueue } from "./login-queue.js";
-import { Recent } from "./recent.js";
 import {
   type Bearer,
   badToken,
@@ -73,7 +73,7 @@ export class TokenChecker {
   readonly #queue = new LoginQueue(SIGNATURES_AT_ONCE);
   readonly #signers = new Map<string, Signer>();
   /** By the token's SHA-256. */
-  readonly #verified = new Recent<Verified>();
+  readonly #verified = createAuthCache<Verified>();
   /** By issuer. */
   readonly #failedFetches = new Map<string, number>();
   readonly #listeners: AccessListener[] = [];

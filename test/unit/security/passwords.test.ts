@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { LOCAL_LOGIN } from "../../../src/base/access/model.js";
 import { loginLimits } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
+import { createAuthCache } from "../../../src/services/security/auth-cache.js";
 import { writeCookie } from "../../../src/services/security/cookies.js";
 import { sourceOf } from "../../../src/services/security/guesses.js";
 import { HashThread } from "../../../src/services/security/hash-thread.js";
@@ -10,7 +11,6 @@ import { newLocalSecret } from "../../../src/services/security/local-secret.js";
 import { LoginQueue } from "../../../src/services/security/login-queue.js";
 import { PasswordChecker } from "../../../src/services/security/password-checker.js";
 import { generatePassword, isPasswordHash, parseHash } from "../../../src/services/security/passwords.js";
-import { Recent } from "../../../src/services/security/recent.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { HASHES, outcome, PASSWORD, Stage, user } from "./support.js";
 
@@ -133,7 +133,7 @@ describe("many logins", () => {
   });
 
   it("push out of memory only entries that are not in use", () => {
-    const recent = new Recent<number>();
+    const recent = createAuthCache<number>();
     for (const number of numbers(loginLimits.rememberedMax + 10)) {
       recent.set(String(number), number);
       recent.get("0");

@@ -1,12 +1,14 @@
 /** Stands between the clients and a login service, and spares it: a cache, a throttle on guesses, and a bound on open questions. */
+
 import { createHmac, randomBytes } from "node:crypto";
+import { LRUCache } from "lru-cache";
 import { loginLimits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Metrics } from "../../../base/runtime/metrics.js";
+import { createAuthCache } from "../auth-cache.js";
 import { Guesses, sourceOf } from "../guesses.js";
 import type { LoginQuestion } from "../login-question.js";
 import { LoginQueue, tooManyLogins } from "../login-queue.js";
-import { Recent } from "../recent.js";
 import type { Accepted } from "./answer.js";
 import { Asker, type AskerOptions, type ServiceTrouble } from "./asker.js";
 
@@ -52,11 +54,11 @@ export class LoginService implements Verdicts {
   readonly #clock: Clock;
   readonly #asker: Asker;
   readonly #queue: LoginQueue;
-  readonly #cache: Recent<Cached>;
+  readonly #cache: LRUCache<string, Cached>;
   readonly #pending = new Map<string, Promise<Accepted | null>>();
   readonly #pepper = randomBytes(32);
   /** Whether a secret was accepted the last time. A device that repeats an outdated one is not guessing. */
-  readonly #wasRight = new Recent<boolean>();
+  readonly #wasRight = createAuthCache<boolean>();
   readonly #passwords: Guesses;
   readonly #tokens: Guesses;
   readonly #spared = new Map(["cached", "throttled", "overloaded"].map((reason) => [reason, 0]));
@@ -67,7 +69,7 @@ export class LoginService implements Verdicts {
     this.#clock = clock;
     this.#asker = new Asker(options);
     this.#queue = new LoginQueue(openMax, Math.max(1, Math.floor(SOURCE_SHARE * openMax)));
-    this.#cache = new Recent(cacheBytesMax, bytesOf);
+    this.#cache = new LRUCache({ maxSize: Math.floor(cacheBytesMax), sizeCalculation: bytesOf });
     this.#passwords = new Guesses(clock);
     const { tokenGuessesMax: max, tokenGuessPeriodMs: periodMs } = loginLimits;
     this.#tokens = new Guesses(clock, { max, periodMs, what: "wrong tokens" });
