@@ -1,4 +1,5 @@
 /** Requests through each proxy: topics as they were written, large batches, silent clients, and publishes where only one of three nodes is ready. */
+
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { request } from "node:https";
@@ -11,6 +12,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import type { Child } from "../../../load/lib/children.js";
 import { type Server, spawnServer, startServer } from "../../../load/lib/server.js";
 import { accepts, freePort, waitUntil } from "../../../load/lib/support.js";
+import { postMessage } from "../../support/http-calls.js";
 import { certify } from "./certificate.js";
 import { Front } from "./front.js";
 import { NGINX_FOR_MQTT, PROXIES, PROXY_NAMES, type ProxyName } from "./proxies.js";
@@ -66,11 +68,7 @@ afterAll(async () => {
 });
 
 const publish = (site: string, topic: string, body: string, type = "text/plain"): Promise<Response> =>
-  fetch(`${site}/topics/${encodeURIComponent(topic)}/messages`, {
-    method: "POST",
-    headers: { "Content-Type": type },
-    body,
-  });
+  postMessage(site, topic, body, "", { "Content-Type": type });
 
 /** The same, again while the proxy says that no node is there: on a busy machine health checks fail. Resolves with the answer's fields. */
 async function publishPatiently(...publishing: Parameters<typeof publish>): Promise<unknown> {

@@ -1,7 +1,9 @@
 /** The timers of a node at rest, counted on a manual clock. */
+
 import { performance } from "node:perf_hooks";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
+import { postMessage } from "../../support/http-calls.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { startTestNode } from "../../support/test-node.js";
 
@@ -22,8 +24,6 @@ test("a lone node with a peer port runs fewer than eight timers a second, and st
   const starting = setInterval(() => clock.advance(1), 5);
   const node = await startTestNode({ peerPort: 0 }).finally(() => clearInterval(starting));
   onTestFinished(() => node.close().finally(() => vi.restoreAllMocks()));
-  const publish = async (): Promise<number> =>
-    (await fetch(`${node.url}/topics/a/messages`, { method: "POST", body: "x" })).status;
   const firingsPerSecond = async (seconds: number): Promise<number> => {
     firings = 0;
     for (let step = 0; step < seconds * 10; step += 1) {
@@ -32,9 +32,9 @@ test("a lone node with a peer port runs fewer than eight timers a second, and st
     }
     return firings / seconds;
   };
-  expect(await publish()).toBe(201);
+  expect((await postMessage(node.url, "a", "x")).status).toBe(201);
   await firingsPerSecond(10);
   expect(await firingsPerSecond(40)).toBeLessThan(8);
-  expect(await publish()).toBe(201);
+  expect((await postMessage(node.url, "a", "x")).status).toBe(201);
   expect(await (await fetch(`${node.url}/metrics`)).text()).toMatch(/^nodejs_eventloop_lag_p99_seconds 0$/m);
 });

@@ -5,6 +5,8 @@ import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
 import { close, open, optionsOf, willOf } from "./session-script.js";
 
+const publish = (packetId: number) => publishOf("t", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
+
 describe("the ceiling of the bytes of wills", () => {
   it("counts their properties as well, which may be larger than the payload", () => {
     const driver = new Driver({ willBytesMax: 10 });
@@ -30,8 +32,6 @@ describe("the ceiling of QoS 2 packet identifiers that are not released", () => 
   it("refuses another one, but not what came before, and takes it when one is released", () => {
     const driver = new Driver();
     driver.apply(open("a"));
-    const publish = (packetId: number) =>
-      publishOf("t", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
     driver.apply(...Array.from({ length: limits.unreleasedMax }, (_, at) => publish(at + 1)));
     const { head } = driver.machine;
     expect(driver.result(publish(limits.unreleasedMax + 1))).toEqual({ kind: "failed", code: "overloaded" });
@@ -44,8 +44,6 @@ describe("the ceiling of QoS 2 packet identifiers that are not released", () => 
   it("is that of MQTT since behaviour 2", () => {
     const driver = new Driver();
     driver.apply(open("a"), { kind: "adopt-behaviour", behaviour: 2 });
-    const publish = (packetId: number) =>
-      publishOf("t", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
     driver.apply(...Array.from({ length: limits.unreleasedMax }, (_, at) => publish(at + 1)));
     expect(driver.result(publish(65_535))).toMatchObject({ kind: "published" });
   });

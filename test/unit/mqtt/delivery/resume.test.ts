@@ -1,6 +1,8 @@
 /** What a kept session's client is sent when it comes back, to the same node or to another after the first one's death. */
+
 import { beforeEach, describe, expect, test } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
+import { publishOf } from "../../commands/arbitrary-command.js";
 import { options } from "./support/session.js";
 import { Succession } from "./support/succession.js";
 
@@ -211,12 +213,7 @@ describe("subscriptions along the stream", () => {
         peer.delivery.subscriptionsChanged(),
       );
     };
-    const publish = (topic: string): void => {
-      const message = { payload: Buffer.from(topic), contentType: "", qos: 1 as const, retain: false };
-      const messages = [{ ...message, expiresAtMs: 0, properties: new Uint8Array(0) }];
-      const rest = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
-      nodes.node.submit({ kind: "publish", topic, messages, ...rest }, () => undefined);
-    };
+    const publish = (topic: string) => nodes.node.submit(publishOf(topic, topic), () => undefined);
     publish("b");
     subscribe("b");
     publish("b");
