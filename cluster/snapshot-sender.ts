@@ -34,6 +34,8 @@ export interface SnapshotSenderOptions {
   readonly bytesPerSecondMax: number;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly monotonicMs: () => number;
+  /** Decides whether a peer may begin to read the snapshot. By default it may. */
+  readonly maySend?: (peer: NodeId) => Promise<boolean>;
   readonly onFailed: (peer: NodeId) => void;
   readonly onInstalled: (peer: NodeId) => void;
   /** Called when this node's newest snapshot turns out to be corrupt. */
@@ -66,6 +68,7 @@ export class SnapshotSender {
   readonly #transfers = new Map<NodeId, Transfer>();
   /** The monotonic time at which the rate limit allows the next snapshot chunk to be sent. */
   #freeAtMs = 0;
+  #isStopped = false;
   #isExamining = false;
   /**
    * The last queued read of a snapshot chunk. Reads run one at a time, because on a slow disk concurrent
@@ -76,7 +79,7 @@ export class SnapshotSender {
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
     const { calls } = options;
-    calls.handle(SNAPSHOT_METHODS.open, async (from) => this.#open(from));
+    calls.handle(SNAPSHOT_METHODS.open, (from) => this.#open(from));
     calls.handle(SNAPSHOT_METHODS.read, async (from, params) => this.#read(from, params));
     calls.handle(SNAPSHOT_METHODS.close, async (from, params) => this.#close(from, params));
   }
@@ -133,6 +136,7 @@ export class SnapshotSender {
   }
 
   stop(): void {
+    this.#isStopped = true;
     for (const peer of [...this.#transfers.keys()]) this.#forget(peer);
   }
 
@@ -146,7 +150,12 @@ export class SnapshotSender {
     this.#transfers.delete(peer);
   }
 
-  #open(from: NodeId): Partial<CallAnswer> {
+  async #open(from: NodeId): Promise<Partial<CallAnswer>> {
+    if ((await this.#options.maySend?.(from)) === false || this.#isStopped)
+      throw new ClusterError(
+        "call_failed",
+        "this node is no longer the leader; the new one sends a snapshot",
+      );
     const held = this.#options.snapshots.hold();
     if (held === null) throw new ClusterError("call_failed", "this node has no snapshot");
     const { meta, files } = held.source;

@@ -4,6 +4,8 @@
  * every node.
  */
 
+import { Heap } from "./heap.js";
+
 export interface Due {
   readonly number: number;
   /** The log time at which the item is due, or 0 for never. */
@@ -13,22 +15,23 @@ export interface Due {
 interface Entry<Item extends Due> {
   readonly atMs: number;
   readonly item: Item;
+  place: number;
 }
 
 /** The number of stale entries that a heap of any size may hold without being rebuilt. */
 const SLACK = 1024;
 
 export class DueTimes<Item extends Due> {
-  readonly #entries: Entry<Item>[] = [];
+  readonly #entries = new Heap<Entry<Item>>(isBefore);
 
   /** The number of heap entries, including stale ones. */
   get entries(): number {
-    return this.#entries.length;
+    return this.#entries.size;
   }
 
   /** Adds a heap entry for the item's current due time. Call it whenever `dueMs` changes. */
   changed(item: Item): void {
-    if (item.dueMs !== 0) this.#push({ atMs: item.dueMs, item });
+    if (item.dueMs !== 0) this.#entries.add({ atMs: item.dueMs, item, place: 0 });
   }
 
   /** Returns the earliest due time, or 0 if there is none. */
@@ -40,59 +43,24 @@ export class DueTimes<Item extends Due> {
   take(nowMs: number): Item | undefined {
     const first = this.#first();
     if (first === undefined || first.atMs > nowMs) return undefined;
-    this.#pop();
+    this.#entries.delete(first);
     return first.item;
   }
 
   /** Rebuilds the heap from all `count` items when most entries are stale. */
   tidy(items: Iterable<Item>, count: number): void {
-    if (this.#entries.length <= 2 * count + SLACK) return;
-    this.#entries.length = 0;
+    if (this.#entries.size <= 2 * count + SLACK) return;
+    this.#entries.clear();
     for (const item of items) this.changed(item);
   }
 
   /** Returns the earliest valid entry, and discards any stale entries before it. */
   #first(): Entry<Item> | undefined {
     for (;;) {
-      const first = this.#entries[0];
+      const first = this.#entries.first;
       if (first === undefined || first.item.dueMs === first.atMs) return first;
-      this.#pop();
+      this.#entries.delete(first);
     }
-  }
-
-  #push(entry: Entry<Item>): void {
-    const entries = this.#entries;
-    let at = entries.length;
-    entries.push(entry);
-    while (at > 0) {
-      const above = (at - 1) >>> 1;
-      const other = entries[above];
-      if (other === undefined || !isBefore(entry, other)) break;
-      entries[at] = other;
-      at = above;
-    }
-    entries[at] = entry;
-  }
-
-  #pop(): void {
-    const entries = this.#entries;
-    const last = entries.pop();
-    if (last === undefined || entries.length === 0) return;
-    let at = 0;
-    for (;;) {
-      let below = 2 * at + 1;
-      let next = entries[below];
-      if (next === undefined) break;
-      const right = entries[below + 1];
-      if (right !== undefined && isBefore(right, next)) {
-        below += 1;
-        next = right;
-      }
-      if (!isBefore(next, last)) break;
-      entries[at] = next;
-      at = below;
-    }
-    entries[at] = last;
   }
 }
 

@@ -434,7 +434,7 @@ export interface MessageStore {
    * Makes reads return the dead letters from these deleted topics without their content, until the next call.
    * The caller may keep modifying the map.
    */
-  hideLetters?(deleted: DeletedNames): void;
+  hideLetters(deleted: DeletedNames): void;
 
   /**
    * Whether the next retention round should run early: a topic deletion or an unfinished rewrite left disk

@@ -5,7 +5,7 @@
 import { JangadaError } from "../../base/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
-import { Recent } from "./recent.js";
+import { createAuthCache } from "./auth-cache.js";
 
 /** A rate limit on failed attempts: a burst of `max`, then one per `periodMs`. */
 interface Allowance {
@@ -39,7 +39,7 @@ export class Guesses {
   readonly #clock: Clock;
   readonly #allowance: Allowance;
   /** For each key, the monotonic time at which all its counted attempts will have expired. */
-  readonly #lapseAtMs = new Recent<number>();
+  readonly #lapseAtMs = createAuthCache<number>();
 
   constructor(clock: Clock, allowance = OF_PASSWORDS) {
     this.#allowance = allowance;

@@ -6,6 +6,7 @@ import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { JangadaError } from "../../base/errors.js";
 import { loginLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
+import { createAuthCache } from "./auth-cache.js";
 import { Guesses, sourceOf } from "./guesses.js";
 import type { HashThread } from "./hash-thread.js";
 import { LoginQueue, tooManyLogins } from "./login-queue.js";
@@ -17,7 +18,6 @@ import {
   parseHash,
   type Recipe,
 } from "./passwords.js";
-import { Recent } from "./recent.js";
 
 /**
  * The estimated amount of work sent to the hashing thread in advance, so that it does not wait for the event
@@ -49,12 +49,12 @@ export class PasswordChecker {
    */
   readonly #pepper = randomBytes(16).toString("hex");
   /** Caches the last successful password attempt of each user, keyed by user name. */
-  readonly #right = new Recent<Attempt>();
+  readonly #right = createAuthCache<Attempt>();
   /**
    * The fingerprints of recently rejected passwords. Repeating one does not count as a guess, so a device
    * with an outdated password cannot lock out other clients of the same user.
    */
-  readonly #wrong = new Recent<true>();
+  readonly #wrong = createAuthCache<true>();
   readonly #pending = new Map<string, Promise<boolean>>();
 
   constructor(thread: Pick<HashThread, "digest">, clock: Clock) {

@@ -12,11 +12,11 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import type { AccessListener } from "../../replica/broker.js";
+import { createAuthCache } from "./auth-cache.js";
 import { sourceOf } from "./guesses.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
 import { LoginQueue } from "./login-queue.js";
-import { Recent } from "./recent.js";
 import {
   type Bearer,
   badToken,
@@ -81,7 +81,7 @@ export class TokenChecker {
   readonly #queue = new LoginQueue(SIGNATURES_AT_ONCE);
   readonly #signers = new Map<string, Signer>();
   /** The cache of verified tokens, keyed by each token's SHA-256 hash. */
-  readonly #verified = new Recent<Verified>();
+  readonly #verified = createAuthCache<Verified>();
   /** The number of failed JWKS fetches, keyed by issuer name. */
   readonly #failedFetches = new Map<string, number>();
   readonly #listeners: AccessListener[] = [];

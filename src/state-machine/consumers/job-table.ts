@@ -3,9 +3,9 @@
  * stored. Every operation except a rebuild stays fast with a million waiting jobs.
  */
 import { COSTS, textCost } from "../footprint.js";
+import { Heap } from "../heap.js";
 import type { JobSource } from "./commands.js";
 import type { Job } from "./consumer-view.js";
-import { JobHeap } from "./job-heap.js";
 
 /**
  * The number of consecutive job numbers in one stored page. Paging lets a checkpoint write only the pages
@@ -33,7 +33,7 @@ export class JobState implements Job {
    * job's failed push. From then on, a failure is attributed to this job. It is 0 until a push fails.
    */
   blamedFrom = 0;
-  /** The job's index in the `JobHeap` that contains it. */
+  /** The job's index in the `Heap` that contains it. */
   place = 0;
   /** The next job in the same topic's queue, or `null` if there is none. */
   behind: JobState | null = null;
@@ -86,10 +86,10 @@ export class JobTable {
   readyBytes = 0;
   redrivenCount = 0;
   /** The waiting jobs that may be leased. */
-  readonly ready = new JobHeap<JobState>(isOlder);
+  readonly ready = new Heap<JobState>(isOlder);
   readonly open = new Set<JobState>();
-  readonly resting = new JobHeap<JobState>(isDueSooner);
-  readonly held = new JobHeap<JobState>(isHeldLonger);
+  readonly resting = new Heap<JobState>(isDueSooner);
+  readonly held = new Heap<JobState>(isHeldLonger);
   readonly dying = new Set<JobState>();
   /** The positions at which reading of individual topics must resume, keyed by topic id. */
   readonly bookmarks = new Map<number, JobState>();
@@ -316,7 +316,7 @@ export class JobTable {
   /**
    * Returns the index that a job belongs in, or `null` if the job is blocked by an earlier job of its topic.
    */
-  #indexOf(job: JobState): Set<JobState> | JobHeap<JobState> | null {
+  #indexOf(job: JobState): Set<JobState> | Heap<JobState> | null {
     if (job.state === "leased") return this.open;
     if (job.state === "resting") return this.resting;
     if (job.state === "dying") return this.dying;

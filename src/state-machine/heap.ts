@@ -1,9 +1,14 @@
 /**
+<<<<<<< HEAD:src/state-machine/consumers/job-heap.ts
  * A binary heap that supports removing any job. Each job stores its own heap index, so it can be in only one
  * heap at a time.
+=======
+ * A binary min-heap from which any item can be removed. Each item records its index in `place`, so it can be
+ * in only one heap at a time.
+>>>>>>> main:src/state-machine/heap.ts
  */
 
-export class JobHeap<Item extends { place: number }> {
+export class Heap<Item extends { place: number }> {
   #items: Item[] = [];
   readonly #isBefore: (one: Item, other: Item) => boolean;
 
