@@ -243,7 +243,7 @@ export const REQUEST_ERRORS = {
     status: 507,
     reasons: ["QuotaExceeded"],
     text: "the node has reached its limit of topics; delete topics or raise --max-topics",
-    manual: "This error also occurs when a user reaches the [per-user quota](storage.md#fair-shares).",
+    manual: "This error also occurs when a user reaches the [per-user quota](storage.md#per-user-quotas).",
   },
   too_many_connections: {
     status: 503,
@@ -274,7 +274,7 @@ export const REQUEST_ERRORS = {
     reasons: ["QuotaExceeded"],
     resend: "recoverable",
     text: "the budget of the topic's retention rule is full, and the rule refuses new messages; `jangada retention why TOPIC` names it: raise its bytes, or delete some of its topics",
-    manual: "See [retention](retention.md#refusing-instead-of-removing).",
+    manual: "See [retention](retention.md#rejecting-messages-when-a-budget-is-full).",
   },
   idempotency_conflict: {
     status: 409,
@@ -315,7 +315,7 @@ export const REQUEST_ERRORS = {
     status: 409,
     text: "the damaged messages were not given up; see jangada damage ls",
     manual:
-      "[Giving up](damage.md#giving-messages-up) is refused if `--yes` is missing, a member that may have a copy has not responded, or the damage has changed.",
+      "[Giving up](damage.md#discarding-unrecoverable-messages) is refused if `--yes` is missing, a member that may have a copy has not responded, or the damage has changed.",
   },
   transfer_failed: {
     status: 504,
@@ -337,7 +337,7 @@ export const REQUEST_ERRORS = {
     resend: "unanswerable",
     text: "this node does not know whether the request was committed; ask again with the same Idempotency-Key",
     manual:
-      "Without a key, check the history. The node waits 10 s for the commit, and the message [cannot overtake](guarantees.md#a-late-command-overtakes-nothing) a later one.",
+      "Without a key, check the history. The node waits 10 s for the commit, and the message [cannot overtake](guarantees.md#write-ordering-after-timeouts-and-reconnects) a later one.",
   },
   not_ready: {
     status: 503,
@@ -362,7 +362,7 @@ export const REQUEST_ERRORS = {
     resend: "recoverable",
     text: "the disk is full; writes are refused until there is free space",
     manual:
-      "This node's disk or those of a majority are [nearly full](storage.md#free-space), or the user has reached the [per-user quota](storage.md#fair-shares). Free disk space, delete topics or shorten their retention. If this member is paused, do that through another one. If it has stopped, start it again.",
+      "This node's disk or those of a majority are [nearly full](storage.md#disk-space), or the user has reached the [per-user quota](storage.md#per-user-quotas). Free disk space, delete topics or shorten their retention. If this member is paused, do that through another one. If it has stopped, start it again.",
   },
   memory_full: {
     status: 507,
@@ -370,7 +370,7 @@ export const REQUEST_ERRORS = {
     resend: "recoverable",
     text: "the memory is full: new topics, retained and delayed messages, sessions and subscriptions are refused; delete some, or give the node more memory",
     manual:
-      "`detail` says what is using [the memory](storage.md#memory). This error also occurs when a user reaches the [per-user quota](storage.md#fair-shares).",
+      "`detail` says what is using [the memory](storage.md#memory). This error also occurs when a user reaches the [per-user quota](storage.md#per-user-quotas).",
   },
   shutting_down: {
     status: 503,

@@ -1254,7 +1254,7 @@ export interface components {
                 readonly event: {
                     /** What happened. */
                     readonly kind: "connected" | "disconnected" | "connect_refused" | "publish_refused" | "subscribe_refused" | "will_refused" | "request_refused";
-                    /** The code of the log and of docs/errors.md; empty for `connected`. */
+                    /** The code of the log and of docs/reference/errors.md; empty for `connected`. */
                     readonly code: string;
                     /** The code, or a finer cause of `login_failed` such as `wrong_password`. */
                     readonly cause: string;
@@ -1363,7 +1363,7 @@ export interface components {
             readonly events: readonly {
                 /** What happened. */
                 readonly kind: "connected" | "disconnected" | "connect_refused" | "publish_refused" | "subscribe_refused" | "will_refused" | "request_refused";
-                /** The code of the log and of docs/errors.md; empty for `connected`. */
+                /** The code of the log and of docs/reference/errors.md; empty for `connected`. */
                 readonly code: string;
                 /** The code, or a finer cause of `login_failed` such as `wrong_password`. */
                 readonly cause: string;

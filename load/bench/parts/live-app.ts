@@ -22,7 +22,7 @@ async function startWithRedis(group: Group): Promise<Site> {
 export const liveApp: Part = {
   title: "The live app",
   columns: { rate: "requests/s", ...LATENCY, serverCpu: "server CPU", memory: "memory" },
-  note: "[One app, three ways](../docs/comparison.md#one-live-app-three-ways). The app shares its core with its broker. The workload and proof are the same as for HTTP publishes.",
+  note: "[One app, three ways](../docs/comparison.md#the-same-app-with-nodejs-redis-and-jangada). The app shares its core with its broker. The workload and proof are the same as for HTTP publishes.",
   run(settings) {
     const contestants: Contestant<Site>[] = [
       ...builds(settings, "", async (group, build) => {

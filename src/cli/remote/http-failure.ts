@@ -92,8 +92,11 @@ const LATER_ROUTES: readonly (readonly [path: RegExp, feature: string])[] = [
   [/^tickets/, "tickets"],
 ];
 
-export function missingFeature({ origin }: URL, feature: string, remedy = "upgrade it"): ClientFailure {
-  return new ClientFailure("not_found", `the node at ${origin} has no ${feature}: ${remedy}, or check --url`);
+export function missingFeature({ origin }: URL, feature: string): ClientFailure {
+  return new ClientFailure(
+    "not_found",
+    `the node at ${origin} has no ${feature}: upgrade it, or check --url`,
+  );
 }
 
 /**
@@ -102,8 +105,7 @@ export function missingFeature({ origin }: URL, feature: string, remedy = "upgra
  */
 export function withUpgradeAdvice(failure: unknown, base: URL, path: string): unknown {
   if (!hasCode(failure, "not_found")) return failure;
-  if (/^(access|damage|erasure|retained)/.test(path))
-    return missingFeature(base, `/${path}`, "upgrade it to a release with users");
+  if (/^(access|damage|erasure|retained)/.test(path)) return missingFeature(base, `/${path}`);
   const feature = LATER_ROUTES.find(([pattern]) => pattern.test(path))?.[1];
   return feature === undefined ? failure : missingFeature(base, feature);
 }

@@ -134,7 +134,8 @@ describe("failures", () => {
     const { code, stderr } = await run(["pub", "t", "x", "--url", url]);
     expect({ code, stderr }).toEqual({
       code: 1,
-      stderr: "jangada: http_301: the node answered 301 Moved Permanently: it is at https://b.example/\n",
+      stderr:
+        "jangada: http_301: the node responded with 301 Moved Permanently: it is at https://b.example/\n",
     });
     expect(seen).toHaveLength(1);
   });

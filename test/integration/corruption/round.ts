@@ -1,6 +1,6 @@
 /**
  * A round: one of three nodes is killed under load, a file of it is damaged, and it is started again. It may go on, with nothing wrong
- * that it serves, or stop with a code that names the damaged part; then it is replaced, as docs/errors.md says. The others must not
+ * that it serves, or stop with a code that names the damaged part; then it is replaced, as docs/reference/errors.md says. The others must not
  * notice.
  */
 

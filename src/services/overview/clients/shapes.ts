@@ -29,7 +29,9 @@ const event = z.object({
     .describe("The type of the event."),
   code: z
     .string()
-    .describe("The reason code, as used in the node's log and in docs/errors.md. Empty for `connected`."),
+    .describe(
+      "The reason code, as used in the node's log and in docs/reference/errors.md. Empty for `connected`.",
+    ),
   cause: z
     .string()
     .describe("The same as `code`, or a more specific cause of `login_failed`, such as `wrong_password`."),
