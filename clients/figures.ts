@@ -7,7 +7,7 @@
  * One sample of a node's metrics, keyed by metric name. `sums` has each metric's total over all labels.
  * `buckets` has each histogram's counts by upper bound (the `le` label).
  */
-export interface Figures {
+export interface MetricsSample {
   readonly atMs: number;
   readonly sums: ReadonlyMap<string, number>;
   readonly buckets: ReadonlyMap<string, ReadonlyMap<number, number>>;
@@ -16,7 +16,7 @@ export interface Figures {
 const LINE = /^([a-z_][\w]*)(?:\{(.*)\})? (\S+)$/i;
 const BOUND = /\ble="([^"]+)"/;
 
-export function figuresOf(text: string, atMs: number): Figures {
+export function parseMetrics(text: string, atMs: number): MetricsSample {
   const sums = new Map<string, number>();
   const buckets = new Map<string, Map<number, number>>();
   for (const line of text.split("\n")) {
@@ -34,12 +34,12 @@ export function figuresOf(text: string, atMs: number): Figures {
   return { atMs, sums, buckets };
 }
 
-export function sumOf({ sums }: Figures, name: string): number {
+export function sumOf({ sums }: MetricsSample, name: string): number {
   return sums.get(name) ?? 0;
 }
 
 /** Returns a counter's increase per second between two samples. */
-export function rateOf(before: Figures, now: Figures, name: string): number {
+export function rateOf(before: MetricsSample, now: MetricsSample, name: string): number {
   const seconds = (now.atMs - before.atMs) / 1_000;
   // Clamp the increase at 0, because counters reset when a node restarts.
   return seconds <= 0 ? 0 : Math.max(0, sumOf(now, name) - sumOf(before, name)) / seconds;
@@ -49,7 +49,12 @@ export function rateOf(before: Figures, now: Figures, name: string): number {
  * Estimates a quantile (0 to 1) of the durations that a histogram recorded between two samples, in
  * milliseconds. The precision depends on the bucket sizes. Returns `null` if there were no observations.
  */
-export function quantileOf(before: Figures, now: Figures, name: string, share: number): number | null {
+export function quantileOf(
+  before: MetricsSample,
+  now: MetricsSample,
+  name: string,
+  quantile: number,
+): number | null {
   const key = `${name}_bucket`;
   const then = before.buckets.get(key);
   const counts = [...(now.buckets.get(key) ?? [])]
@@ -57,7 +62,7 @@ export function quantileOf(before: Figures, now: Figures, name: string, share: n
     .sort(([one], [other]) => one - other);
   const all = counts.at(-1)?.[1] ?? 0;
   if (all <= 0) return null;
-  const place = all * share;
+  const place = all * quantile;
   let lower = 0;
   let below = 0;
   for (const [upper, count] of counts) {

@@ -6,15 +6,15 @@
 
 import type { NodeId } from "./base/types.js";
 import type { Calls } from "./calls.js";
-import { fieldsOf, isCount } from "./log/snapshot-meta.js";
-import type { Membership } from "./membership.js";
+import { isCount, objectFields } from "./log/snapshot-meta.js";
+import type { RaftMembership } from "./membership.js";
 
 /** The lowest cluster version, which every release supports. */
-const FIRST = 1;
+const FIRST_CLUSTER_VERSION = 1;
 const METHOD = "behaviour";
 const TIMEOUT_MS = 1_000;
 
-export class Behaviours {
+export class ClusterVersions {
   /**
    * The highest cluster version that this member allows the cluster to adopt. The member still follows a
    * cluster that already uses a higher version.
@@ -22,11 +22,11 @@ export class Behaviours {
   limit: number;
   readonly #id: NodeId;
   readonly #calls: Calls;
-  readonly #membership: Pick<Membership, "addresses">;
+  readonly #membership: Pick<RaftMembership, "addresses">;
   /** The newest cluster version that each member supports, according to its latest response. */
   readonly #known = new Map<NodeId, number>();
 
-  constructor(id: NodeId, calls: Calls, newest: number, membership: Pick<Membership, "addresses">) {
+  constructor(id: NodeId, calls: Calls, newest: number, membership: Pick<RaftMembership, "addresses">) {
     this.#id = id;
     this.#calls = calls;
     this.limit = newest;
@@ -39,18 +39,18 @@ export class Behaviours {
    * `null` if any member does not respond.
    */
   async common(): Promise<number | null> {
-    const answers = await Promise.all(
+    const versions = await Promise.all(
       [...this.#membership.addresses().keys()].map((member) => this.#ask(member)),
     );
-    return answers.includes(null) ? null : Math.min(this.limit, ...answers.map(Number));
+    return versions.includes(null) ? null : Math.min(this.limit, ...versions.map(Number));
   }
 
   /**
    * Returns whether `member` has reported support for the given cluster version. If not, queries the member
    * in the background, so that a later call can use its response.
    */
-  isKnownTo(member: NodeId, behaviour: number): boolean {
-    if (behaviour <= (this.#known.get(member) ?? FIRST)) return true;
+  isKnownTo(member: NodeId, clusterVersion: number): boolean {
+    if (clusterVersion <= (this.#known.get(member) ?? FIRST_CLUSTER_VERSION)) return true;
     void this.#ask(member);
     return false;
   }
@@ -59,7 +59,7 @@ export class Behaviours {
     if (member === this.#id) return this.limit;
     try {
       const { params } = await this.#calls.call(member, METHOD, {}, { timeoutMs: TIMEOUT_MS });
-      const { newest, limit } = fieldsOf(params);
+      const { newest, limit } = objectFields(params);
       if (!isCount(newest)) return null;
       this.#known.set(member, newest);
       return isCount(limit) ? limit : newest;

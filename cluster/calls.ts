@@ -8,7 +8,7 @@ import type { GroupId, NodeId } from "./base/types.js";
 import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport/transport.js";
 
 /** A peer's response to an RPC. The caller may retain `bytes` without copying it. */
-export interface CallAnswer {
+export interface CallResponse {
   readonly params: CallParams;
   readonly bytes: Uint8Array;
 }
@@ -17,7 +17,7 @@ export interface CallAnswer {
  * Handles the requests for one RPC method. A thrown `ClusterError` is sent to the caller with its code, and
  * any other error as `call_failed`.
  */
-export type CallHandler = (from: NodeId, params: CallParams) => Promise<Partial<CallAnswer>>;
+export type CallHandler = (from: NodeId, params: CallParams) => Promise<Partial<CallResponse>>;
 
 export interface CallsOptions {
   readonly group: GroupId;
@@ -31,10 +31,10 @@ export interface CallsOptions {
   readonly after: (delayMs: number, task: () => void) => () => void;
 }
 
-interface Waiting {
+interface PendingCall {
   readonly to: NodeId;
   readonly method: string;
-  readonly settle: (outcome: CallAnswer | ClusterError) => void;
+  readonly settle: (outcome: CallResponse | ClusterError) => void;
 }
 
 /**
@@ -54,7 +54,7 @@ const SHARED_CODES: readonly ClusterErrorCode[] = [
 
 /** The maximum number of calls awaiting a response, across all peers. Further calls are rejected. */
 const WAITING_MAX = 10_000;
-const NOTHING: CallAnswer = { params: {}, bytes: new Uint8Array(0) };
+const NOTHING: CallResponse = { params: {}, bytes: new Uint8Array(0) };
 
 /** The exclusive upper bound of the random number at which a node's RPC call ids start. */
 export const FIRST_CALL_MAX = 2 ** 40;
@@ -62,7 +62,7 @@ export const FIRST_CALL_MAX = 2 ** 40;
 export class Calls {
   readonly #options: CallsOptions;
   readonly #handlers = new Map<string, CallHandler>();
-  readonly #waiting = new Map<number, Waiting>();
+  readonly #waiting = new Map<number, PendingCall>();
   #last: number;
   #isStopped = false;
 
@@ -84,7 +84,7 @@ export class Calls {
     method: string,
     params: CallParams,
     options: { readonly timeoutMs: number; readonly isBulk?: boolean },
-  ): Promise<CallAnswer> {
+  ): Promise<CallResponse> {
     return new Promise((resolve, reject) => {
       if (this.#isStopped) return reject(stopped());
       if (this.#waiting.size >= WAITING_MAX) {
@@ -133,7 +133,7 @@ export class Calls {
   receive(from: NodeId, frame: RequestFrame | ResponseFrame): void {
     if (this.#isStopped) return;
     if (frame.kind === "request") {
-      void this.#answer(from, frame);
+      void this.#respond(from, frame);
       return;
     }
     // Accept a response only from the peer that the request was sent to.
@@ -148,16 +148,16 @@ export class Calls {
     for (const call of [...this.#waiting.keys()]) this.#settle(call, stopped());
   }
 
-  #settle(call: number, outcome: CallAnswer | ClusterError): void {
+  #settle(call: number, outcome: CallResponse | ClusterError): void {
     const waiting = this.#waiting.get(call);
     this.#waiting.delete(call);
     waiting?.settle(outcome);
   }
 
-  async #answer(from: NodeId, { call, method, params, isBulk }: RequestFrame): Promise<void> {
+  async #respond(from: NodeId, { call, method, params, isBulk }: RequestFrame): Promise<void> {
     const { group, send } = this.#options;
-    const reply = (answer: CallAnswer, error: ResponseFrame["error"]): void => {
-      if (!this.#isStopped) send(from, { kind: "response", group, call, isBulk, error, ...answer });
+    const reply = (response: CallResponse, error: ResponseFrame["error"]): void => {
+      if (!this.#isStopped) send(from, { kind: "response", group, call, isBulk, error, ...response });
     };
     const handler = this.#handlers.get(method);
     if (handler === undefined) {

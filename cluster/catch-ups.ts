@@ -5,11 +5,11 @@
 
 import type { LogIndex, NodeId } from "./base/types.js";
 import type { LogStore } from "./log/log-store.js";
-import { fieldsOf, isCount } from "./log/snapshot-meta.js";
+import { isCount, objectFields } from "./log/snapshot-meta.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { SnapshotSender } from "./snapshot-sender.js";
 
-export interface CatchUp {
+export interface MemberCatchUp {
   readonly by: "log" | "snapshot";
   /**
    * The bytes that the member still has to receive. During a snapshot transfer, this includes the log entries
@@ -34,15 +34,15 @@ const BEHIND_BYTES_MIN = 1024 * 1024;
 /** The period over which a member's catch-up speed is averaged. */
 const SPEED_WINDOW_MS = 5_000;
 
-interface Course {
-  readonly shown: CatchUp;
+interface CatchUpState {
+  readonly shown: MemberCatchUp;
   /** Recent measurements of the member's lag, oldest first. */
   readonly samples: readonly { readonly atMs: number; readonly bytesLeft: number }[];
 }
 
 export class CatchUps {
   readonly #options: CatchUpsOptions;
-  #courses = new Map<NodeId, Course>();
+  #states = new Map<NodeId, CatchUpState>();
   /**
    * The commit index at the previous sample. Newer entries are normally still in transit, so they do not
    * count as lag.
@@ -57,22 +57,22 @@ export class CatchUps {
    * Returns a member's catch-up progress. Returns `undefined` if the member is up to date or unreachable, or
    * if this node is not the leader.
    */
-  of(id: NodeId): CatchUp | undefined {
-    return this.#courses.get(id)?.shown;
+  of(id: NodeId): MemberCatchUp | undefined {
+    return this.#states.get(id)?.shown;
   }
 
   /** Measures the lag of every live member. Called several times a second. */
   sample({ progress, commit }: Pick<CoreStatus, "progress" | "commit">): void {
-    const courses = new Map<NodeId, Course>();
+    const states = new Map<NodeId, CatchUpState>();
     for (const [id, { match }] of progress) {
-      const course = this.#options.isAlive(id) ? this.#courseOf(id, match) : undefined;
-      if (course !== undefined) courses.set(id, course);
+      const state = this.#options.isAlive(id) ? this.#stateOf(id, match) : undefined;
+      if (state !== undefined) states.set(id, state);
     }
-    this.#courses = courses;
+    this.#states = states;
     this.#due = commit;
   }
 
-  #courseOf(id: NodeId, match: LogIndex): Course | undefined {
+  #stateOf(id: NodeId, match: LogIndex): CatchUpState | undefined {
     const { log, sender } = this.#options;
     const dueAfter = (index: LogIndex): number =>
       Math.max(0, log.bytes(index + 1) - log.bytes(this.#due + 1));
@@ -80,14 +80,14 @@ export class CatchUps {
     if (snapshot !== null) return this.#advanced(id, "snapshot", snapshot.bytes + dueAfter(snapshot.index));
     // Keep the previous estimate while the member's match index is unknown, which happens after an election,
     // and just before and after a snapshot transfer.
-    if (match + 1 < log.firstIndex()) return this.#courses.get(id);
+    if (match + 1 < log.firstIndex()) return this.#states.get(id);
     const bytesLeft = dueAfter(match);
     return bytesLeft < BEHIND_BYTES_MIN ? undefined : this.#advanced(id, "log", bytesLeft);
   }
 
-  #advanced(id: NodeId, by: CatchUp["by"], bytesLeft: number): Course {
+  #advanced(id: NodeId, by: MemberCatchUp["by"], bytesLeft: number): CatchUpState {
     const now = { atMs: this.#options.monotonicMs(), bytesLeft };
-    const before = this.#courses.get(id);
+    const before = this.#states.get(id);
     const recent = before?.samples.filter(({ atMs }) => now.atMs - atMs <= SPEED_WINDOW_MS) ?? [];
     const [oldest = now] = recent;
     const gained = oldest.bytesLeft - bytesLeft;
@@ -102,8 +102,8 @@ export class CatchUps {
  * Parses the catch-up progress that a leader reported. Returns `undefined` if it is malformed or absent;
  * older releases do not send it.
  */
-export function parseCatchUp(value: unknown): CatchUp | undefined {
-  const { by, bytesLeft, bytesTotal, secondsLeft } = fieldsOf(value);
+export function parseCatchUp(value: unknown): MemberCatchUp | undefined {
+  const { by, bytesLeft, bytesTotal, secondsLeft } = objectFields(value);
   if ((by !== "log" && by !== "snapshot") || !isCount(bytesLeft) || !isCount(bytesTotal)) return undefined;
   return { by, bytesLeft, bytesTotal, secondsLeft: isCount(secondsLeft) ? secondsLeft : null };
 }

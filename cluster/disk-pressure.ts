@@ -11,7 +11,7 @@
  */
 import type { LogIndex, NodeId, PeerMessage } from "./base/types.js";
 import type { Calls } from "./calls.js";
-import { fieldsOf, isCount } from "./log/snapshot-meta.js";
+import { isCount, objectFields } from "./log/snapshot-meta.js";
 import type { RaftCore } from "./raft-core.js";
 
 /**
@@ -42,7 +42,7 @@ export interface MemberMemory {
  * A threshold of free disk space. A member pauses replication below "pause", and resumes above "resume". A
  * member that is needed for a quorum uses the lowest threshold, "last", instead.
  */
-export type Floor = "resume" | "pause" | "last";
+export type FreeSpaceThreshold = "resume" | "pause" | "last";
 
 /**
  * The interface through which replication checks this member's disk space and frees the space used by the
@@ -55,7 +55,7 @@ export interface Space {
    * Returns the free disk space in excess of the threshold `floor`. The result is negative below the
    * threshold.
    */
-  bytesAbove(floor: Floor): number;
+  bytesAbove(floor: FreeSpaceThreshold): number;
   /** Returns the maximum size of the Raft log while disk space is low, or `null` if space is not low. */
   tightLogBytes(): number | null;
   /** Returns the disk space that a peer would need to install a snapshot taken now. */
@@ -149,7 +149,7 @@ export class DiskPressure {
   #wantsSnapshot = false;
   #isShedding = false;
   #isCatchingUp = false;
-  #told = "";
+  #lastReported = "";
   #ticks = 0;
   readonly #dueAtTick = { handover: 0, refresh: 0, offer: 0, heartbeat: 0, shed: 0 };
 
@@ -245,7 +245,7 @@ export class DiskPressure {
     }
     if (entries.length === 0 || index > this.#options.core.lastIndex) return true;
     const bytes = entries.reduce((sum, { data }) => sum + data.byteLength, 0);
-    if (this.#take(index + entries.length, bytes, this.#floor("pause"), index)) return true;
+    if (this.#reserve(index + entries.length, bytes, this.#floor("pause"), index)) return true;
     // Pause only if no other entries have disk space reserved. Otherwise the append may fit when the leader
     // resends it.
     if (this.#admitted.length === 0) this.#pause(COPIES * bytes);
@@ -258,7 +258,7 @@ export class DiskPressure {
    */
   admitsProposal({ byteLength }: Uint8Array): boolean {
     const { isLeader, lastIndex } = this.#options.core;
-    return isLeader && this.#take(lastIndex + 1, byteLength, "last", lastIndex + 1);
+    return isLeader && this.#reserve(lastIndex + 1, byteLength, "last", lastIndex + 1);
   }
 
   /**
@@ -310,18 +310,18 @@ export class DiskPressure {
     this.#count();
     this.#wantsSnapshot = false;
     if (space.needsSnapshot()) this.#pause(Number.POSITIVE_INFINITY);
-    if (this.#lackedBytes !== null) this.#seekReturn(space, this.#lackedBytes);
+    if (this.#lackedBytes !== null) this.#tryResume(space, this.#lackedBytes);
     else if (this.#isPaused && !this.#isCatchingUp) void this.#catchUp(space);
     if (this.#lackedBytes === null || this.#isGroupFull) this.#holdsEntries = false;
     if (core.isLeader && this.#isDispensable && space.disk().state !== "ok") this.#handOver();
-    this.#tell(space);
+    this.#sendReports(space);
   }
 
   get #dropsAppends(): boolean {
     return this.#lackedBytes !== null || this.#options.space?.needsSnapshot() === true;
   }
 
-  #floor(unlessNeeded: Floor): Floor {
+  #floor(unlessNeeded: FreeSpaceThreshold): FreeSpaceThreshold {
     return this.#isDispensable ? unlessNeeded : "last";
   }
 
@@ -329,12 +329,12 @@ export class DiskPressure {
    * Reserves disk space for the entries up to `index`, replacing any reservations above index `after`.
    * Returns false if the entries do not fit.
    */
-  #take(index: LogIndex, bytes: number, floor: Floor, after: LogIndex): boolean {
+  #reserve(index: LogIndex, bytes: number, floor: FreeSpaceThreshold, after: LogIndex): boolean {
     const { space, core } = this.#options;
     if (space === undefined) return true;
     this.#admitted = this.#admitted.filter((each) => each.index > core.applied && each.index <= after);
-    const owedBytes = COPIES * this.#admitted.reduce((sum, each) => sum + each.bytes, bytes);
-    if (owedBytes > space.bytesAbove(floor) && (floor !== "last" || bytes > SMALL_BYTES)) return false;
+    const reservedBytes = COPIES * this.#admitted.reduce((sum, each) => sum + each.bytes, bytes);
+    if (reservedBytes > space.bytesAbove(floor) && (floor !== "last" || bytes > SMALL_BYTES)) return false;
     this.#admitted.push({ index, bytes });
     return true;
   }
@@ -346,7 +346,7 @@ export class DiskPressure {
     this.#options.space?.onPaused(true);
   }
 
-  #seekReturn(space: Space, lackedBytes: number): void {
+  #tryResume(space: Space, lackedBytes: number): void {
     const { core, isReceiving } = this.#options;
     if (this.#isShedding || isReceiving()) return;
     const spareBytes = space.bytesAbove(this.#floor("resume"));
@@ -393,14 +393,14 @@ export class DiskPressure {
 
   #handOver(): void {
     const applied = (voter: NodeId): LogIndex => this.#reports.get(voter)?.applied ?? 0;
-    const [furthest] = this.#votersWithRoom().sort((a, b) => applied(b) - applied(a));
+    const [furthest] = this.#votersWithFreeSpace().sort((a, b) => applied(b) - applied(a));
     if (furthest !== undefined && this.#isDue("handover")) this.#options.core.transferLeader(furthest);
   }
 
   #count(): void {
-    const withRoom = this.#votersWithRoom();
-    this.#isDispensable = this.#isMajority(withRoom.filter((voter) => voter !== this.#options.id));
-    this.#isGroupFull = !this.#isMajority(withRoom) && this.#isMajority(this.#liveVoters());
+    const withFreeSpace = this.#votersWithFreeSpace();
+    this.#isDispensable = this.#isMajority(withFreeSpace.filter((voter) => voter !== this.#options.id));
+    this.#isGroupFull = !this.#isMajority(withFreeSpace) && this.#isMajority(this.#liveVoters());
   }
 
   #liveVoters(): NodeId[] {
@@ -411,7 +411,7 @@ export class DiskPressure {
    * Returns the live voters that have free disk space. A voter whose release sends no disk reports is assumed
    * to have space.
    */
-  #votersWithRoom(): NodeId[] {
+  #votersWithFreeSpace(): NodeId[] {
     return this.#liveVoters().filter((voter) => (this.diskOf(voter)?.state ?? "ok") === "ok");
   }
 
@@ -425,14 +425,14 @@ export class DiskPressure {
     return true;
   }
 
-  #tell(space: Space): void {
+  #sendReports(space: Space): void {
     const { id, calls, core, members, isAlive } = this.#options;
     const disk = this.diskOf(id);
     const dropsAppends = this.#dropsAppends;
     const wantsSnapshot = this.#wantsSnapshot;
     const news = `${disk?.state} ${dropsAppends} ${wantsSnapshot}`;
-    if (news === this.#told && this.#ticks % REPORT_TICKS !== 0) return;
-    this.#told = news;
+    if (news === this.#lastReported && this.#ticks % REPORT_TICKS !== 0) return;
+    this.#lastReported = news;
     const snapshotBytes = space.snapshotBytes();
     const report = { ...disk, applied: core.applied, snapshotBytes, dropsAppends, wantsSnapshot };
     const memory = space.memory?.();
@@ -451,7 +451,7 @@ export class DiskPressure {
 }
 
 function memoryOf(params: unknown): MemberMemory | null {
-  const { limitBytes, stateBytes, clientBytes, appliedIndex } = fieldsOf(fieldsOf(params)["memory"]);
+  const { limitBytes, stateBytes, clientBytes, appliedIndex } = objectFields(objectFields(params)["memory"]);
   if (!isCount(limitBytes) || !isCount(stateBytes) || !isCount(clientBytes) || !isCount(appliedIndex))
     return null;
   return { limitBytes, stateBytes, clientBytes, appliedIndex };
@@ -460,7 +460,7 @@ function memoryOf(params: unknown): MemberMemory | null {
 /** Parses a peer's disk report. Returns `null` if it is malformed. */
 function reportOf(params: unknown): Report | null {
   const { state, freeBytes, totalBytes, applied, snapshotBytes, dropsAppends, wantsSnapshot } =
-    fieldsOf(params);
+    objectFields(params);
   if (state !== "ok" && state !== "full" && state !== "paused") return null;
   if (!isCount(freeBytes) || !isCount(totalBytes) || !isCount(applied) || !isCount(snapshotBytes))
     return null;

@@ -9,30 +9,30 @@
 import type { NodeId, Term } from "./base/types.js";
 import type { Engine } from "./engine.js";
 
-const HASTE = 4;
+const SPEEDUP = 4;
 /**
  * How long the election timer runs fast, in normal election timeouts. This covers several split votes.
  * Afterwards the full timeout applies again, in case an election needs more time.
  */
-const HASTE_TIMEOUTS = 2;
+const SPEEDUP_TIMEOUTS = 2;
 
 export class ElectionClock {
-  #hastyTicks = 0;
+  #fastTicks = 0;
   /** The term of the leader that closed its connection. */
   #term: Term = 0;
 
   hungUp({ raft }: Engine, peer: NodeId): void {
     if (peer !== raft.lead) return;
-    this.#hastyTicks = HASTE_TIMEOUTS * raft.electionTimeout;
+    this.#fastTicks = SPEEDUP_TIMEOUTS * raft.electionTimeout;
     this.#term = raft.term;
   }
 
   tick(engine: Engine): void {
     const { raft } = engine;
     engine.tick();
-    if (raft.lead !== "" && raft.term !== this.#term) this.#hastyTicks = 0;
-    if (this.#hastyTicks === 0) return;
-    this.#hastyTicks -= 1;
-    for (let nth = 1; nth < HASTE; nth += 1) engine.tick();
+    if (raft.lead !== "" && raft.term !== this.#term) this.#fastTicks = 0;
+    if (this.#fastTicks === 0) return;
+    this.#fastTicks -= 1;
+    for (let nth = 1; nth < SPEEDUP; nth += 1) engine.tick();
   }
 }

@@ -21,7 +21,6 @@ import { ClusterError } from "./base/errors.js";
 import type { EngineLimits } from "./base/types.js";
 import {
   type ConfState,
-  type Entry,
   EntryKind,
   type HardState,
   type LogIndex,
@@ -29,6 +28,7 @@ import {
   type NodeId,
   PEER_MESSAGE_KINDS,
   type PeerMessage,
+  type RaftEntry,
   type SnapshotMeta,
 } from "./base/types.js";
 import type { LogStore } from "./log/log-store.js";
@@ -54,10 +54,10 @@ type EngineMessage = InstanceType<typeof pb.Message>;
 
 /**
  * The random source of the Raft engine that is being constructed. The constructor draws an election timeout
- * before the instance can be registered in `chanceOfCore`.
+ * before the instance can be registered in `randomOfCore`.
  */
-let chanceOfNewCore: () => number = () => 0;
-const chanceOfCore = new WeakMap<EngineRaft, () => number>();
+let randomOfNewCore: () => number = () => 0;
+const randomOfCore = new WeakMap<EngineRaft, () => number>();
 
 /**
  * Replace the Raft engine's size functions. The originals measure an entry's JSON encoding, which overstates
@@ -66,8 +66,8 @@ const chanceOfCore = new WeakMap<EngineRaft, () => number>();
 engineUtil.payloadSize = payloadSize;
 engineUtil.limitSize = limitSize;
 engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSeed(this: EngineRaft): void {
-  const chance = chanceOfCore.get(this) ?? chanceOfNewCore;
-  this.randomizedElectionTimeout = this.electionTimeout + Math.floor(chance() * this.electionTimeout);
+  const random = randomOfCore.get(this) ?? randomOfNewCore;
+  this.randomizedElectionTimeout = this.electionTimeout + Math.floor(random() * this.electionTimeout);
 };
 
 /**
@@ -103,12 +103,12 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 const NO_BYTES = new Uint8Array(0);
 
-export function safe(value: number, what: string): number {
+export function checkSafeInteger(value: number, what: string): number {
   if (Number.isSafeInteger(value) && value >= 0) return value;
   throw invariantError(`${what} is not a safe integer: ${value}`);
 }
 
-export function toEngineEntry({ term, index, kind, data }: Entry): EngineEntry {
+export function toEngineEntry({ term, index, kind, data }: RaftEntry): EngineEntry {
   if (kind === EntryKind.Command) {
     const type = pb.EntryType.EntryNormal;
     return new pb.Entry({ term, index, type, data: data.byteLength === 0 ? null : data });
@@ -117,9 +117,9 @@ export function toEngineEntry({ term, index, kind, data }: Entry): EngineEntry {
   return new pb.Entry({ term, index, type: pb.EntryType.EntryConfChangeV2, data: change });
 }
 
-export function fromEngineEntry(entry: EngineEntry): Entry {
-  const term = safe(entry.term, "term");
-  const index = safe(entry.index, "index");
+export function fromEngineEntry(entry: EngineEntry): RaftEntry {
+  const term = checkSafeInteger(entry.term, "term");
+  const index = checkSafeInteger(entry.index, "index");
   if (entry.type === pb.EntryType.EntryNormal) {
     return { term, index, kind: EntryKind.Command, data: entry.data ?? NO_BYTES };
   }
@@ -167,7 +167,11 @@ function toEngineSnapshot({ index, term, confState }: SnapshotMeta): InstanceTyp
 export function fromEngineSnapshot(snapshot: InstanceType<typeof pb.Snapshot>): SnapshotMeta | null {
   if (snapshot.isEmptySnap()) return null;
   const { index, term, confState } = snapshot.metadata;
-  return { index: safe(index, "index"), term: safe(term, "term"), confState: fromEngineConfState(confState) };
+  return {
+    index: checkSafeInteger(index, "index"),
+    term: checkSafeInteger(term, "term"),
+    confState: fromEngineConfState(confState),
+  };
 }
 
 /**
@@ -191,14 +195,14 @@ export function fromEngineMessage(message: EngineMessage): PeerMessage {
     kind: message.type,
     to: message.to,
     from: message.from,
-    term: safe(message.term, "term"),
-    logTerm: safe(message.logTerm, "log term"),
-    index: safe(message.index, "index"),
+    term: checkSafeInteger(message.term, "term"),
+    logTerm: checkSafeInteger(message.logTerm, "log term"),
+    index: checkSafeInteger(message.index, "index"),
     entries: message.entries.map(fromEngineEntry),
-    commit: safe(message.commit, "commit"),
+    commit: checkSafeInteger(message.commit, "commit"),
     snapshot: fromEngineSnapshot(message.snapshot),
     reject: message.reject,
-    rejectHint: safe(message.rejectHint, "reject hint"),
+    rejectHint: checkSafeInteger(message.rejectHint, "reject hint"),
     context: message.context ?? "",
   };
 }
@@ -214,7 +218,7 @@ export class LogStorage {
   readonly #initial: { readonly hardState: HardState; readonly confState: ConfState };
   /** The newest snapshot that may be sent to a follower. */
   snapshot: SnapshotMeta | null = null;
-  #served: readonly Entry[] | null = null;
+  #served: readonly RaftEntry[] | null = null;
 
   constructor(log: LogStore, hardState: HardState, confState: ConfState) {
     this.#log = log;
@@ -230,7 +234,7 @@ export class LogStorage {
    * Runs `task` while the Raft engine's log reads return `entries` instead of reading the log. The entries
    * must start at the index that the engine requests.
    */
-  serving<Result>(entries: readonly Entry[], task: () => Result): Result {
+  serving<Result>(entries: readonly RaftEntry[], task: () => Result): Result {
     this.#served = entries;
     try {
       return task();
@@ -287,7 +291,7 @@ function toEngineError(error: unknown): Error {
 }
 
 /** Substitutes values into a `printf`-style format string, which the Raft engine uses for its log lines. */
-function filledIn(format: string, facts: readonly unknown[]): string {
+function formatLogLine(format: string, facts: readonly unknown[]): string {
   let next = 0;
   return format.replace(/%[sdvox]/g, (place) => (next < facts.length ? String(facts[next++]) : place));
 }
@@ -298,9 +302,9 @@ function filledIn(format: string, facts: readonly unknown[]): string {
  */
 function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof engineLogger.getLogger> {
   const fail = (format: string, ...facts: unknown[]): never => {
-    throw invariantError(`consensus core: ${filledIn(format, facts)}`);
+    throw invariantError(`consensus core: ${formatLogLine(format, facts)}`);
   };
-  const warn = (format: string, ...facts: unknown[]): void => onWarning(filledIn(format, facts));
+  const warn = (format: string, ...facts: unknown[]): void => onWarning(formatLogLine(format, facts));
   const quiet = (): void => undefined;
   return { debugf: quiet, infof: quiet, warningf: warn, errorf: warn, fatalf: fail, panicf: fail };
 }
@@ -310,7 +314,7 @@ function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof e
  * committed entries after it.
  */
 export function createEngine(options: EngineOptions, storage: LogStorage, applied: LogIndex): Engine {
-  chanceOfNewCore = options.random;
+  randomOfNewCore = options.random;
   const engine = engineRawNode.RawNode.NewRawNode(
     new engineRaft.RaftConfig({
       id: options.id,
@@ -329,7 +333,7 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
       logger: engineLoggerFor(options.onWarning),
     }),
   );
-  chanceOfCore.set(engine.raft, options.random);
+  randomOfCore.set(engine.raft, options.random);
   return engine;
 }
 
@@ -348,7 +352,7 @@ export function holdCommitted({ raft: { raftLog } }: Engine, isHeld: () => boole
  * Throws `invariant` if a change is invalid for the current membership. Call this before proposing or
  * applying a change, because the Raft engine would swallow the error and install an empty membership.
  */
-export function checkChange({ raft }: Engine, data: InstanceType<typeof pb.ConfChangeV2>): void {
+export function checkMembershipChange({ raft }: Engine, data: InstanceType<typeof pb.ConfChangeV2>): void {
   const [, , error] = new engineChanges.Changer(raft.prs, raft.raftLog.lastIndex()).simple(...data.changes);
   assertInvariant(error === null, `a change of membership that is not possible: ${String(error)}`);
 }

@@ -14,16 +14,16 @@ import {
  * The maximum number of consecutive heartbeats to skip. A member may be acknowledging old appends while new
  * ones are stuck in the send queue, so some heartbeats must always be sent.
  */
-const LEFT_OUT_MAX = 3;
+const SKIPPED_MAX = 3;
 
 interface Member {
   /**
-   * Whether entries were sent to the member since the last heartbeat was due. `hasAnswered` is whether it
+   * Whether entries were sent to the member since the last heartbeat was due. `hasAcknowledged` is whether it
    * acknowledged an append in the same period.
    */
   wasSentEntries: boolean;
-  hasAnswered: boolean;
-  leftOut: number;
+  hasAcknowledged: boolean;
+  skipped: number;
 }
 
 export class Heartbeats {
@@ -38,21 +38,21 @@ export class Heartbeats {
     // Never skip a heartbeat that has a context, because it confirms leadership for a linearizable read.
     if (kind !== MSG_HEARTBEAT || context !== "") return true;
     const member = this.#member(to);
-    const isNeeded = !member.wasSentEntries || !member.hasAnswered || member.leftOut === LEFT_OUT_MAX;
+    const isNeeded = !member.wasSentEntries || !member.hasAcknowledged || member.skipped === SKIPPED_MAX;
     member.wasSentEntries = false;
-    member.hasAnswered = false;
-    member.leftOut = isNeeded ? 0 : member.leftOut + 1;
+    member.hasAcknowledged = false;
+    member.skipped = isNeeded ? 0 : member.skipped + 1;
     return isNeeded;
   }
 
   received({ kind, from, reject }: PeerMessage): void {
-    if (kind === MSG_APPEND_RESPONSE && !reject) this.#member(from).hasAnswered = true;
+    if (kind === MSG_APPEND_RESPONSE && !reject) this.#member(from).hasAcknowledged = true;
   }
 
   #member(id: NodeId): Member {
     let member = this.#members.get(id);
     if (member === undefined) {
-      member = { wasSentEntries: false, hasAnswered: false, leftOut: 0 };
+      member = { wasSentEntries: false, hasAcknowledged: false, skipped: 0 };
       this.#members.set(id, member);
     }
     return member;

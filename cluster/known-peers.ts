@@ -9,7 +9,7 @@ import type { MetPeer } from "./member-changes.js";
 import type { PeerIdentity } from "./transport/handshake.js";
 
 /** The reason for refusing a peer. Only `member_unknown` is temporary. */
-export type Refusal = "wrong_cluster" | "member_removed" | "member_wiped" | "member_unknown";
+export type PeerRefusal = "wrong_cluster" | "member_removed" | "member_wiped" | "member_unknown";
 
 export class KnownPeers {
   readonly #met = new Map<NodeId, MetPeer>();
@@ -30,7 +30,7 @@ export class KnownPeers {
   }
 
   /** Returns the reason to reject a peer's connection, or `null` to accept it. */
-  refusalOf({ id, tag, clusterId }: PeerIdentity): Refusal | null {
+  checkPeer({ id, tag, clusterId }: PeerIdentity): PeerRefusal | null {
     const roster = this.#roster();
     if (roster.clusterId !== "" && clusterId !== "" && clusterId !== roster.clusterId) return "wrong_cluster";
     if (roster.removed.includes(id)) return "member_removed";

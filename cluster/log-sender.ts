@@ -5,7 +5,7 @@
  */
 
 import { isDamage } from "../common/errors.js";
-import type { Entry, LogIndex, NodeId, Term } from "./base/types.js";
+import type { LogIndex, NodeId, RaftEntry, Term } from "./base/types.js";
 import { type Engine, type EngineOptions, type LogStorage, StateLeader, StateReplicate } from "./engine.js";
 import type { LogStore } from "./log/log-store.js";
 
@@ -29,7 +29,7 @@ export class LogSender {
    * The entries most recently read from disk for each member. They are valid only in the term in which they
    * were read, because the log may be overwritten once this node loses leadership.
    */
-  readonly #loaded = new Map<NodeId, { readonly term: Term; readonly entries: readonly Entry[] }>();
+  readonly #loaded = new Map<NodeId, { readonly term: Term; readonly entries: readonly RaftEntry[] }>();
 
   constructor(options: LogSenderOptions) {
     const { raft } = options.engine;
@@ -73,7 +73,7 @@ export class LogSender {
   }
 
   /** Returns the entries that were loaded from disk for a member and not yet sent to it. */
-  #unsent(to: NodeId): readonly Entry[] {
+  #unsent(to: NodeId): readonly RaftEntry[] {
     const next = this.#raft.prs.progress.get(to)?.next ?? 0;
     const loaded = this.#loaded.get(to);
     if (loaded?.term !== this.#raft.term) return [];

@@ -5,9 +5,15 @@
  */
 
 import { ClusterError } from "./base/errors.js";
-import { isNodeId, type LogIndex, type Member, type MembershipChange, type NodeId } from "./base/types.js";
+import {
+  isNodeId,
+  type LogIndex,
+  type MembershipChange,
+  type NodeId,
+  type RosterMember,
+} from "./base/types.js";
 import { type Calls, pause } from "./calls.js";
-import type { Membership } from "./membership.js";
+import type { RaftMembership } from "./membership.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { CallParams } from "./transport/transport.js";
 
@@ -22,7 +28,7 @@ export interface MemberChangesOptions {
   readonly calls: Calls;
   /** The Raft election timeout. A request is retried for at least five times this long. */
   readonly electionMs?: number;
-  readonly membership: Membership;
+  readonly membership: RaftMembership;
   readonly status: () => CoreStatus;
   readonly lastIndex: () => LogIndex;
   /**
@@ -51,7 +57,7 @@ export interface MemberChangesOptions {
 }
 
 /** The minimum total timeout of a membership request, including retries and elections. */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 const ATTEMPT_MS = 4_000;
 const PAUSE_MS = 50;
 /** The maximum number of entries by which a member may lag and still count as caught up. */
@@ -97,7 +103,7 @@ export class MemberChanges {
    * Adds a node as a learner, and resolves once the change is committed. Rejects with `member_exists`,
    * `member_removed` or `no_leader`.
    */
-  async add(id: NodeId, member: Member): Promise<void> {
+  async add(id: NodeId, member: RosterMember): Promise<void> {
     await this.#onLeader(METHODS.add, { id, ...member }, (params) => this.#add(params));
   }
 
@@ -151,9 +157,9 @@ export class MemberChanges {
    * Runs periodic maintenance. Announces changed member addresses to peers. A leader with no change in
    * progress also proposes one outstanding member update or promotion.
    */
-  chore(): void {
+  runMaintenance(): void {
     const { status } = this.#options;
-    this.#tellMoved();
+    this.#announceMoved();
     if (this.#pending !== null || status().role !== "leader" || status().isTransferring) return;
     const change = this.#dueUpdate() ?? this.#duePromotion();
     if (change !== null) void this.#propose(change).catch(() => undefined);
@@ -182,7 +188,7 @@ export class MemberChanges {
    * Notifies the other members of each member whose address has changed. Only a leader can update the roster,
    * and members that dial stale addresses may be unable to elect one.
    */
-  #tellMoved(): void {
+  #announceMoved(): void {
     const { id: own, calls, membership, isAlive } = this.#options;
     const members = Object.keys(membership.roster.members);
     for (const id of members) {
@@ -251,14 +257,14 @@ export class MemberChanges {
   ): Promise<{ readonly params: CallParams }> {
     const { status, calls, monotonicMs, after, electionMs = 0 } = this.#options;
     const startMs = monotonicMs();
-    const deadlineMs = startMs + Math.max(PATIENCE_MS, 5 * electionMs);
+    const deadlineMs = startMs + Math.max(TIMEOUT_MS, 5 * electionMs);
     for (let params = first; ; ) {
       const { role, leaderId } = status();
       try {
         if (role === "leader") return { params: {}, ...(await here(params)) };
         if (leaderId !== "") return await calls.call(leaderId, method, params, { timeoutMs: ATTEMPT_MS });
       } catch (error) {
-        const isInTime = monotonicMs() < startMs + PATIENCE_MS;
+        const isInTime = monotonicMs() < startMs + TIMEOUT_MS;
         if (waitsForSuccessor && isInTime && hasCode(error, ["transfer_failed"])) {
           params = { ...first, failedAt: leaderId };
         } else if (!hasCode(error, TRANSIENT)) throw error;
@@ -395,7 +401,7 @@ export class MemberChanges {
     );
   }
 
-  #memberHere(id: NodeId): Member {
+  #memberHere(id: NodeId): RosterMember {
     this.#assertLeads();
     const member = this.#options.membership.roster.members[id];
     if (member === undefined)
@@ -445,7 +451,7 @@ function idOf({ id }: CallParams): NodeId {
  * Returns the member record in a request. Throws `call_failed` if its address or tag is malformed, to keep it
  * out of the log.
  */
-function memberOf({ peer, tag, wantsVote }: CallParams): Member {
+function memberOf({ peer, tag, wantsVote }: CallParams): RosterMember {
   const address = peer ?? "";
   const directory = tag ?? "";
   if (typeof address === "string" && typeof directory === "string")
@@ -457,7 +463,7 @@ function memberOf({ peer, tag, wantsVote }: CallParams): Member {
  * Returns whether two member records describe the same node. Compares their tags, which identify a data
  * directory at any address, and falls back to the addresses if a tag is unknown.
  */
-function isSameNode(known: Member, asking: Member): boolean {
+function isSameNode(known: RosterMember, asking: RosterMember): boolean {
   if (known.tag !== "" && asking.tag !== "") return known.tag === asking.tag;
   return known.peer === asking.peer;
 }

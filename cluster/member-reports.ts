@@ -3,8 +3,8 @@
 import { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId } from "./base/types.js";
 import type { Calls } from "./calls.js";
-import { type CatchUp, type CatchUps, parseCatchUp } from "./catch-ups.js";
-import { fieldsOf, isCount } from "./log/snapshot-meta.js";
+import { type CatchUps, type MemberCatchUp, parseCatchUp } from "./catch-ups.js";
+import { isCount, objectFields } from "./log/snapshot-meta.js";
 import type { CoreStatus } from "./raft-core.js";
 
 export interface MemberReport {
@@ -12,7 +12,7 @@ export interface MemberReport {
   readonly matchIndex: LogIndex;
   /** Whether the leader is in contact with the member. */
   readonly alive: boolean;
-  readonly catchUp?: CatchUp | undefined;
+  readonly catchUp?: MemberCatchUp | undefined;
 }
 
 export interface MemberReportsOptions {
@@ -46,7 +46,7 @@ export class MemberReports {
         : (await calls.call(leaderId, METHOD, {}, { timeoutMs: TIMEOUT_MS })).params;
     const reports = new Map<NodeId, MemberReport>();
     for (const [id, report] of Object.entries(params)) {
-      const { matchIndex, alive, catchUp } = fieldsOf(report);
+      const { matchIndex, alive, catchUp } = objectFields(report);
       if (isCount(matchIndex))
         reports.set(id, { matchIndex, alive: alive === true, catchUp: parseCatchUp(catchUp) });
     }

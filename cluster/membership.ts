@@ -16,7 +16,7 @@ import {
 } from "./base/types.js";
 
 /** The membership that takes effect at log entry `index`. */
-interface Moment {
+interface MembershipAtIndex {
   readonly index: LogIndex;
   readonly confState: ConfState;
 }
@@ -30,9 +30,9 @@ export function rosterAfter(roster: Roster, change: MembershipChange): Roster {
   return change.member === null ? roster : { ...roster, members: { ...others, [change.id]: change.member } };
 }
 
-export class Membership {
+export class RaftMembership {
   /** The successive memberships in log order. The first is the oldest that can still be queried. */
-  #history: Moment[] = [];
+  #history: MembershipAtIndex[] = [];
   readonly #addedAt = new Map<NodeId, LogIndex>();
 
   /** The membership currently in effect. */
@@ -120,9 +120,9 @@ export class Membership {
  * install an older one. For a voter, only snapshot offers are dropped, so that elections never wait for a
  * snapshot to be written.
  */
-export function isTooEarly(
+export function mustWaitForSnapshot(
   { to, snapshot }: PeerMessage,
-  membership: Membership,
+  membership: RaftMembership,
   newestSnapshot: LogIndex,
 ): boolean {
   if (snapshot === null && membership.current.voters.includes(to)) return false;

@@ -5,7 +5,7 @@
 
 import { asError } from "../common/errors.js";
 import { RateLimitedLog } from "../common/rate-limited-log.js";
-import { RestingTimer } from "../common/resting-timer.js";
+import { IdleAwareTimer } from "../common/resting-timer.js";
 import { ClusterError } from "./base/errors.js";
 import type {
   ConfState,
@@ -18,20 +18,20 @@ import type {
   Roster,
   Ticker,
 } from "./base/types.js";
-import { Behaviours } from "./behaviours.js";
+import { ClusterVersions } from "./behaviours.js";
 import { Calls, FIRST_CALL_MAX } from "./calls.js";
 import { CatchUps } from "./catch-ups.js";
 import { CommitNotices } from "./commit-notices.js";
 import { DiskPressure, type Space } from "./disk-pressure.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
 import { Heartbeats } from "./heartbeats.js";
-import { KnownPeers, type Refusal, removedError } from "./known-peers.js";
+import { KnownPeers, type PeerRefusal, removedError } from "./known-peers.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
-import { isTooEarly, Membership } from "./membership.js";
-import { type CoreStatus, type Dating, RaftCore } from "./raft-core.js";
+import { mustWaitForSnapshot, RaftMembership } from "./membership.js";
+import { type CoreStatus, RaftCore, type Timestamper } from "./raft-core.js";
 import { Reads } from "./reads.js";
 import { type CrashPoint, ReadyLoop } from "./ready-loop.js";
 import { type Restart, restart, tagsInLog } from "./restart.js";
@@ -58,7 +58,7 @@ export interface RaftNodeOptions {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
-  readonly dating?: Dating;
+  readonly dating?: Timestamper;
   /**
    * Whether the state was restored from a backup. If so and there is no log, a new Raft group is bootstrapped
    * from that state.
@@ -71,9 +71,9 @@ export interface RaftNodeOptions {
    */
   readonly readersNeedFrom?: () => LogIndex | null;
   /** The newest cluster version that the state machine supports. */
-  readonly behaviour: number;
+  readonly clusterVersion: number;
   /** Returns the cluster version in effect, according to the entries that this node has applied. */
-  readonly groupBehaviour: () => number;
+  readonly activeClusterVersion: () => number;
   readonly transport: Transport;
   readonly group: GroupId;
   readonly ticker: Ticker;
@@ -123,13 +123,13 @@ export class RaftNode {
    */
   readonly propose: (payload: Uint8Array) => boolean;
   readonly clocks: WallClocks;
-  readonly behaviours: Behaviours;
+  readonly clusterVersions: ClusterVersions;
   readonly catchUps: CatchUps;
   readonly diskPressure: DiskPressure;
   /** Called before a peer begins to read a snapshot. If it resolves to false, the peer is refused. */
   maySendSnapshot: (receiver: NodeId) => Promise<boolean> = async () => true;
   readonly #options: RaftNodeOptions;
-  readonly #membership = new Membership();
+  readonly #membership = new RaftMembership();
   readonly #core: RaftCore;
   readonly #knownPeers = new KnownPeers(() => this.#membership.roster);
   readonly calls: Calls;
@@ -176,7 +176,7 @@ export class RaftNode {
         this.#knownPeers.expect(new Map([[member, address]]));
         this.#dialPeers();
       },
-      mayVote: (member) => this.behaviours.isKnownTo(member, options.groupBehaviour()),
+      mayVote: (member) => this.clusterVersions.isKnownTo(member, options.activeClusterVersion()),
     });
     this.clocks = new WallClocks(
       id,
@@ -186,7 +186,7 @@ export class RaftNode {
       this.#core,
       electionMs,
     );
-    this.behaviours = new Behaviours(id, this.calls, options.behaviour, this.#membership);
+    this.clusterVersions = new ClusterVersions(id, this.calls, options.clusterVersion, this.#membership);
     this.#notices = new CommitNotices((message) => this.#send(message), after);
     this.#proposals = new ForwardedProposals({
       core: this.#core,
@@ -209,7 +209,7 @@ export class RaftNode {
         await this.#loop?.settled();
         await this.#keeper?.idle();
       },
-      hasRoom: (bytes) => this.diskPressure.admitsSnapshot(bytes),
+      hasFreeSpace: (bytes) => this.diskPressure.admitsSnapshot(bytes),
       onReady: (offer) => this.#loop?.offer(offer),
     });
     this.diskPressure = this.#createDiskPressure();
@@ -257,7 +257,7 @@ export class RaftNode {
     if (this.#membership.isOnlyVoter(id)) core.campaign();
     this.#ticks = startTicks(this.#options, {
       tick: (ticks) => this.#tick(ticks),
-      chore: () => this.#chore(),
+      runMaintenance: () => this.#runMaintenance(),
       leadsAlone: () => core.isLeader && this.#membership.isOnlyMember(id),
     });
     this.#running = this.#loop.run().catch((error: unknown) => this.#fail(error));
@@ -288,8 +288,8 @@ export class RaftNode {
    * Returns the reason to reject a peer's connection, or `null` to accept it. The transport calls this during
    * the handshake.
    */
-  refusalOf(hello: PeerIdentity): Refusal | null {
-    return this.#knownPeers.refusalOf(hello);
+  checkPeer(hello: PeerIdentity): PeerRefusal | null {
+    return this.#knownPeers.checkPeer(hello);
   }
 
   meet(hello: PeerIdentity): void {
@@ -334,7 +334,7 @@ export class RaftNode {
    */
   renewSnapshot(damage: ClusterError, atOnce: boolean): void {
     this.#keeper?.renew(damage);
-    if (atOnce) this.#keeper?.endRest();
+    if (atOnce) this.#keeper?.cancelBackoff();
   }
 
   get isRenewingSnapshot(): boolean {
@@ -439,7 +439,7 @@ export class RaftNode {
       send: (message) => this.#notices.send(message),
       gather: () => {
         this.#proposals.flush();
-        this.#tellLeader();
+        this.#reportLeader();
       },
       onRead: (context, index) => this.#reads.confirmed(context, index),
       onApplied: (index) => {
@@ -461,7 +461,7 @@ export class RaftNode {
       this.#keeper?.want(message.snapshot.index);
       this.#sender.offered(message.to, message.snapshot.index);
     }
-    if (isTooEarly(message, this.#membership, snapshots.latest()?.meta.index ?? 0)) return;
+    if (mustWaitForSnapshot(message, this.#membership, snapshots.latest()?.meta.index ?? 0)) return;
     if (this.#heartbeats.isNeeded(message) && this.diskPressure.maySend(message))
       transport.send(message.to, { kind: "raft", group, message });
   }
@@ -527,16 +527,16 @@ export class RaftNode {
     this.#keeper?.takeWhenDue(ticks);
   }
 
-  #chore(): void {
+  #runMaintenance(): void {
     if (this.#isStopping) return;
-    this.#changes.chore();
+    this.#changes.runMaintenance();
     const { progress, commit, isTransferring } = this.#core.status();
     if (this.#core.mustHandOver && !isTransferring) void this.handOver();
     this.#sender.settle((peer) => progress.get(peer)?.awaitsSnapshot === true);
     this.catchUps.sample({ progress, commit });
   }
 
-  #tellLeader(): void {
+  #reportLeader(): void {
     const { leaderId, followedTerm } = this.#core;
     if (leaderId === this.#leaderId && followedTerm === this.#followedTerm) return;
     this.#followedTerm = followedTerm;
@@ -556,12 +556,12 @@ export class RaftNode {
 }
 
 /** The number of ticks between runs of the periodic membership and snapshot checks. */
-const CHORE_TICKS = 4;
+const MAINTENANCE_TICKS = 4;
 /**
  * The timer interval, in ticks, of a single-member cluster, which can tick less often. It is also the number
  * of regular ticks after startup before the timer may slow down.
  */
-const REST_TICKS = 20;
+const IDLE_TICKS = 20;
 
 interface Ticked {
   /**
@@ -569,7 +569,7 @@ interface Ticked {
    * slowed down.
    */
   tick(ticks: number): void;
-  chore(): void;
+  runMaintenance(): void;
   leadsAlone(): boolean;
 }
 
@@ -578,18 +578,18 @@ interface Ticked {
  * the leader and the only member, because it then needs no heartbeats or elections. The caller must wake the
  * timer when the membership changes.
  */
-function startTicks({ ticker, limits, space }: RaftNodeOptions, member: Ticked): RestingTimer {
+function startTicks({ ticker, limits, space }: RaftNodeOptions, member: Ticked): IdleAwareTimer {
   let runs = 0;
   const mayRest = (): boolean =>
-    runs >= REST_TICKS && member.leadsAlone() && (space?.tightLogBytes() ?? null) === null;
-  return new RestingTimer({
+    runs >= IDLE_TICKS && member.leadsAlone() && (space?.tightLogBytes() ?? null) === null;
+  return new IdleAwareTimer({
     clock: ticker,
     periodMs: limits.tickMs,
     task(ticks) {
       member.tick(ticks);
       runs += 1;
-      if (ticks > 1 || runs % CHORE_TICKS === 0) member.chore();
+      if (ticks > 1 || runs % MAINTENANCE_TICKS === 0) member.runMaintenance();
     },
-    restMs: () => (mayRest() ? REST_TICKS * limits.tickMs : 0),
+    restMs: () => (mayRest() ? IDLE_TICKS * limits.tickMs : 0),
   });
 }

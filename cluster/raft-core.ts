@@ -43,7 +43,6 @@ import type { LogTime, TermTime } from "../common/log-time.js";
 import {
   type ConfState,
   EMPTY_HARD_STATE,
-  type Entry,
   type GroupId,
   type HardState,
   isCommand,
@@ -51,12 +50,14 @@ import {
   type MembershipChange,
   type NodeId,
   type PeerMessage,
+  type RaftEntry,
   type SnapshotMeta,
   type Term,
 } from "./base/types.js";
 import { ElectionClock } from "./election-clock.js";
 import {
-  checkChange,
+  checkMembershipChange,
+  checkSafeInteger,
   createEngine,
   type Engine,
   type EngineEntry,
@@ -74,7 +75,6 @@ import {
   StateFollower,
   StateLeader,
   StateSnapshot,
-  safe,
   toEngineChange,
   toEngineEntry,
   toEngineMessage,
@@ -89,7 +89,7 @@ import type { Transport } from "./transport/transport.js";
  * Timestamps the batches that the leader appends to the log. The leader's time is used, because a batch may
  * have waited a long time on the node that submitted it.
  */
-export interface Dating {
+export interface Timestamper {
   /**
    * Returns the current log time (the monotonic clock written into log entries), or `null` while this node
    * does not know it.
@@ -99,7 +99,7 @@ export interface Dating {
 }
 
 export interface CoreOptions extends EngineOptions {
-  readonly dating?: Dating | undefined;
+  readonly dating?: Timestamper | undefined;
   readonly group: GroupId;
   readonly log: LogStore;
   /** The transport over which a follower forwards proposals to the leader. */
@@ -120,7 +120,7 @@ export interface CoreReady {
   /** The new hard state if the term, vote or commit index changed, and `null` otherwise. */
   readonly hardState: HardState | null;
   /** The new entries to write to the log. */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftEntry[];
   /** The snapshot to persist and install before `committed` is applied, if any. */
   readonly snapshot: SnapshotMeta | null;
   /** The messages to send once `hardState`, `entries` and `snapshot` are on disk. */
@@ -129,7 +129,7 @@ export interface CoreReady {
    * The committed entries to apply once `entries` are on disk. With a single voter, an entry can be in both
    * lists.
    */
-  readonly committed: readonly Entry[];
+  readonly committed: readonly RaftEntry[];
   /**
    * The confirmed linearizable reads, identified by their context. Each may be served once its `index` is
    * applied.
@@ -302,7 +302,7 @@ export class RaftCore {
       const { raft } = engine;
       if (!this.isLeader || raft.pendingConfIndex > raft.raftLog.applied) return null;
       const data = toEngineChange(change);
-      checkChange(engine, data);
+      checkMembershipChange(engine, data);
       const index = raft.raftLog.lastIndex() + 1;
       return this.#appendEntries([new pb.Entry({ type: pb.EntryType.EntryConfChangeV2, data })])
         ? index
@@ -410,7 +410,11 @@ export class RaftCore {
     return {
       hardState: hard.isEmptyHardState()
         ? null
-        : { term: safe(hard.term, "term"), vote: hard.vote, commit: safe(hard.commit, "commit") },
+        : {
+            term: checkSafeInteger(hard.term, "term"),
+            vote: hard.vote,
+            commit: checkSafeInteger(hard.commit, "commit"),
+          },
       entries: ready.entries.map(fromEngineEntry),
       snapshot: fromEngineSnapshot(ready.snapshot),
       messages: ready.messages.map(fromEngineMessage),
@@ -437,7 +441,7 @@ export class RaftCore {
    * Returns the commands, up to index `durable`, that have been committed since the pending Ready was taken,
    * and adds them to that Ready. Returns none if the term is no longer `term`.
    */
-  takeCommitted(term: Term, durable: LogIndex): readonly Entry[] {
+  takeCommitted(term: Term, durable: LogIndex): readonly RaftEntry[] {
     const { raft } = this.#engine;
     const ready = this.#pending;
     assertInvariant(ready !== null, "entries were taken without a Ready");
@@ -452,9 +456,12 @@ export class RaftCore {
   }
 
   /** Applies a committed membership change. `change` is `null` for an entry that the engine wrote itself. */
-  applyConfChange(entry: Entry): { readonly confState: ConfState; readonly change: MembershipChange | null } {
+  applyConfChange(entry: RaftEntry): {
+    readonly confState: ConfState;
+    readonly change: MembershipChange | null;
+  } {
     const { data } = toEngineEntry(entry);
-    checkChange(this.#engine, data);
+    checkMembershipChange(this.#engine, data);
     // The engine clears the context of `data`, so the change is read from the entry.
     return { confState: fromEngineConfState(this.#engine.applyConfChange(data)), change: changeOf(entry) };
   }

@@ -30,7 +30,7 @@ export interface ReadsOptions {
 
 /** How long to wait for the leader's read index before starting another attempt. */
 const ATTEMPT_MS = 500;
-const PATIENCE_MS = 5_000;
+const TIMEOUT_MS = 5_000;
 const PAUSE_MS = 20;
 const METHOD = "read-index";
 
@@ -38,11 +38,11 @@ const METHOD = "read-index";
  * Returns the total timeout of a linearizable read, which leaves time for an election. An election starts
  * within two election timeouts, and restarts within two more after a split vote.
  */
-function patienceMs({ electionMs = 0 }: ReadsOptions): number {
-  return Math.max(PATIENCE_MS, 5 * electionMs);
+function readTimeoutMs({ electionMs = 0 }: ReadsOptions): number {
+  return Math.max(TIMEOUT_MS, 5 * electionMs);
 }
 
-interface Question {
+interface PendingRead {
   readonly resolve: (index: LogIndex) => void;
   readonly reject: (error: Error) => void;
 }
@@ -50,7 +50,7 @@ interface Question {
 export class Reads {
   readonly #options: ReadsOptions;
   readonly #attempts = new Map<string, (index: LogIndex) => void>();
-  #questions: Question[] = [];
+  #questions: PendingRead[] = [];
   #isAsking = false;
   #attempt = 0;
   #waiting: { readonly index: LogIndex; readonly resolve: () => void }[] = [];
@@ -60,7 +60,7 @@ export class Reads {
     this.#options = options;
     options.calls.handle(METHOD, async () => {
       if (options.status().role !== "leader") throw noLeader();
-      return { params: { index: await this.#confirm(patienceMs(options)) } };
+      return { params: { index: await this.#confirm(readTimeoutMs(options)) } };
     });
   }
 
@@ -75,7 +75,7 @@ export class Reads {
     });
     if (this.#applied >= index) return;
     await new Promise<void>((resolve, reject) => {
-      const cancel = this.#options.after(patienceMs(this.#options), () => {
+      const cancel = this.#options.after(readTimeoutMs(this.#options), () => {
         this.#waiting = this.#waiting.filter((other) => other !== waiting);
         reject(noLeader());
       });
@@ -128,20 +128,20 @@ export class Reads {
    */
   async #ask(): Promise<LogIndex> {
     const { monotonicMs, after } = this.#options;
-    const deadlineMs = monotonicMs() + patienceMs(this.#options);
-    let answer: (index: LogIndex) => void = () => undefined;
-    const answered = new Promise<LogIndex>((resolve) => (answer = resolve));
+    const deadlineMs = monotonicMs() + readTimeoutMs(this.#options);
+    let onResponse: (index: LogIndex) => void = () => undefined;
+    const firstResponse = new Promise<LogIndex>((resolve) => (onResponse = resolve));
     while (monotonicMs() < deadlineMs) {
-      const attempt = this.#askLeader(deadlineMs - monotonicMs()).then(answer, (error) => {
+      const attempt = this.#askLeader(deadlineMs - monotonicMs()).then(onResponse, (error) => {
         if (error instanceof ClusterError && error.code === "shutdown") throw error;
       });
       let cancel = (): void => undefined;
       const overdue = new Promise<void>((resolve) => (cancel = after(ATTEMPT_MS, resolve)));
-      const index = await Promise.race([answered, attempt, overdue]).finally(cancel);
+      const index = await Promise.race([firstResponse, attempt, overdue]).finally(cancel);
       if (isCount(index)) return index;
       // End the retry delay as soon as a late response arrives. Otherwise a read could start after the node
       // has closed its stores.
-      const lateIndex = await Promise.race([answered, pause(after, PAUSE_MS)]);
+      const lateIndex = await Promise.race([firstResponse, pause(after, PAUSE_MS)]);
       if (isCount(lateIndex)) return lateIndex;
     }
     throw noLeader();

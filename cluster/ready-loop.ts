@@ -10,7 +10,6 @@
 
 import { assertInvariant, invariantError } from "../common/errors.js";
 import {
-  type Entry,
   EntryKind,
   type HardState,
   isCommand,
@@ -20,12 +19,13 @@ import {
   MSG_HEARTBEAT,
   type NodeId,
   type PeerMessage,
+  type RaftEntry,
 } from "./base/types.js";
 import type { DiskPressure } from "./disk-pressure.js";
 import { changeOf } from "./log/change-data.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { Membership } from "./membership.js";
+import type { RaftMembership } from "./membership.js";
 import type { CoreReady, RaftCore } from "./raft-core.js";
 import type { SnapshotKeeper } from "./snapshot-keeper.js";
 import type { StateMachine } from "./state-machine.js";
@@ -51,7 +51,7 @@ export interface ReadyLoopOptions {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
-  readonly membership: Membership;
+  readonly membership: RaftMembership;
   readonly keeper: SnapshotKeeper;
   readonly diskPressure: Pick<DiskPressure, "holdsEntries" | "stepEnded">;
   readonly hardState: HardState;
@@ -152,7 +152,7 @@ export class ReadyLoop {
   async replay(index: LogIndex): Promise<void> {
     const { core } = this.#options;
     while (!this.#isStopping && !this.isHeld && core.applied < index) {
-      await this.#round(await this.#makeRoomFor(core.ready()));
+      await this.#round(await this.#freeSpaceFor(core.ready()));
       if (this.#rest !== null) await this.#rest;
     }
   }
@@ -161,7 +161,7 @@ export class ReadyLoop {
    * Frees disk space during startup replay. If space is low, compacts the log before the first entry that the
    * state machine must reapply. Returns the unprocessed part of `ready`.
    */
-  async #makeRoomFor(ready: CoreReady): Promise<CoreReady> {
+  async #freeSpaceFor(ready: CoreReady): Promise<CoreReady> {
     const { keeper } = this.#options;
     const at = ready.committed.findIndex(({ index }) => index === this.#appliedBefore + 1);
     if (at < 0 || !keeper.isUrgent) return ready;
@@ -413,7 +413,7 @@ export class ReadyLoop {
   }
 
   /** Updates `#uncommittedChanges` after these entries and the current commit index became durable. */
-  #noteAppended(entries: readonly Entry[]): void {
+  #noteAppended(entries: readonly RaftEntry[]): void {
     if (this.#uncommittedChanges.length === 0 && entries.every(isCommand)) return;
     const { commit } = this.#hardState;
     const replacedFrom = entries[0]?.index ?? Number.POSITIVE_INFINITY;
@@ -445,7 +445,7 @@ export class ReadyLoop {
     onApplied(index);
   }
 
-  #apply(committed: readonly Entry[]): void {
+  #apply(committed: readonly RaftEntry[]): void {
     if (committed.length === 0 || this.#isCutShort) return;
     const wasStopping = this.#isStopping;
     for (const entry of committed) {
@@ -461,7 +461,7 @@ export class ReadyLoop {
     this.#options.onApplied(this.#applied);
   }
 
-  #applyToMachine(entry: Entry): void {
+  #applyToMachine(entry: RaftEntry): void {
     const { machine, diskPressure } = this.#options;
     machine.apply([
       { index: entry.index, term: entry.term, data: isCommand(entry) ? entry.data : NO_COMMAND },
@@ -476,7 +476,7 @@ export class ReadyLoop {
     });
   }
 
-  #changeMembership(entry: Entry): void {
+  #changeMembership(entry: RaftEntry): void {
     const { core, membership, keeper, onMembership } = this.#options;
     const { confState, change } = core.applyConfChange(entry);
     membership.changed(entry.index, confState, change);
@@ -490,7 +490,7 @@ interface Removal {
   readonly id: NodeId;
 }
 
-function removalsIn(entries: readonly Entry[]): Removal[] {
+function removalsIn(entries: readonly RaftEntry[]): Removal[] {
   return entries.flatMap((entry) => {
     const change = isCommand(entry) ? null : changeOf(entry);
     return change?.kind === "remove" ? [{ index: entry.index, id: change.id }] : [];

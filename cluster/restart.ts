@@ -16,7 +16,7 @@ import {
 import { changeOf } from "./log/change-data.js";
 import type { LogStore, RecoveredLog } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { Membership } from "./membership.js";
+import type { RaftMembership } from "./membership.js";
 import type { StateMachine } from "./state-machine.js";
 
 export interface Stores {
@@ -53,7 +53,7 @@ export interface Restart {
 export async function restart(
   stores: Stores,
   founding: ConfState | null,
-  membership: Membership,
+  membership: RaftMembership,
 ): Promise<Restart> {
   let recovered = await stores.log.open();
   await stores.snapshots.open();
@@ -110,7 +110,7 @@ async function recoverMachine(
     );
   }
   await newest.verify();
-  const begun = await beginBehind(newest.meta, log, recovered);
+  const begun = await resetLogToSnapshot(newest.meta, log, recovered);
   await machine.restore(newest);
   assertInvariant(
     machine.durableIndex === newest.meta.index,
@@ -125,7 +125,7 @@ async function recoverMachine(
  * committed. Call this before restoring the state, because a state that is ahead of its log is treated as
  * corruption.
  */
-async function beginBehind(
+async function resetLogToSnapshot(
   snapshot: SnapshotMeta,
   log: LogStore,
   recovered: RecoveredLog,
@@ -146,7 +146,7 @@ async function beginBehind(
 function adoptMembership(
   { machine, snapshots }: Stores,
   { snapshot, lastIndex }: RecoveredLog,
-  membership: Membership,
+  membership: RaftMembership,
 ): LogIndex {
   if (machine.durableIndex > lastIndex) {
     throw new ClusterError(

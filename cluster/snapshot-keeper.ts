@@ -11,7 +11,7 @@ import type { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId, SnapshotMeta } from "./base/types.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { Membership } from "./membership.js";
+import type { RaftMembership } from "./membership.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { StateMachine } from "./state-machine.js";
 
@@ -19,7 +19,7 @@ export interface SnapshotKeeperOptions {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
-  readonly membership: Membership;
+  readonly membership: RaftMembership;
   /** The log may grow by this many bytes before a snapshot is taken. */
   readonly snapshotLogBytes: number;
   /** Returns the maximum size of the Raft log while disk space is low, or `null` if space is not low. */
@@ -55,7 +55,7 @@ const HELD_BACK_FACTOR = 8;
  * The backoff after a failed snapshot, counted in ticks and Ready loop iterations. It is about ten seconds in
  * an idle cluster.
  */
-const REST_ROUNDS = 256;
+const BACKOFF_ROUNDS = 256;
 /**
  * The maximum number of partial log compactions between two snapshots, made as a lagging member catches up.
  * Each compaction is a log write that publishers wait for.
@@ -65,8 +65,8 @@ const PARTIAL_CUTS = 8;
  * The number of ticks and Ready loop iterations between checks of whether a new snapshot would free disk
  * space (`StateMachine.hasOutgrown`).
  */
-const LOOK_ROUNDS = 64;
-const TIGHT_LOOK_ROUNDS = 4;
+const CHECK_ROUNDS = 64;
+const LOW_SPACE_CHECK_ROUNDS = 4;
 
 export class SnapshotKeeper {
   readonly #options: SnapshotKeeperOptions;
@@ -96,7 +96,7 @@ export class SnapshotKeeper {
   #askedIndex: LogIndex = 0;
   #rounds = 0;
   /** The remaining backoff after a failed snapshot, counted in ticks and Ready loop iterations. */
-  #restRounds = 0;
+  #backoffRounds = 0;
   /**
    * The snapshot indexes up to which the log may be compacted, oldest first. `atBytes` is the value of
    * `#appendedBytes` when the snapshot was taken.
@@ -149,8 +149,8 @@ export class SnapshotKeeper {
   }
 
   /** Cancels the backoff after a failed snapshot. Call this when the cause of the failure is fixed. */
-  endRest(): void {
-    this.#restRounds = 0;
+  cancelBackoff(): void {
+    this.#backoffRounds = 0;
   }
 
   /** Resets the snapshot and compaction schedule after a snapshot from a peer has been installed. */
@@ -169,16 +169,16 @@ export class SnapshotKeeper {
     if (this.#isRunning || this.#isStopping || this.#options.isReceiving()) return;
     this.#rounds += rounds;
     const tightBytes = this.#tightLogBytes();
-    const lookRounds = tightBytes === null ? LOOK_ROUNDS : TIGHT_LOOK_ROUNDS;
-    if (this.#rounds % lookRounds < rounds) this.#isOutgrown = this.#hasOutgrown();
+    const checkRounds = tightBytes === null ? CHECK_ROUNDS : LOW_SPACE_CHECK_ROUNDS;
+    if (this.#rounds % checkRounds < rounds) this.#isOutgrown = this.#hasOutgrown();
     const isBehind = (snapshots.latest()?.meta.index ?? 0) < this.#wantedIndex;
     const isTooLong = tightBytes !== null && log.bytes() > tightBytes && !this.hasCutAhead;
     const isWanted = this.#isRenewing || this.#isOutgrown || this.#isAsked || isBehind || isTooLong;
     if (!isWanted && log.bytes() < this.#takeAtBytes) return;
-    this.#restRounds -= rounds;
-    if (this.#restRounds >= 0) return;
+    this.#backoffRounds -= rounds;
+    if (this.#backoffRounds >= 0) return;
     this.#isRunning = true;
-    this.#restRounds = 0;
+    this.#backoffRounds = 0;
     this.#running = asJob("snapshot", this.#take())
       .catch((error: unknown) => this.#failed(error))
       .finally(() => {
@@ -283,7 +283,7 @@ export class SnapshotKeeper {
       { error: cause ?? error },
       "a snapshot could not be taken; the Raft log keeps growing until a snapshot succeeds",
     );
-    this.#restRounds = REST_ROUNDS;
+    this.#backoffRounds = BACKOFF_ROUNDS;
   }
 
   #hasOutgrown(): boolean {

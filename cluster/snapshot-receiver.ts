@@ -9,7 +9,7 @@ import { asError } from "../common/errors.js";
 import { ClusterError, isSnapshotDamage } from "./base/errors.js";
 import type { LogIndex, NodeId, PeerMessage, SnapshotMeta } from "./base/types.js";
 import { type Calls, pause } from "./calls.js";
-import { fieldsOf, isCount, parseMeta } from "./log/snapshot-meta.js";
+import { isCount, objectFields, parseMeta } from "./log/snapshot-meta.js";
 import type { SnapshotFile, SnapshotSink, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
 import { SNAPSHOT_METHODS } from "./snapshot-sender.js";
 import type { CallParams } from "./transport/transport.js";
@@ -28,18 +28,18 @@ export interface SnapshotReceiverOptions {
    */
   readonly onReady: (offer: PeerMessage) => void;
   /** Whether a snapshot of this size fits on the disk. */
-  readonly hasRoom?: (bytes: number) => boolean;
+  readonly hasFreeSpace?: (bytes: number) => boolean;
   readonly isAlive: (peer: NodeId) => boolean;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly onWarning: (facts: object, text: string) => void;
 }
 
-const PIECE_TIMEOUT_MS = 1_500;
+const CHUNK_TIMEOUT_MS = 1_500;
 /**
  * The limit up to which the timeout for a snapshot chunk doubles. The timeout grows because, on a slow
  * connection, a repeated request only queues behind the first.
  */
-const PIECE_TIMEOUT_MAX_MS = 12_000;
+const CHUNK_TIMEOUT_MAX_MS = 12_000;
 /** The maximum number of attempts to fetch one snapshot chunk, or to report a transfer's outcome. */
 const ATTEMPTS_MAX = 8;
 const PAUSE_MS = 200;
@@ -61,7 +61,7 @@ export class SnapshotReceiver {
   #begun = 0;
   #offer: PeerMessage | null = null;
   /** The timeout for the next chunk request of the current snapshot transfer. */
-  #pieceTimeoutMs = PIECE_TIMEOUT_MS;
+  #chunkTimeoutMs = CHUNK_TIMEOUT_MS;
   /**
    * The peers that have been notified that any snapshot transfer from before this node's restart has failed.
    */
@@ -83,7 +83,7 @@ export class SnapshotReceiver {
   met(peer: NodeId): void {
     if (this.#met.has(peer)) return;
     this.#met.add(peer);
-    void this.#tellFailed(peer, { isComplete: false });
+    void this.#reportFailed(peer, { isComplete: false });
   }
 
   /** Handles a leader's snapshot offer. Starts the download unless another is in progress. */
@@ -101,7 +101,7 @@ export class SnapshotReceiver {
   #begin(offer: PeerMessage): void {
     this.#from = offer.from;
     this.#begun += 1;
-    this.#pieceTimeoutMs = PIECE_TIMEOUT_MS;
+    this.#chunkTimeoutMs = CHUNK_TIMEOUT_MS;
     this.#running = this.#receive(offer)
       .catch((error: unknown) => this.#failed(offer, error))
       .finally(() => {
@@ -120,7 +120,7 @@ export class SnapshotReceiver {
   async #receive(offer: PeerMessage): Promise<void> {
     const { calls, snapshots, idle, onReady } = this.#options;
     const { from } = offer;
-    const timeoutMs = PIECE_TIMEOUT_MS;
+    const timeoutMs = CHUNK_TIMEOUT_MS;
     // Wait for any snapshot that is being installed, because it may already satisfy the offer.
     await idle();
     // Loops because the same leader may offer a newer snapshot during the transfer.
@@ -130,8 +130,8 @@ export class SnapshotReceiver {
       if (listing.meta.index < this.#wanted(from)) {
         throw new ClusterError("call_failed", "the peer has only an older snapshot");
       }
-      if (this.#options.hasRoom?.(listing.files.reduce((sum, { bytes }) => sum + bytes, 0)) === false) {
-        void this.#tellFailed(from, { isComplete: false });
+      if (this.#options.hasFreeSpace?.(listing.files.reduce((sum, { bytes }) => sum + bytes, 0)) === false) {
+        void this.#reportFailed(from, { isComplete: false });
         return;
       }
       received = await snapshots.create(listing.meta, (sink) => this.#fetchAll(from, listing, sink));
@@ -144,37 +144,37 @@ export class SnapshotReceiver {
     // from the same committed log.
     if (newest === null || this.#isStopping) return;
     onReady({ ...(this.#offer ?? offer), snapshot: newest.meta });
-    void this.#tellInstalled(from, newest.meta.index);
+    void this.#reportInstalled(from, newest.meta.index);
   }
 
   /**
    * Notifies the sender once the snapshot is installed, with retries. The Raft engine acknowledges a snapshot
    * only once, and if that message were lost, the leader would keep waiting and send no entries.
    */
-  async #tellInstalled(from: NodeId, index: LogIndex): Promise<void> {
+  async #reportInstalled(from: NodeId, index: LogIndex): Promise<void> {
     await this.#options.idle();
-    await this.#tell(from, { isComplete: true, isInstalled: true, index });
+    await this.#report(from, { isComplete: true, isInstalled: true, index });
   }
 
   /**
    * Reports a failed snapshot transfer, so that the sender offers the snapshot again without waiting for a
    * timeout. Stops retrying when a new transfer starts.
    */
-  #tellFailed(to: NodeId, params: CallParams): Promise<void> {
+  #reportFailed(to: NodeId, params: CallParams): Promise<void> {
     const begun = this.#begun;
-    return this.#tell(to, params, () => this.#begun === begun);
+    return this.#report(to, params, () => this.#begun === begun);
   }
 
   /**
    * Reports a snapshot transfer's outcome to the sender. Retries until the sender responds, `isCurrent`
    * returns false, or the attempts run out.
    */
-  async #tell(to: NodeId, params: CallParams, isCurrent: () => boolean = () => true): Promise<void> {
+  async #report(to: NodeId, params: CallParams, isCurrent: () => boolean = () => true): Promise<void> {
     const { calls } = this.#options;
     let isTold = false;
     for (let attempt = 1; attempt <= ATTEMPTS_MAX && !isTold; attempt += 1) {
       if (this.#isStopping || !isCurrent()) return;
-      isTold = await calls.call(to, SNAPSHOT_METHODS.close, params, { timeoutMs: PIECE_TIMEOUT_MS }).then(
+      isTold = await calls.call(to, SNAPSHOT_METHODS.close, params, { timeoutMs: CHUNK_TIMEOUT_MS }).then(
         () => true,
         () => false,
       );
@@ -217,7 +217,7 @@ export class SnapshotReceiver {
     const { onWarning } = this.#options;
     if (this.#isStopping) return;
     onWarning({ from: offer.from, reason: asError(error).message }, "a snapshot could not be received");
-    void this.#tellFailed(offer.from, { isComplete: false, isDamaged: isSnapshotDamage(error) });
+    void this.#reportFailed(offer.from, { isComplete: false, isDamaged: isSnapshotDamage(error) });
   }
 
   async #fetchAll(from: NodeId, { meta, files, pieceBytes }: Listing, sink: SnapshotSink): Promise<void> {
@@ -229,7 +229,7 @@ export class SnapshotReceiver {
       let offset = 0;
       while (offset < file.bytes) {
         while (ahead.length < this.#ahead && asked < file.bytes) {
-          const piece = this.#piece(from, meta, file.name, asked);
+          const piece = this.#fetchChunk(from, meta, file.name, asked);
           piece.catch(() => undefined);
           ahead.push(piece);
           asked += pieceBytes;
@@ -249,18 +249,18 @@ export class SnapshotReceiver {
 
   /** The number of snapshot chunks to request concurrently. It drops to 1 after a timeout. */
   get #ahead(): number {
-    return this.#pieceTimeoutMs > PIECE_TIMEOUT_MS ? 1 : AHEAD;
+    return this.#chunkTimeoutMs > CHUNK_TIMEOUT_MS ? 1 : AHEAD;
   }
 
   /**
    * Fetches one chunk of a snapshot file. Retries after a timeout, unless another leader has offered a
    * snapshot since.
    */
-  async #piece(from: NodeId, meta: SnapshotMeta, name: string, offset: number): Promise<Uint8Array> {
+  async #fetchChunk(from: NodeId, meta: SnapshotMeta, name: string, offset: number): Promise<Uint8Array> {
     const { calls, after } = this.#options;
     const params = { index: meta.index, name, offset };
     for (let attempt = 1; ; attempt += 1) {
-      const timeoutMs = this.#pieceTimeoutMs;
+      const timeoutMs = this.#chunkTimeoutMs;
       try {
         return (await calls.call(from, SNAPSHOT_METHODS.read, params, { timeoutMs, isBulk: true })).bytes;
       } catch (error) {
@@ -269,7 +269,7 @@ export class SnapshotReceiver {
         if (isOver || !isTimeout) throw error;
         // Double the timeout that this request used, so that concurrent requests that time out together
         // double it only once.
-        this.#pieceTimeoutMs = Math.max(this.#pieceTimeoutMs, Math.min(2 * timeoutMs, PIECE_TIMEOUT_MAX_MS));
+        this.#chunkTimeoutMs = Math.max(this.#chunkTimeoutMs, Math.min(2 * timeoutMs, CHUNK_TIMEOUT_MAX_MS));
         await pause(after, PAUSE_MS);
       }
     }
@@ -281,7 +281,7 @@ function listingOf({ meta, files, pieceBytes }: CallParams): Listing {
   const parsed = parseMeta(meta);
   const list: readonly unknown[] = Array.isArray(files) ? files : [];
   const known = list
-    .map(fieldsOf)
+    .map(objectFields)
     .flatMap(({ name, bytes, crc }) =>
       typeof name === "string" && isCount(bytes) && isCount(crc) ? [{ name, bytes, crc }] : [],
     );

@@ -7,7 +7,7 @@
 import { isDamage } from "../common/errors.js";
 import { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId } from "./base/types.js";
-import { type CallAnswer, type Calls, pause } from "./calls.js";
+import { type CallResponse, type Calls, pause } from "./calls.js";
 import { plainMeta } from "./log/snapshot-meta.js";
 import type { HeldSnapshot, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
 import type { CallParams } from "./transport/transport.js";
@@ -22,7 +22,7 @@ export const SNAPSHOT_METHODS = {
  * The chunk size of snapshot transfers: large enough to keep the overhead low, and small enough not to stall
  * the event loop.
  */
-export const SNAPSHOT_PIECE_BYTES = 256 * 1024;
+export const SNAPSHOT_CHUNK_BYTES = 256 * 1024;
 
 export interface SnapshotSenderOptions {
   readonly calls: Calls;
@@ -61,7 +61,7 @@ interface Transfer {
   readonly sent?: Map<string, number>;
 }
 
-const PATIENCE_MS = { offered: OFFER_MS, reading: IDLE_MS, installing: INSTALL_MS } as const;
+const TIMEOUTS_MS = { offered: OFFER_MS, reading: IDLE_MS, installing: INSTALL_MS } as const;
 
 export class SnapshotSender {
   readonly #options: SnapshotSenderOptions;
@@ -127,7 +127,7 @@ export class SnapshotSender {
   settle(awaits: (peer: NodeId) => boolean): void {
     const nowMs = this.#options.monotonicMs();
     for (const [peer, transfer] of this.#transfers) {
-      const isLate = nowMs - transfer.sinceMs > PATIENCE_MS[transfer.state];
+      const isLate = nowMs - transfer.sinceMs > TIMEOUTS_MS[transfer.state];
       const isDone = transfer.state !== "reading" && !awaits(peer);
       if (!isLate && !isDone) continue;
       this.#forget(peer);
@@ -150,7 +150,7 @@ export class SnapshotSender {
     this.#transfers.delete(peer);
   }
 
-  async #open(from: NodeId): Promise<Partial<CallAnswer>> {
+  async #open(from: NodeId): Promise<Partial<CallResponse>> {
     if ((await this.#options.maySend?.(from)) === false || this.#isStopped)
       throw new ClusterError(
         "call_failed",
@@ -165,12 +165,12 @@ export class SnapshotSender {
       params: {
         meta: plainMeta(meta),
         files: files.map(({ name, bytes, crc }) => ({ name, bytes, crc })),
-        pieceBytes: SNAPSHOT_PIECE_BYTES,
+        pieceBytes: SNAPSHOT_CHUNK_BYTES,
       },
     };
   }
 
-  async #read(from: NodeId, params: CallParams): Promise<Partial<CallAnswer>> {
+  async #read(from: NodeId, params: CallParams): Promise<Partial<CallResponse>> {
     const transfer = this.#transfers.get(from);
     const { index, name, offset } = params;
     if (transfer?.held === undefined || transfer.held === null || transfer.index !== index) {
@@ -181,16 +181,16 @@ export class SnapshotSender {
       throw new ClusterError("call_failed", "the snapshot has no such piece");
     }
     transfer.sinceMs = this.#options.monotonicMs();
-    await this.#throttle(Math.min(SNAPSHOT_PIECE_BYTES, file.bytes - offset));
+    await this.#throttle(Math.min(SNAPSHOT_CHUNK_BYTES, file.bytes - offset));
     transfer.sinceMs = this.#options.monotonicMs();
-    const bytes = await this.#piece(transfer.held.source, file.name, offset);
+    const bytes = await this.#readChunk(transfer.held.source, file.name, offset);
     const end = Math.min(file.bytes, offset + bytes.byteLength);
     transfer.sent?.set(file.name, Math.max(end, transfer.sent.get(file.name) ?? 0));
     return { bytes };
   }
 
-  async #piece(source: SnapshotSource, name: string, offset: number): Promise<Uint8Array> {
-    const read = this.#lastRead.then(() => source.read(name, offset, SNAPSHOT_PIECE_BYTES));
+  async #readChunk(source: SnapshotSource, name: string, offset: number): Promise<Uint8Array> {
+    const read = this.#lastRead.then(() => source.read(name, offset, SNAPSHOT_CHUNK_BYTES));
     this.#lastRead = read.catch(() => undefined);
     try {
       return await read;
@@ -240,7 +240,7 @@ export class SnapshotSender {
     }
   }
 
-  #close(from: NodeId, { isComplete, isInstalled, index, isDamaged }: CallParams): Partial<CallAnswer> {
+  #close(from: NodeId, { isComplete, isInstalled, index, isDamaged }: CallParams): Partial<CallResponse> {
     const transfer = this.#transfers.get(from);
     if (transfer === undefined) return {};
     if (isInstalled === true) {

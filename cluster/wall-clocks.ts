@@ -6,7 +6,7 @@
 import type { ClockPoll, LeaderTime, TimeBounds } from "../common/log-time.js";
 import type { NodeId, Ticker } from "./base/types.js";
 import type { Calls } from "./calls.js";
-import { fieldsOf, isCount } from "./log/snapshot-meta.js";
+import { isCount, objectFields } from "./log/snapshot-meta.js";
 import type { RaftCore } from "./raft-core.js";
 
 const METHOD = "wall-clock";
@@ -19,7 +19,7 @@ const DRIFT_MS_MAX = 1_000;
 
 type Core = Pick<RaftCore, "leaderId" | "followedTerm" | "logTime">;
 
-interface Answer {
+interface ClockReading {
   /** The voter's wall clock minus the local monotonic clock. */
   readonly offsetMs: number;
   /** The voter's log time minus the local monotonic clock, or `null` if the voter reported no log time. */
@@ -68,44 +68,45 @@ export class WallClocks {
     const nowMs = this.#own.monotonicMs();
     // Discard this node's reading if its wall clock was stepped during the poll. Otherwise two clocks that
     // were wrong at different moments could form a majority.
-    const isSet = ({ offsetMs }: Answer): boolean =>
+    const isSet = ({ offsetMs }: ClockReading): boolean =>
       Math.abs(this.#own.nowMs() - nowMs - offsetMs) > DRIFT_MS_MAX;
-    const answers = all.filter(
-      (answer, at): answer is Answer => answer !== null && !(asked[at] === this.#id && isSet(answer)),
+    const responses = all.filter(
+      (response, at): response is ClockReading =>
+        response !== null && !(asked[at] === this.#id && isSet(response)),
     );
     const bounds = boundsOf(
-      answers.map(({ offsetMs }) => nowMs + offsetMs),
+      responses.map(({ offsetMs }) => nowMs + offsetMs),
       asked.length,
     );
     if (bounds === null) return null;
-    const logTimesMs = answers.flatMap(({ logOffsetMs }) =>
+    const logTimesMs = responses.flatMap(({ logOffsetMs }) =>
       logOffsetMs === null ? [] : nowMs + logOffsetMs,
     );
     return {
       ...bounds,
-      ageMs: Math.max(...answers.map(({ ageMs }) => ageMs)),
+      ageMs: Math.max(...responses.map(({ ageMs }) => ageMs)),
       term: this.#core.followedTerm,
       runningMs: boundsOf(logTimesMs, asked.length)?.latestMs ?? null,
       isAlone: asked.every((voter) => voter === this.#id),
-      hasOlderVoter: answers.some(({ isOlder }) => isOlder),
+      hasOlderVoter: responses.some(({ isOlder }) => isOlder),
     };
   }
 
-  async #ask(voter: NodeId, onLeaderTime: (time: LeaderTime) => void): Promise<Answer | null> {
+  async #ask(voter: NodeId, onLeaderTime: (time: LeaderTime) => void): Promise<ClockReading | null> {
     const own = this.#own;
     const askedMs = own.monotonicMs();
     if (voter === this.#id)
       return { offsetMs: own.nowMs() - askedMs, logOffsetMs: null, ageMs: 0, isOlder: false };
     const term = this.#core.followedTerm;
-    const answer = await this.#calls
+    const response = await this.#calls
       .call(voter, METHOD, {}, { timeoutMs: this.#timeoutMs })
       .catch(() => null);
     const atMs = own.monotonicMs();
     const ageMs = atMs - askedMs;
     // Check the timeout explicitly, because a process that was suspended may read a stale response before its
     // timer fires.
-    if (answer === null || ageMs > this.#timeoutMs) return null;
-    const { wallMs, timeMs, lagMs, offsetMs } = fieldsOf(answer.params);
+    if (response === null || ageMs > this.#timeoutMs) return null;
+    const { wallMs, timeMs, lagMs, offsetMs } = objectFields(response.params);
     const isLeader = voter === this.#core.leaderId && term === this.#core.followedTerm;
     if (isLeader && isCount(timeMs) && isCount(lagMs))
       onLeaderTime({ timeMs, lagMs, term, ageMs, ...(typeof offsetMs === "number" && { offsetMs }) });

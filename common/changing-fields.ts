@@ -3,7 +3,7 @@
  */
 
 /** The field values of one payload, keyed by path. Each value is its original JSON text. */
-export type Fields = ReadonlyMap<string, string>;
+export type FieldsByPath = ReadonlyMap<string, string>;
 
 /** Returns a pattern that matches field paths whose last word is one of `words` (separated by `|`). */
 const endingIn = (words: string): RegExp => new RegExp(`(?:^|[._"])(?:${words})(?:"\\])?$`, "i");
@@ -21,7 +21,7 @@ const SUPPLY = endingIn("battery(?:_low|_level)?|voltage");
 const MAIN = endingIn("temperature|(?<!color_)temp|power|state|contact|occupancy|value");
 
 /** Returns the field paths that have more than one distinct value across `payloads`. */
-export function changingPaths(payloads: readonly Fields[]): Set<string> {
+export function changingPaths(payloads: readonly FieldsByPath[]): Set<string> {
   const seen = new Map<string, string>();
   const changing = new Set<string>();
   for (const fields of payloads) {
@@ -44,7 +44,7 @@ function rankOf(path: string, changes: boolean): number {
  * Sorts field paths for display: changing readings first, then constant readings, then device metadata such
  * as link quality and timestamps.
  */
-export function byInterest(paths: Iterable<string>, changing: ReadonlySet<string>): string[] {
+export function sortByInterest(paths: Iterable<string>, changing: ReadonlySet<string>): string[] {
   return Array.from(paths, (path) => ({ path, rank: rankOf(path, changing.has(path)) }))
     .sort((one, other) => one.rank - other.rank)
     .map(({ path }) => path);

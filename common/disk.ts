@@ -151,15 +151,15 @@ export async function writeWhole(disk: Disk, path: string, bytes: Uint8Array): P
 }
 
 /** Replaces a file atomically and durably: writes it under a temporary name, syncs it and renames it. */
-export async function writeAside(
+export async function writeAtomically(
   disk: Disk,
   directory: string,
   name: string,
   bytes: Uint8Array,
 ): Promise<void> {
-  const aside = `${directory}/${name}.tmp`;
-  await writeWhole(disk, aside, bytes);
-  await disk.rename(aside, `${directory}/${name}`);
+  const temporaryPath = `${directory}/${name}.tmp`;
+  await writeWhole(disk, temporaryPath, bytes);
+  await disk.rename(temporaryPath, `${directory}/${name}`);
   await disk.syncDirectory(directory);
 }
 

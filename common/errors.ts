@@ -19,7 +19,7 @@ export function isDiskFull(error: unknown): boolean {
  * Returns whether a system error means that stored data is missing or unreadable. File systems with their own
  * checksums report corruption as EBADMSG or EUCLEAN.
  */
-export function isUnreadable(error: unknown): boolean {
+export function isUnreadableDataError(error: unknown): boolean {
   return ["EIO", "ENOENT", "EBADMSG", "EUCLEAN"].includes(systemCode(error));
 }
 
@@ -28,8 +28,8 @@ export function isUnreadable(error: unknown): boolean {
  * cause such as running out of file descriptors.
  */
 export function isDamage(error: unknown): boolean {
-  if (isUnreadable(error) || systemCode(error).endsWith("_corrupt")) return true;
-  return systemCode(error) === "disk_failed" && isUnreadable(asError(error).cause);
+  if (isUnreadableDataError(error) || systemCode(error).endsWith("_corrupt")) return true;
+  return systemCode(error) === "disk_failed" && isUnreadableDataError(asError(error).cause);
 }
 
 /** Resolves with the result of `read`, or with `null` if it fails because of corrupt or unreadable data. */

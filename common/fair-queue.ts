@@ -3,10 +3,10 @@
  * item.
  */
 
-interface Place<Item> {
+interface QueueNode<Item> {
   /** The queued item, or `null` after it was taken or removed. */
   item: Item | null;
-  next: Place<Item> | null;
+  next: QueueNode<Item> | null;
 }
 
 /** A set of FIFO queues, one for each user, that are served in round-robin order. */
@@ -16,16 +16,16 @@ export class RoundRobin<Item> {
    * The queue of each user, in the order in which the users will be served. The queues are linked lists,
    * because removing the first element of a long array or set takes linear time.
    */
-  readonly #queues = new Map<string, { first: Place<Item> | null; last: Place<Item> }>();
+  readonly #queues = new Map<string, { first: QueueNode<Item> | null; last: QueueNode<Item> }>();
 
   /** Appends an item to the user's queue. Returns a function that removes the item again. */
   add(user: string, item: Item): () => void {
-    const place: Place<Item> = { item, next: null };
+    const node: QueueNode<Item> = { item, next: null };
     const queue = this.#queues.get(user);
-    if (queue === undefined) this.#queues.set(user, { first: place, last: place });
-    else queue.last = queue.last.next = place;
+    if (queue === undefined) this.#queues.set(user, { first: node, last: node });
+    else queue.last = queue.last.next = node;
     this.size += 1;
-    return () => void this.#remove(place);
+    return () => void this.#remove(node);
   }
 
   has(user: string): boolean {
@@ -49,10 +49,10 @@ export class RoundRobin<Item> {
     return null;
   }
 
-  #remove(place: Place<Item>): Item | null {
-    const { item } = place;
+  #remove(node: QueueNode<Item>): Item | null {
+    const { item } = node;
     if (item !== null) this.size -= 1;
-    place.item = null;
+    node.item = null;
     return item;
   }
 }

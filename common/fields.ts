@@ -72,14 +72,14 @@ function pathIn(parent: Parent | undefined): string {
  * text, because parsing would round numbers above 2^53. Returns `null` if `text` is not a JSON object or
  * array, or is too large.
  */
-export function fieldsOf(
+export function flattenJsonFields(
   text: string,
   pathCharactersMax: number = PATH_CHARACTERS_MAX,
 ): ReadonlyMap<string, string> | null {
   if (text.length > ANALYSED_CHARACTERS_MAX || !/^\s*[{[]/.test(text) || !isJson(text)) return null;
   const fields = new Map<string, string>();
   const parents: Parent[] = [];
-  let room = pathCharactersMax;
+  let remainingCharacters = pathCharactersMax;
   for (const token of text.match(JSON_TOKEN) ?? []) {
     const parent = parents.at(-1);
     if (token === ":") continue;
@@ -90,8 +90,8 @@ export function fieldsOf(
     } else if (parent?.index === null && parent.key === null) parent.key = JSON.parse(token);
     else {
       const path = pathIn(parent);
-      room -= path.length;
-      if (room < 0) return null;
+      remainingCharacters -= path.length;
+      if (remainingCharacters < 0) return null;
       if (token === "{" || token === "[") parents.push({ path, index: token === "[" ? 0 : null, key: null });
       else if (path !== "") fields.set(path, /^[{[]/.test(token) ? token.replace(/\s/g, "") : token);
     }
@@ -103,7 +103,7 @@ export function fieldsOf(
  * Parses a field value as a number, allowing quotes, a unit and a decimal comma. States such as `ON` or
  * `false` become 1 or 0. Returns `null` if the value is not numeric.
  */
-export function numberOf(value: string): number | null {
+export function parseNumericValue(value: string): number | null {
   const bare = value.trim().replace(/^"(.*)"$/s, "$1");
   const written = WITH_UNIT.exec(bare)?.[1] ?? bare;
   const digits = DECIMAL_COMMA.test(written) ? written.replace(",", ".") : written;
@@ -114,6 +114,6 @@ export function numberOf(value: string): number | null {
 /** Returns the payload's fields that can be charted as numbers, as a map from path to original text. */
 export function numericFieldsOf(text: string): ReadonlyMap<string, string> {
   if (text.length > ANALYSED_CHARACTERS_MAX) return new Map();
-  const fields = fieldsOf(text) ?? [[WHOLE, text.trim()] as const];
-  return new Map([...fields].filter(([, value]) => numberOf(value) !== null));
+  const fields = flattenJsonFields(text) ?? [[WHOLE, text.trim()] as const];
+  return new Map([...fields].filter(([, value]) => parseNumericValue(value) !== null));
 }

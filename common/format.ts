@@ -67,14 +67,14 @@ const UNQUOTABLE = new RegExp(`['\\\\\\t]|${UNSAFE.source}`, "gu");
 /** Quotes `text`, if necessary, so that bash, zsh and fish all read it as one literal word. */
 export function quoted(text: string): string {
   if (BARE_WORD.test(text)) return text;
-  return `'${text.replace(UNQUOTABLE, (one) => `'${"'\\".includes(one) ? `\\${one}` : spelledOut(one)}'`)}'`;
+  return `'${text.replace(UNQUOTABLE, (one) => `'${"'\\".includes(one) ? `\\${one}` : shellPrintfExpression(one)}'`)}'`;
 }
 
 /**
  * Returns an ASCII-only shell expression that produces `character` with `printf`. fish supports the
  * `"$(...)"` syntax since 3.4; older versions reject the command line.
  */
-export function spelledOut(character: string): string {
+export function shellPrintfExpression(character: string): string {
   const bytes = [...new TextEncoder().encode(character)];
   return `"$(printf '${bytes.map((byte) => `\\${byte.toString(8).padStart(3, "0")}`).join("")}')"`;
 }

@@ -51,14 +51,14 @@ export class RateLimitedLog {
     if (known === undefined) {
       this.#logger.warn(facts, text);
       this.#kinds.set(key, { more: 0, facts, text });
-      this.#lookLater(key);
+      this.#scheduleSummary(key);
       return;
     }
     known.more += 1;
     known.facts = facts;
   }
 
-  #lookLater(key: string): void {
+  #scheduleSummary(key: string): void {
     this.#clock.after(this.#periodMs, () => {
       const kind = this.#kinds.get(key);
       if (kind === undefined) return;
@@ -69,7 +69,7 @@ export class RateLimitedLog {
       }
       kind.more = 0;
       this.#logger.warn({ ...facts, more }, text);
-      this.#lookLater(key);
+      this.#scheduleSummary(key);
     });
   }
 }

@@ -1,6 +1,6 @@
 /** A periodic timer that pauses while its task has nothing to do, so that an idle node rarely wakes up. */
 
-export interface RestingTimerOptions {
+export interface IdleAwareTimerOptions {
   readonly clock: {
     after(delayMs: number, task: () => void): () => void;
     every(periodMs: number, task: () => void): () => void;
@@ -19,12 +19,12 @@ export interface RestingTimerOptions {
 }
 
 /** A periodic timer that can pause while idle. It starts as soon as it is constructed. */
-export class RestingTimer {
-  readonly #options: RestingTimerOptions;
+export class IdleAwareTimer {
+  readonly #options: IdleAwareTimerOptions;
   #state: "periodic" | "resting" | "stopped" = "resting";
   #cancel: () => void = () => undefined;
 
-  constructor(options: RestingTimerOptions) {
+  constructor(options: IdleAwareTimerOptions) {
     this.#options = options;
     this.wake();
   }

@@ -14,7 +14,7 @@ const BUDGET_MS_MIN = 1;
  * The time budget for long-running work, as a fraction of the previous event loop turn. Turns get long under
  * heavy load, so with a fixed budget checkpoints and retention would never catch up.
  */
-const BUDGET_SHARE = 0.25;
+const BUDGET_RATIO = 0.25;
 const BUDGET_MS_MAX = 10;
 /**
  * The total time per event loop turn for which `Scheduler.run` executes tasks immediately. Further tasks are
@@ -78,7 +78,7 @@ export class Scheduler {
    * Yields to the event loop. Resolves after pending client I/O and the work queued ahead of the caller have
    * run.
    */
-  nextTurn(owner: WorkOwner = "upkeep"): Promise<void> {
+  nextTurn(owner: WorkOwner = "maintenance"): Promise<void> {
     return new Promise((run) => this.#add(owner, { run, isAsync: true }));
   }
 
@@ -87,7 +87,7 @@ export class Scheduler {
    * a subscriber's retained message could be replaced during the wait. To smooth out bursts, the task is
    * queued as with `later` if this turn has already run many such tasks, or if its owner has queued tasks.
    */
-  run(task: () => void, owner: WorkOwner = "upkeep"): void {
+  run(task: () => void, owner: WorkOwner = "maintenance"): void {
     const isBehind = typeof owner === "string" ? this.#waiting.has(owner) : this.#ofUsers.has(owner.user);
     if (isBehind || this.#atOnceMs >= AT_ONCE_MS_MAX) {
       this.later(task, owner);
@@ -103,7 +103,7 @@ export class Scheduler {
    * Queues `task` to run within the budget of a later event loop turn. This is the callback form of
    * `nextTurn`.
    */
-  later(task: () => void, owner: WorkOwner = "upkeep"): void {
+  later(task: () => void, owner: WorkOwner = "maintenance"): void {
     this.#add(owner, { run: task, isAsync: false });
   }
 
@@ -144,8 +144,8 @@ export class Scheduler {
     this.#atOnceMs = 0;
     if (this.#waiting.size === 0) return;
     const nowMs = this.#clock.monotonicMs();
-    const shareMs = BUDGET_SHARE * (nowMs - this.#steppedMs);
-    this.#begin(nowMs, Math.min(BUDGET_MS_MAX, Math.max(BUDGET_MS_MIN, shareMs)));
+    const proportionalMs = BUDGET_RATIO * (nowMs - this.#steppedMs);
+    this.#begin(nowMs, Math.min(BUDGET_MS_MAX, Math.max(BUDGET_MS_MIN, proportionalMs)));
     this.#serve(this.#waiting.size);
   };
 

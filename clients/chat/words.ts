@@ -5,7 +5,7 @@
  */
 
 /** A chat message. `id` identifies duplicates. */
-export interface Said {
+export interface ChatMessage {
   readonly id: string;
   readonly from: string;
   readonly text: string;
@@ -32,7 +32,7 @@ export const LAST_MESSAGES = { terminal: 20, page: 100 } as const;
 const HERE_FOR = /^here (\d{1,6})$/;
 
 /** Parses a chat message. Returns `null` for any other payload, since any client may publish to the topic. */
-export function saidIn(payload: string): Said | null {
+export function parseChatMessage(payload: string): ChatMessage | null {
   try {
     const { id, from, text }: Readonly<Record<string, unknown>> = { ...JSON.parse(payload) };
     if (typeof id !== "string" || typeof from !== "string" || typeof text !== "string") return null;
@@ -48,11 +48,11 @@ const IDS_MAX = 10_000;
  * Detects duplicate chat messages, which result from QoS 1 redelivery and from the overlap of history and
  * live messages.
  */
-export class Seen {
+export class DuplicateFilter {
   readonly #ids = new Set<string>();
 
   /** Records the id, and returns whether it was not among the last 10,000. */
-  isNew({ id }: Said): boolean {
+  isNew({ id }: ChatMessage): boolean {
     if (this.#ids.has(id)) return false;
     this.#ids.add(id);
     const [oldest] = this.#ids;

@@ -7,7 +7,7 @@ import { createServer } from "node:http";
 import { extname } from "node:path";
 
 const { JANGADA_URL = "http://127.0.0.1:8080", JANGADA_USER, JANGADA_PASSWORD, PORT = "3000" } = process.env;
-const LOGIN = `Basic ${Buffer.from(`${JANGADA_USER}:${JANGADA_PASSWORD}`).toString("base64")}`;
+const AUTHORIZATION = `Basic ${Buffer.from(`${JANGADA_USER}:${JANGADA_PASSWORD}`).toString("base64")}`;
 const TYPES = new Map([
   [".html", "text/html"],
   [".css", "text/css"],
@@ -28,7 +28,7 @@ export async function jangada(path, query, body) {
   const isText = typeof body === "string";
   const response = await fetch(`${JANGADA_URL}${path}?${new URLSearchParams(query)}`, {
     method: body === undefined ? "GET" : "POST",
-    headers: { Authorization: LOGIN, "Content-Type": isText ? "text/plain" : "application/json" },
+    headers: { Authorization: AUTHORIZATION, "Content-Type": isText ? "text/plain" : "application/json" },
     ...(body === undefined ? {} : { body: isText ? body : JSON.stringify(body) }),
   });
   const text = await response.text();
@@ -48,11 +48,11 @@ export function file(url) {
 export function serve(routes) {
   routes["GET /style.css"] = file(new URL("style.css", import.meta.url));
   const server = createServer(async (request, response) => {
-    const answer = await answerOf(routes, request).catch((error) => {
+    const result = await handleRequest(routes, request).catch((error) => {
       console.error(error);
       return new Response("The back end failed. Its log has the cause.", { status: 500 });
     });
-    response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(await answer.text());
+    response.writeHead(result.status, Object.fromEntries(result.headers)).end(await result.text());
   });
   server.listen(Number(PORT), "localhost", () => console.log(`Open http://localhost:${PORT}`));
   server.on("error", ({ message }) => {
@@ -66,7 +66,7 @@ export function serve(routes) {
  * @param {Record<string, Route>} routes
  * @param {import("node:http").IncomingMessage} request
  */
-async function answerOf(routes, request) {
+async function handleRequest(routes, request) {
   const route = routes[`${request.method} ${request.url?.split("?")[0]}`];
   if (route === undefined) return new Response("There is no such page.", { status: 404 });
   let form = "";

@@ -31,7 +31,7 @@ SwaggerUIBundle({
 });
 
 /** Shows which user "Try it out" requests are sent as. They use the dashboard's session cookie. */
-async function showLogin(): Promise<void> {
+async function showIdentity(): Promise<void> {
   const { open, user } = (await (await fetch("login")).json()) as { open?: boolean; user: string | null };
   document
     .getElementById("user")
@@ -40,6 +40,6 @@ async function showLogin(): Promise<void> {
 }
 
 // Refresh the displayed user, ignoring errors because the reference is usable without it.
-const look = (): Promise<void> => showLogin().catch(() => undefined);
+const look = (): Promise<void> => showIdentity().catch(() => undefined);
 addEventListener("focus", look);
 void look();

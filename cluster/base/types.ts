@@ -29,7 +29,7 @@ export const EntryKind = { Command: 0, ConfChange: 1 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
 /** One entry of the Raft log. `data` is empty for the entry that a new leader writes. */
-export interface Entry {
+export interface RaftEntry {
   readonly term: Term;
   readonly index: LogIndex;
   readonly kind: EntryKind;
@@ -47,7 +47,7 @@ export interface HardState {
 }
 
 /** A cluster member's address, data directory tag and intended role, as stored in the `Roster`. */
-export interface Member {
+export interface RosterMember {
   /** The `host:port` that peers dial; "" for a node without a peer port. */
   readonly peer: string;
   /**
@@ -66,7 +66,7 @@ export interface Member {
 export interface Roster {
   /** The cluster's id, shared by all members. A node with a different cluster id is rejected. */
   readonly clusterId: string;
-  readonly members: Readonly<Record<NodeId, Member>>;
+  readonly members: Readonly<Record<NodeId, RosterMember>>;
   /** The ids of removed members, which are never reused. */
   readonly removed: readonly NodeId[];
 }
@@ -114,7 +114,7 @@ export interface MembershipChange {
   readonly kind: "add-learner" | "promote" | "remove" | "update";
   readonly id: NodeId;
   /** The member's new record in the roster; `null` for a removal. */
-  readonly member: Member | null;
+  readonly member: RosterMember | null;
 }
 
 /**
@@ -139,7 +139,7 @@ export interface PeerMessage {
   readonly term: Term;
   readonly logTerm: Term;
   readonly index: LogIndex;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftEntry[];
   readonly commit: LogIndex;
   /**
    * The snapshot's metadata if this message offers a snapshot (MsgSnap). The files are transferred
@@ -186,6 +186,6 @@ export interface EngineLimits {
   readonly inflightMessagesMax: number;
 }
 
-export function isCommand({ kind }: Entry): boolean {
+export function isCommand({ kind }: RaftEntry): boolean {
   return kind === EntryKind.Command;
 }

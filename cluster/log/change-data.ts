@@ -4,8 +4,8 @@
  * one would make the engine stop the node.
  */
 
-import { type Entry, isNodeId, type MembershipChange } from "../base/types.js";
-import { fieldsOf, parseJson } from "./snapshot-meta.js";
+import { isNodeId, type MembershipChange, type RaftEntry } from "../base/types.js";
+import { objectFields, parseJson } from "./snapshot-meta.js";
 
 const DECODER = new TextDecoder();
 
@@ -22,28 +22,28 @@ const KINDS: ReadonlySet<unknown> = new Set<MembershipChange["kind"]>([
  * Decodes the membership change in a `ConfChange` entry. Returns `null` if the Raft engine wrote the entry
  * itself.
  */
-export function changeOf(entry: Entry): MembershipChange | null {
+export function changeOf(entry: RaftEntry): MembershipChange | null {
   const { context } = JSON.parse(DECODER.decode(entry.data));
   return typeof context === "string" ? JSON.parse(context) : null;
 }
 
 /** Whether the data of an entry of kind `ConfChange` has the form that engine.ts writes. */
 export function isChangeData(data: Uint8Array): boolean {
-  const { changes, context } = fieldsOf(parseJson(DECODER.decode(data)));
+  const { changes, context } = objectFields(parseJson(DECODER.decode(data)));
   if (!Array.isArray(changes) || !changes.every(isEngineChange)) return false;
   return context === undefined || context === null || isOurs(context);
 }
 
 function isEngineChange(value: unknown): boolean {
-  const { type, nodeId } = fieldsOf(value);
+  const { type, nodeId } = objectFields(value);
   return Number.isInteger(type) && Number(type) >= 0 && Number(type) < ENGINE_KINDS && isNodeId(nodeId);
 }
 
 function isOurs(context: unknown): boolean {
   if (typeof context !== "string") return false;
-  const { kind, id, member } = fieldsOf(parseJson(context));
+  const { kind, id, member } = objectFields(parseJson(context));
   if (!KINDS.has(kind) || !isNodeId(id)) return false;
   if (member === null) return true;
-  const { peer, tag, wantsVote } = fieldsOf(member);
+  const { peer, tag, wantsVote } = objectFields(member);
   return typeof peer === "string" && typeof tag === "string" && typeof wantsVote === "boolean";
 }

@@ -46,7 +46,7 @@ const ADDRESS_BYTES_MAX = 103;
  * How long to wait for a response on another process's lock socket. A running process responds immediately.
  * After the timeout the lock counts as held, so a suspended process (SIGSTOP) keeps it.
  */
-const ANSWER_TIMEOUT_MS = 1000;
+const PROBE_TIMEOUT_MS = 1000;
 const ASK_AGAIN_MAX = 5;
 const VISIBLE = /^lock-[0-9a-f]{16}\.sock$/;
 const LOCK_FILE = "lock";
@@ -82,7 +82,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   };
   try {
     if (await contender.listen()) {
-      if (!(await contender.prevails())) throw lockedError(directory);
+      if (!(await contender.tryAcquire())) throw lockedError(directory);
       if (existsSync(join(directory, LOCK_FILE))) file = await lockFile(directory);
     } else {
       file = await lockFile(directory);
@@ -228,7 +228,7 @@ class SocketAddresses {
  * The result of probing another process's lock socket: the socket is stale ("dead"), the process holds or
  * will hold the lock ("held"), or it closed the connection ("left").
  */
-type Answer = "dead" | "held" | "left";
+type ProbeResult = "dead" | "held" | "left";
 
 class Contender {
   readonly #addresses: SocketAddresses;
@@ -269,16 +269,16 @@ class Contender {
   }
 
   /** Acquires the lock and returns true, unless another process holds it or has priority. */
-  async prevails(): Promise<boolean> {
+  async tryAcquire(): Promise<boolean> {
     const { directory } = this.#addresses;
     for (const name of await readdir(directory)) {
       if (!VISIBLE.test(name) || name === this.#name) continue;
-      let answer = await this.ask(name);
+      let outcome = await this.ask(name);
       // Retry if the connection was closed, because a lock holder that is out of file descriptors drops
       // connections. Only a refused connection proves that the owner is gone.
-      for (let again = 0; answer === "left" && again < ASK_AGAIN_MAX; again += 1)
-        answer = await this.ask(name);
-      if (answer !== "dead") return false;
+      for (let again = 0; outcome === "left" && again < ASK_AGAIN_MAX; again += 1)
+        outcome = await this.ask(name);
+      if (outcome !== "dead") return false;
       // Remove the stale socket. Ignore errors, because another process may have removed it already.
       await unlink(join(directory, name)).catch(() => undefined);
     }
@@ -302,24 +302,24 @@ class Contender {
    * Asks the process behind the lock socket `name` for its state. If that process is still trying to acquire
    * the lock and has the higher socket name, waits for its outcome.
    */
-  ask(name: string): Promise<Answer> {
-    return new Promise((resolveAnswer) => {
+  ask(name: string): Promise<ProbeResult> {
+    return new Promise((resolveOutcome) => {
       const socket = createConnection(this.#addresses.of(name));
-      const answer = (value: Answer): void => {
+      const outcome = (value: ProbeResult): void => {
         socket.destroy();
-        resolveAnswer(value);
+        resolveOutcome(value);
       };
-      socket.setTimeout(ANSWER_TIMEOUT_MS, () => answer("held"));
+      socket.setTimeout(PROBE_TIMEOUT_MS, () => outcome("held"));
       socket.on("data", (bytes) => {
-        if (bytes.toString("latin1").endsWith(HELD) || name < this.#name) answer("held");
+        if (bytes.toString("latin1").endsWith(HELD) || name < this.#name) outcome("held");
       });
       socket.on("error", (error) => {
         const code = systemCode(error);
-        if (code === "ECONNREFUSED" || code === "ENOENT") answer("dead");
-        else answer(code === "ECONNRESET" || code === "EPIPE" ? "left" : "held");
+        if (code === "ECONNREFUSED" || code === "ENOENT") outcome("dead");
+        else outcome(code === "ECONNRESET" || code === "EPIPE" ? "left" : "held");
       });
-      socket.on("end", () => answer("left"));
-      socket.on("close", () => answer("left"));
+      socket.on("end", () => outcome("left"));
+      socket.on("close", () => outcome("left"));
     });
   }
 }

@@ -66,7 +66,7 @@ async function readSlots(file: DiskFile, path: string): Promise<readonly [number
  * Reads the end mark file without modifying it. Returns the sequence number of the last log frame known to
  * have been completely written, or 0 if there is none.
  */
-export async function provenSequence(disk: Disk, directory: string): Promise<number> {
+export async function readEndMark(disk: Disk, directory: string): Promise<number> {
   const path = join(directory, END_MARK_NAME);
   const file = await disk.open(path, "read");
   try {
@@ -89,10 +89,10 @@ export class EndMark {
     this.#slot = slots[0] === this.#sequence ? 1 : 0;
   }
 
-  /** Opens the log's end mark file. Creates the file first if `isThere` is false. */
-  static async open(disk: Disk, directory: string, isThere: boolean): Promise<EndMark> {
+  /** Opens the log's end mark file. Creates the file first if `exists` is false. */
+  static async open(disk: Disk, directory: string, exists: boolean): Promise<EndMark> {
     const path = join(directory, END_MARK_NAME);
-    if (!isThere) {
+    if (!exists) {
       const created = await disk.open(path, "create");
       try {
         await writeFully(created, [Buffer.alloc(FILE_BYTES)], 0);

@@ -11,19 +11,19 @@ const CHUNK_ENTRIES = 4096;
  * The unit of stored file offsets, in bytes. Frames are aligned to 8 bytes, so 32 bits can address 32 GiB of
  * a segment.
  */
-const PLACE_UNIT = 8;
+const OFFSET_UNIT = 8;
 
 interface Chunk {
   readonly terms: Float64Array;
   readonly segments: Uint32Array;
-  readonly places: Uint32Array;
+  readonly offsets: Uint32Array;
 }
 
 function newChunk(): Chunk {
   return {
     terms: new Float64Array(CHUNK_ENTRIES),
     segments: new Uint32Array(CHUNK_ENTRIES),
-    places: new Uint32Array(CHUNK_ENTRIES),
+    offsets: new Uint32Array(CHUNK_ENTRIES),
   };
 }
 
@@ -73,7 +73,7 @@ export class EntryIndex {
     const nth = slot % CHUNK_ENTRIES;
     chunk.terms[nth] = term;
     chunk.segments[nth] = segment;
-    chunk.places[nth] = offset / PLACE_UNIT;
+    chunk.offsets[nth] = offset / OFFSET_UNIT;
     this.#next += 1;
   }
 
@@ -104,7 +104,7 @@ export class EntryIndex {
 
   /** Returns the byte offset, within its segment file, of the frame that contains entry `index`. */
   offset(index: LogIndex): number {
-    return this.#read(index, (chunk, nth) => chunk.places[nth]) * PLACE_UNIT;
+    return this.#read(index, (chunk, nth) => chunk.offsets[nth]) * OFFSET_UNIT;
   }
 
   #read(index: LogIndex, column: (chunk: Chunk, nth: number) => number | undefined): number {

@@ -5,7 +5,7 @@
  */
 import { assertInvariant, DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";
-import type { Entry, LogIndex } from "../base/types.js";
+import type { LogIndex, RaftEntry } from "../base/types.js";
 import type { EntryIndex } from "./entry-index.js";
 import { FrameReader } from "./frame-reader.js";
 import { type RecordView, readRecord } from "./record.js";
@@ -45,7 +45,7 @@ export function readEntries(
   range: { readonly lo: LogIndex; readonly hi: LogIndex },
   windowBytes: number,
   budget: ByteBudget,
-  out: Entry[],
+  out: RaftEntry[],
 ): boolean {
   let reader: FrameReader | null = null;
   let segment: SegmentFile | undefined;
@@ -82,7 +82,7 @@ export async function loadEntries(
   segment: SegmentFile,
   lo: LogIndex,
   bytes: number,
-): Promise<Entry[]> {
+): Promise<RaftEntry[]> {
   const start = index.offset(lo);
   let { end } = segment;
   // Collect the frame locations first, because the entry index may change during the read.

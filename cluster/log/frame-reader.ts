@@ -4,7 +4,7 @@
  * buffers, and so do not reuse them.
  */
 import { type DiskFile, readFully, readFullySync } from "../../common/disk.js";
-import { bodyChecks, FRAME_HEADER_BYTES, FRAME_MAGIC, readFrameHeader } from "./frame.js";
+import { FRAME_HEADER_BYTES, FRAME_MAGIC, isBodyIntact, readFrameHeader } from "./frame.js";
 import { ALIGNMENT } from "./record.js";
 
 /** A log frame whose checksums have been verified. `body` is a view of the read buffer. */
@@ -53,7 +53,7 @@ export class FrameReader {
     const bytes = FRAME_HEADER_BYTES + header.bodyBytes;
     if (position + bytes > this.#options.end) return null;
     const body = this.#view(position, bytes).subarray(FRAME_HEADER_BYTES);
-    if (body.byteLength < header.bodyBytes || !bodyChecks(body, header, this.#seed)) return null;
+    if (body.byteLength < header.bodyBytes || !isBodyIntact(body, header, this.#seed)) return null;
     return { sequence: header.sequence, bytes, body };
   }
 

@@ -28,7 +28,7 @@ const MAGIC_NUMBER = FRAME_MAGIC.readUInt32LE(0);
 const BY_REFERENCE_BYTES = 64 * 1024;
 const SCRATCH_BYTES = 64 * 1024;
 /** The size of the largest scratch buffer that the encoder keeps for reuse. */
-const SCRATCH_KEPT_BYTES = 4 * 1024 * 1024;
+const SCRATCH_REUSE_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface FrameHeader {
   readonly bodyBytes: number;
@@ -53,7 +53,7 @@ export function readFrameHeader(bytes: Buffer, offset: number, seed: number): Fr
 }
 
 /** Whether `body` matches the header's checksum. */
-export function bodyChecks(body: Buffer, header: FrameHeader, seed: number): boolean {
+export function isBodyIntact(body: Buffer, header: FrameHeader, seed: number): boolean {
   return crc32(body, seed) === header.bodyCrc;
 }
 
@@ -107,7 +107,7 @@ export class FrameEncoder {
     }
     if (bytes <= this.#scratch.byteLength) return this.#scratch;
     const larger = Buffer.allocUnsafeSlow(2 ** Math.ceil(Math.log2(bytes)));
-    if (larger.byteLength <= SCRATCH_KEPT_BYTES) this.#scratch = larger;
+    if (larger.byteLength <= SCRATCH_REUSE_BYTES_MAX) this.#scratch = larger;
     return larger;
   }
 }

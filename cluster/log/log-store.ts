@@ -5,7 +5,7 @@
  * on both.
  */
 import type { Pace } from "../../common/disk.js";
-import type { Entry, HardState, LogIndex, SnapshotMeta, Term } from "../base/types.js";
+import type { HardState, LogIndex, RaftEntry, SnapshotMeta, Term } from "../base/types.js";
 
 /** The part of a Raft Ready that must be persisted. It is written atomically, as one checksummed frame. */
 export interface LogAppend {
@@ -13,7 +13,7 @@ export interface LogAppend {
    * The contiguous entries to append. If the first index is at or below `lastIndex()`, the existing entries
    * from that index onwards are replaced.
    */
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftEntry[];
   /** The new Raft hard state, if it changed. */
   readonly hardState?: HardState;
   /**
@@ -88,7 +88,7 @@ export interface LogStore {
    * Returns as many of the entries in [`lo`, `hi`) as fit in `bytesMax` payload bytes, but at least one.
    * Throws `log_compacted` if `lo < firstIndex()`, and `log_unavailable` if `hi > lastIndex() + 1`.
    */
-  entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly Entry[];
+  entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly RaftEntry[];
 
   /**
    * Returns whether the entries from `index` onwards are in memory, so that reading them needs no disk
@@ -100,7 +100,7 @@ export interface LogStore {
    * Asynchronously reads entry `lo` and roughly `bytes` bytes of following entries, as they were at the time
    * of the call. Rejects with `log_compacted`, `log_unavailable`, `log_corrupt` or `disk_failed`.
    */
-  load(lo: LogIndex, bytes: number): Promise<readonly Entry[]>;
+  load(lo: LogIndex, bytes: number): Promise<readonly RaftEntry[]>;
 
   /**
    * Appends `batch` to the log, and resolves after fsync.

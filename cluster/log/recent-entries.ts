@@ -2,7 +2,7 @@
  * An in-memory cache of the newest log entries, so that reads near the end of the log need no disk access. It
  * is either empty or holds a contiguous range that ends at the last entry, limited by size and by count.
  */
-import type { Entry, LogIndex } from "../base/types.js";
+import type { LogIndex, RaftEntry } from "../base/types.js";
 
 /**
  * The approximate memory that a cached entry uses besides its payload. It makes small entries count towards
@@ -18,7 +18,7 @@ const ENTRIES_MAX = 256;
 export class RecentEntries {
   readonly #bytesMax: number;
   /** The cached entries in log order. The slots before `#head` have been evicted and are `undefined`. */
-  #entries: (Entry | undefined)[] = [];
+  #entries: (RaftEntry | undefined)[] = [];
   #head = 0;
   #bytes = 0;
 
@@ -32,11 +32,11 @@ export class RecentEntries {
   }
 
   /** Adds the next log entry to the cache, and evicts the oldest entries if a limit is exceeded. */
-  push(entry: Entry): void {
+  push(entry: RaftEntry): void {
     this.#entries.push(entry);
     this.#bytes += entry.data.byteLength + ENTRY_OVERHEAD_BYTES;
-    while (this.#bytes > this.#bytesMax && this.#head < this.#entries.length) this.#letGoOfOldest();
-    if (this.#entries.length - this.#head > ENTRIES_MAX) this.#letGoOfOldest();
+    while (this.#bytes > this.#bytesMax && this.#head < this.#entries.length) this.#evictOldest();
+    if (this.#entries.length - this.#head > ENTRIES_MAX) this.#evictOldest();
   }
 
   /** Removes the entry at index `from` and all later entries from the cache. */
@@ -50,15 +50,15 @@ export class RecentEntries {
 
   /** Removes all entries up to and including index `through` from the cache. */
   dropThrough(through: LogIndex): void {
-    while (this.first <= through) this.#letGoOfOldest();
+    while (this.first <= through) this.#evictOldest();
   }
 
   /** Returns the entry at log index `index`, which must be in the cache. */
-  at(index: LogIndex): Entry | undefined {
+  at(index: LogIndex): RaftEntry | undefined {
     return this.#entries[this.#head + (index - this.first)];
   }
 
-  #letGoOfOldest(): void {
+  #evictOldest(): void {
     const oldest = this.#entries[this.#head];
     if (oldest === undefined) return;
     this.#bytes -= oldest.data.byteLength + ENTRY_OVERHEAD_BYTES;

@@ -10,10 +10,10 @@
  */
 import { assertInvariant } from "../../common/errors.js";
 import {
-  type Entry,
   EntryKind,
   type HardState,
   type LogIndex,
+  type RaftEntry,
   type SnapshotMeta,
   type Term,
 } from "../base/types.js";
@@ -21,7 +21,7 @@ import { isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
 /** The contents of one log frame, which are written atomically. */
 export interface LogRecord {
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftEntry[];
   readonly hardState?: HardState;
   /**
    * The snapshot metadata of the index after which the log now starts. It is set when the log is compacted or
@@ -154,8 +154,8 @@ export class RecordView {
    * Returns the record's entries in [`from`, `to`), counting from 0. Their data are views of the record's
    * buffer, not copies.
    */
-  entries(from: number, to: number): Entry[] {
-    const entries: Entry[] = [];
+  entries(from: number, to: number): RaftEntry[] {
+    const entries: RaftEntry[] = [];
     let at = this.#heads + this.count * ENTRY_BYTES;
     for (let nth = 0; nth < to; nth += 1) {
       const head = this.#heads + nth * ENTRY_BYTES;

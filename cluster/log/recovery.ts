@@ -15,11 +15,17 @@ import { type Disk, readFully, writeFully, zeroFill } from "../../common/disk.js
 import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError, toDiskError } from "../base/errors.js";
 import type { GroupId } from "../base/types.js";
-import { END_MARK_NAME, provenSequence } from "./end-mark.js";
+import { END_MARK_NAME, readEndMark } from "./end-mark.js";
 import { FrameReader } from "./frame-reader.js";
 import { LogState } from "./log-state.js";
 import { type RecordView, readRecord } from "./record.js";
-import { type Durability, readHeader, type SegmentFile, segmentName, segmentNumber } from "./segment-file.js";
+import {
+  type Durability,
+  readLogSegmentHeader,
+  type SegmentFile,
+  segmentName,
+  segmentNumber,
+} from "./segment-file.js";
 import type { ReadHeader } from "./segment-header.js";
 import { isSpareName } from "./segment-pool.js";
 
@@ -30,7 +36,7 @@ export interface RecoveryOptions {
   readonly durability: Durability;
 }
 
-export interface Recovery {
+export interface LogRecovery {
   /**
    * The log's segments, oldest first and consecutively numbered. The last one is open for appending. The list
    * is empty for a new directory.
@@ -62,7 +68,7 @@ export function logCorrupt(path: string, offset: number, why: string): ClusterEr
  * Opens and verifies the log, and clears an incomplete last write. Throws `log_corrupt`, `log_version`,
  * `disk_full` or `disk_failed`.
  */
-export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
+export async function recoverLog(options: RecoveryOptions): Promise<LogRecovery> {
   const { disk, dir } = options;
   const scan = new Scan(options);
   try {
@@ -104,7 +110,7 @@ async function scanAll(
   for (const number of numbers) await scan.readSegment(number, number === numbers.at(-1));
   scan.finish();
   const hasEndMark = names.includes(END_MARK_NAME);
-  if (hasEndMark) scan.checkEnd(await provenSequence(disk, dir));
+  if (hasEndMark) scan.checkEnd(await readEndMark(disk, dir));
   return hasEndMark;
 }
 
@@ -160,7 +166,7 @@ class Scan {
       indexMax: 0,
     };
     this.segments.push(segment);
-    const header = readHeader(file, path);
+    const header = readLogSegmentHeader(file, path);
     this.#checkHeader(path, number, header, await file.size());
     this.#checkChain(path, header, previous);
     const { capacity, recycled, headerBytes, seed } = header;

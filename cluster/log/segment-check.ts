@@ -3,7 +3,7 @@
  * throttled by the caller.
  */
 import { type Disk, type Pace, readFully } from "../../common/disk.js";
-import { bodyChecks, FRAME_HEADER_BYTES, readFrameHeader } from "./frame.js";
+import { FRAME_HEADER_BYTES, isBodyIntact, readFrameHeader } from "./frame.js";
 import type { SegmentFile } from "./segment-file.js";
 import { decodeHeader } from "./segment-header.js";
 
@@ -13,7 +13,7 @@ const READ_BYTES = 256 * 1024;
  * Returns whether a log segment is intact, or rejects with `log_corrupt` if its header is not. Reopens the
  * file by path, because the log's open descriptor would not reveal that the file was deleted.
  */
-export async function isSoundSegment(disk: Disk, segment: SegmentFile, pace: Pace): Promise<boolean> {
+export async function isLogSegmentIntact(disk: Disk, segment: SegmentFile, pace: Pace): Promise<boolean> {
   const { path, seed, headerBytes, capacity, end } = segment;
   const file = await disk.open(path, "read");
   let from = 0;
@@ -31,7 +31,7 @@ export async function isSoundSegment(disk: Disk, segment: SegmentFile, pace: Pac
     for (let at = headerBytes; at < end; ) {
       const frame = readFrameHeader(await read(at, FRAME_HEADER_BYTES), 0, seed);
       at += FRAME_HEADER_BYTES;
-      if (frame === null || !bodyChecks(await read(at, frame.bodyBytes), frame, seed)) return false;
+      if (frame === null || !isBodyIntact(await read(at, frame.bodyBytes), frame, seed)) return false;
       at += frame.bodyBytes;
     }
     return (await file.size()) >= capacity;

@@ -5,7 +5,13 @@
  */
 import { dirname } from "node:path";
 import { type Disk, type DiskFile, readFullySync, writeFully } from "../../common/disk.js";
-import { decodeHeader, encodeHeader, headerBytesFor, type SegmentHeader, seedOf } from "./segment-header.js";
+import {
+  decodeHeader,
+  encodeHeader,
+  headerBytesFor,
+  type LogSegmentHeader,
+  seedOf,
+} from "./segment-header.js";
 
 /** Returns the file name of the log segment with the given number. */
 export function segmentName(number: number): string {
@@ -56,7 +62,7 @@ export async function createSegment(
   disk: Disk,
   spare: SpareFile,
   path: string,
-  header: SegmentHeader,
+  header: LogSegmentHeader,
   durability: Durability,
 ): Promise<SegmentFile> {
   const file = await disk.open(spare.path, durability === "fsync" ? "update-durable" : "update");
@@ -85,14 +91,14 @@ export async function createSegment(
 
 /** Returns the smallest segment size that fits the header and one frame of `frameBytes`. */
 export function capacityFor(
-  state: Pick<SegmentHeader, "hardState" | "snapshot">,
+  state: Pick<LogSegmentHeader, "hardState" | "snapshot">,
   frameBytes: number,
 ): number {
   return headerBytesFor(state) + frameBytes;
 }
 
 /** Reads the header of an open segment file. Throws `log_corrupt` or `log_version`. */
-export function readHeader(file: DiskFile, path: string): ReturnType<typeof decodeHeader> {
+export function readLogSegmentHeader(file: DiskFile, path: string): ReturnType<typeof decodeHeader> {
   return decodeHeader(path, (bytes) => {
     const target = Buffer.alloc(bytes);
     return target.subarray(0, readFullySync(file, target, 0));

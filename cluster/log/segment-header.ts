@@ -14,7 +14,7 @@ import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError } from "../base/errors.js";
 import type { GroupId, HardState, LogIndex, SnapshotMeta } from "../base/types.js";
 import { ALIGNMENT, roundUp } from "./record.js";
-import { fieldsOf, isCount, parseHardState, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
+import { isCount, objectFields, parseHardState, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
 const MAGIC = Buffer.from("JNGLOG\r\n", "latin1");
 
@@ -34,7 +34,7 @@ const FLAG_RECYCLED = 1;
 const SEED_FROM = 32;
 const SEED_TO = 48;
 
-export interface SegmentHeader {
+export interface LogSegmentHeader {
   readonly group: GroupId;
   /** The segment number. A log's segments are numbered consecutively from 1. */
   readonly number: number;
@@ -56,12 +56,12 @@ export interface SegmentHeader {
 }
 
 /** A decoded segment header, with its encoded size and the seed of the segment's checksums. */
-export interface ReadHeader extends SegmentHeader {
+export interface ReadHeader extends LogSegmentHeader {
   readonly headerBytes: number;
   readonly seed: number;
 }
 
-function stateOf(header: Pick<SegmentHeader, "hardState" | "snapshot">): Buffer {
+function stateOf(header: Pick<LogSegmentHeader, "hardState" | "snapshot">): Buffer {
   const { hardState, snapshot } = header;
   return Buffer.from(
     JSON.stringify({
@@ -72,12 +72,12 @@ function stateOf(header: Pick<SegmentHeader, "hardState" | "snapshot">): Buffer 
 }
 
 /** Returns the encoded size, including padding, of a segment header that holds `state`. */
-export function headerBytesFor(state: Pick<SegmentHeader, "hardState" | "snapshot">): number {
+export function headerBytesFor(state: Pick<LogSegmentHeader, "hardState" | "snapshot">): number {
   return roundUp(FIXED_BYTES + stateOf(state).byteLength, HEADER_STEP);
 }
 
 /** Encodes a segment header, padded to whole disk sectors. */
-export function encodeHeader(header: SegmentHeader): Buffer {
+export function encodeHeader(header: LogSegmentHeader): Buffer {
   const state = stateOf(header);
   const bytes = Buffer.alloc(headerBytesFor(header));
   MAGIC.copy(bytes, 0);
@@ -135,7 +135,7 @@ export function decodeHeader(path: string, read: (bytes: number) => Buffer): Rea
       `${path}: format ${version} is newer than this program (${LOG_VERSION}): run the version that wrote it`,
     );
   }
-  const state = fieldsOf(
+  const state = objectFields(
     parseJson(bytes.toString("utf8", FIXED_BYTES, FIXED_BYTES + bytes.readUInt32LE(72))),
   );
   const hardState = parseHardState(state["hardState"]);

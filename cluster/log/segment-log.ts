@@ -11,7 +11,7 @@ import { type Disk, writeFully } from "../../common/disk.js";
 import { assertInvariant, invariantError, isDamage, unlessDamaged } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { toDiskError } from "../base/errors.js";
-import type { Entry, GroupId, LogIndex, SnapshotMeta, Term } from "../base/types.js";
+import type { GroupId, LogIndex, RaftEntry, SnapshotMeta, Term } from "../base/types.js";
 import { EndMark } from "./end-mark.js";
 import { ByteBudget, loadEntries, openSegment, readEntries } from "./entry-reader.js";
 import { FRAME_HEADER_BYTES, FrameEncoder } from "./frame.js";
@@ -20,7 +20,7 @@ import type { LogAppend, LogRepairs, LogStore, RecoveredLog } from "./log-store.
 import { RecentEntries } from "./recent-entries.js";
 import { type LogRecord, measureRecord } from "./record.js";
 import { recoverLog } from "./recovery.js";
-import { isSoundSegment } from "./segment-check.js";
+import { isLogSegmentIntact } from "./segment-check.js";
 import {
   capacityFor,
   createSegment,
@@ -54,10 +54,10 @@ const SEGMENT_BYTES_MAX = 1024 * MIB;
 const CACHE_BYTES_MAX = 32 * MIB;
 /**
  * The idle time after which the log records its last complete frame in the end mark file. Under continuous
- * appends, it does so after `END_RESTS_MAX` such periods.
+ * appends, it does so after `END_MARK_WAITS_MAX` such periods.
  */
-const END_REST_MS = 100;
-const END_RESTS_MAX = 10;
+const END_MARK_IDLE_MS = 100;
+const END_MARK_WAITS_MAX = 10;
 /**
  * The maximum size of a log frame. This is a sanity limit, well below what the 32-bit length field can hold.
  */
@@ -164,9 +164,9 @@ export class SegmentLog implements LogStore {
     return this.#state.term(index);
   }
 
-  entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly Entry[] {
+  entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly RaftEntry[] {
     checkRange(lo, hi, this.firstIndex(), this.lastIndex());
-    const entries: Entry[] = [];
+    const entries: RaftEntry[] = [];
     const budget = new ByteBudget(bytesMax);
     const cached = Math.min(hi, Math.max(lo, this.#recent.first));
     if (lo < cached) {
@@ -189,7 +189,7 @@ export class SegmentLog implements LogStore {
     range: { readonly lo: LogIndex; readonly hi: LogIndex },
     bytesMax: number,
     budget: ByteBudget,
-    entries: Entry[],
+    entries: RaftEntry[],
   ): boolean {
     try {
       return readEntries(this.#state.index, this.#segments, range, bytesMax, budget, entries);
@@ -202,7 +202,7 @@ export class SegmentLog implements LogStore {
     return index >= this.#recent.first;
   }
 
-  async load(lo: LogIndex, bytes: number): Promise<readonly Entry[]> {
+  async load(lo: LogIndex, bytes: number): Promise<readonly RaftEntry[]> {
     checkRange(lo, lo + 1, this.firstIndex(), this.lastIndex());
     const { index } = this.#state;
     const segment = openSegment(this.#segments, index.segment(lo));
@@ -228,7 +228,7 @@ export class SegmentLog implements LogStore {
 
   async #scrub(pace: Pace): Promise<void> {
     for (const segment of [...this.#segments]) {
-      if (!(await unlessDamaged(isSoundSegment(this.#disk, segment, pace)))) this.#noteDamage(segment);
+      if (!(await unlessDamaged(isLogSegmentIntact(this.#disk, segment, pace)))) this.#noteDamage(segment);
     }
   }
 
@@ -441,9 +441,9 @@ export class SegmentLog implements LogStore {
   async #markEndWhenIdle(): Promise<void> {
     for (let proven = 0; proven < this.#nextSequence - 1; ) {
       let seen = 0;
-      for (let rests = 0; rests < END_RESTS_MAX && seen !== this.#nextSequence; rests += 1) {
+      for (let waits = 0; waits < END_MARK_WAITS_MAX && seen !== this.#nextSequence; waits += 1) {
         seen = this.#nextSequence;
-        await this.#disk.idle(END_REST_MS);
+        await this.#disk.idle(END_MARK_IDLE_MS);
         if (this.#isClosed) return;
       }
       proven = this.#nextSequence - 1;

@@ -38,14 +38,14 @@ const PAGE_BYTES = 4096;
  * The pause after each MiB while a spare file is zero-filled in the background. It leaves most of the disk's
  * time to appends.
  */
-const REST_MS = 10;
+const FILL_PAUSE_MS = 10;
 
 /**
  * The initial backoff after preallocating a spare file fails, counted in segments created on demand. Each
  * attempt fills up a nearly full disk, which makes other writes fail.
  */
-const RESTS_MIN = 16;
-const RESTS_MAX = 1_024;
+const BACKOFF_SEGMENTS_MIN = 16;
+const BACKOFF_SEGMENTS_MAX = 1_024;
 
 /** Returns whether `name` is the name of a spare segment file, complete or still being filled. */
 export function isSpareName(name: string): boolean {
@@ -71,7 +71,7 @@ export class SegmentPool {
   /**
    * The remaining backoff: the number of segments to create on demand before preallocation is tried again.
    */
-  #rests = 0;
+  #backoffSegments = 0;
 
   constructor(disk: Disk, directory: string, segmentBytes: number, isTight = (): boolean => false) {
     this.#isTight = isTight;
@@ -108,7 +108,7 @@ export class SegmentPool {
       return spare;
     }
     this.#isLate = !first;
-    this.#rests = Math.max(0, this.#rests - 1);
+    this.#backoffSegments = Math.max(0, this.#backoffSegments - 1);
     const extent = Math.min(this.#segmentBytes, first || this.#isTight() ? FIRST_EXTENT_BYTES : EXTENT_BYTES);
     const capacity = bytes <= extent ? extent : roundUp(Math.max(bytes, extent), PAGE_BYTES);
     return { path: await asJob("new log file", this.#fill(capacity, false)), capacity, recycled: false };
@@ -120,7 +120,8 @@ export class SegmentPool {
    */
   prepareSoon(): void {
     if (this.#isTight()) void this.shrink();
-    if (this.#spares.length > 0 || this.#filling !== null || this.#stopped || this.#rests > 0) return;
+    if (this.#spares.length > 0 || this.#filling !== null || this.#stopped || this.#backoffSegments > 0)
+      return;
     if (this.#isTight()) return;
     this.#filling = this.#prepare().finally(() => {
       this.#filling = null;
@@ -196,22 +197,25 @@ export class SegmentPool {
     } catch {
       // Back off without reporting the error. It surfaces later if the next segment cannot be created either.
       this.#failures += 1;
-      this.#rests = Math.min(RESTS_MAX, RESTS_MIN * 2 ** (this.#failures - 1));
+      this.#backoffSegments = Math.min(
+        BACKOFF_SEGMENTS_MAX,
+        BACKOFF_SEGMENTS_MIN * 2 ** (this.#failures - 1),
+      );
     }
   }
 
   /**
-   * Creates and syncs a zero-filled file, and returns its path. If `gently` is true, syncs and may pause
+   * Creates and syncs a zero-filled file, and returns its path. If `inBackground` is true, syncs and may pause
    * after each MiB, and ends early when the pool is stopped.
    */
-  async #fill(capacity: number, gently: boolean): Promise<string> {
+  async #fill(capacity: number, inBackground: boolean): Promise<string> {
     const path = this.#nextPath("tmp");
     const file = await this.#disk.open(path, "create");
     try {
       await zeroFill(file, 0, capacity, async () => {
-        if (gently) await file.sync();
-        if (gently && !this.#isLate && !this.#stopped) await this.#disk.idle(REST_MS);
-        return !(gently && this.#stopped);
+        if (inBackground) await file.sync();
+        if (inBackground && !this.#isLate && !this.#stopped) await this.#disk.idle(FILL_PAUSE_MS);
+        return !(inBackground && this.#stopped);
       });
       await file.sync();
     } catch (error) {

@@ -2,7 +2,7 @@
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../base/errors.js";
 import type { GroupId, SnapshotMeta } from "../base/types.js";
-import { fieldsOf, isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
+import { isCount, objectFields, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 import type { SnapshotFile } from "./snapshot-store.js";
 
 export const MANIFEST_NAME = "manifest.json";
@@ -32,7 +32,7 @@ export function encodeManifest(manifest: SnapshotManifest, version: number = MAN
 }
 
 function parseFile(value: unknown): SnapshotFile | null {
-  const { name, bytes, crc } = fieldsOf(value);
+  const { name, bytes, crc } = objectFields(value);
   if (typeof name !== "string" || !isFileName(name) || !isCount(bytes) || !isCount(crc)) return null;
   return { name, bytes, crc };
 }
@@ -41,10 +41,10 @@ function parseFile(value: unknown): SnapshotFile | null {
 export function decodeManifest(path: string, bytes: Buffer, group: GroupId): SnapshotManifest {
   const corrupt = (why: string): ClusterError =>
     new ClusterError("snapshot_corrupt", `${path}: ${why}. Nothing was changed; replace this node`);
-  const { contents, crc } = fieldsOf(parseJson(bytes.toString("utf8")));
+  const { contents, crc } = objectFields(parseJson(bytes.toString("utf8")));
   if (contents === undefined || crc32(JSON.stringify(contents)) !== crc)
     throw corrupt("the manifest is damaged");
-  const fields = fieldsOf(contents);
+  const fields = objectFields(contents);
   const version = fields["version"];
   if (!isCount(version)) throw corrupt("the manifest has no version");
   if (version > MANIFEST_VERSION) {

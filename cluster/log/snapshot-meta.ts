@@ -3,7 +3,7 @@
  * (segment headers, snapshot markers and manifests), whose checksums cover it. The parsers return `null` for
  * a value of the wrong shape.
  */
-import type { ConfState, HardState, Member, NodeId, Roster, SnapshotMeta } from "../base/types.js";
+import type { ConfState, HardState, NodeId, Roster, RosterMember, SnapshotMeta } from "../base/types.js";
 
 /**
  * Returns a deep copy of snapshot metadata for serialization, without any extra properties of the caller's
@@ -25,7 +25,7 @@ export function plainMeta(meta: SnapshotMeta): SnapshotMeta {
   };
 }
 
-function plainMember({ peer, tag, wantsVote }: Member): Member {
+function plainMember({ peer, tag, wantsVote }: RosterMember): RosterMember {
   return { peer, tag, wantsVote };
 }
 
@@ -38,7 +38,7 @@ function plainRoster({ clusterId, members, removed }: Roster): Roster {
  * Returns the properties of `value`, or an empty object if it is not an object. This lets a parser
  * destructure any input.
  */
-export function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+export function objectFields(value: unknown): Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null ? { ...value } : {};
 }
 
@@ -51,16 +51,16 @@ function isNodeIds(value: unknown): value is NodeId[] {
   return Array.isArray(value) && value.every((id) => typeof id === "string");
 }
 
-function isMember(value: unknown): value is Member {
-  const { peer, tag, wantsVote } = fieldsOf(value);
+function isMember(value: unknown): value is RosterMember {
+  const { peer, tag, wantsVote } = objectFields(value);
   return typeof peer === "string" && typeof tag === "string" && typeof wantsVote === "boolean";
 }
 
 function parseRoster(value: unknown): Roster | null {
-  const { clusterId, members, removed } = fieldsOf(value);
+  const { clusterId, members, removed } = objectFields(value);
   if (typeof clusterId !== "string" || !isNodeIds(removed)) return null;
-  const entries = Object.entries(fieldsOf(members));
-  const known: Record<NodeId, Member> = {};
+  const entries = Object.entries(objectFields(members));
+  const known: Record<NodeId, RosterMember> = {};
   for (const [id, member] of entries) {
     if (!isMember(member)) return null;
     known[id] = plainMember(member);
@@ -70,7 +70,7 @@ function parseRoster(value: unknown): Roster | null {
 
 /** Converts parsed JSON to a Raft membership. Returns `null` if it is malformed. */
 function parseConfState(value: unknown): ConfState | null {
-  const { voters, learners, votersOutgoing, learnersNext, autoLeave, roster } = fieldsOf(value);
+  const { voters, learners, votersOutgoing, learnersNext, autoLeave, roster } = objectFields(value);
   if (!isNodeIds(voters) || !isNodeIds(learners) || !isNodeIds(votersOutgoing)) return null;
   if (!isNodeIds(learnersNext) || typeof autoLeave !== "boolean") return null;
   const votes = { voters, learners, votersOutgoing, learnersNext, autoLeave };
@@ -81,7 +81,7 @@ function parseConfState(value: unknown): ConfState | null {
 
 /** Converts parsed JSON to snapshot metadata. Returns `null` if it is malformed. */
 export function parseMeta(value: unknown): SnapshotMeta | null {
-  const { index, term, confState } = fieldsOf(value);
+  const { index, term, confState } = objectFields(value);
   const conf = parseConfState(confState);
   if (!isCount(index) || !isCount(term) || conf === null) return null;
   return { index, term, confState: conf };
@@ -89,7 +89,7 @@ export function parseMeta(value: unknown): SnapshotMeta | null {
 
 /** Converts parsed JSON to a Raft hard state. Returns `null` if it is malformed. */
 export function parseHardState(value: unknown): HardState | null {
-  const { term, vote, commit } = fieldsOf(value);
+  const { term, vote, commit } = objectFields(value);
   if (!isCount(term) || typeof vote !== "string" || !isCount(commit)) return null;
   return { term, vote, commit };
 }

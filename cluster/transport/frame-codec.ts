@@ -15,7 +15,7 @@
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../base/errors.js";
 import type { GroupId } from "../base/types.js";
-import { decodeMessage, encodeMessageParts } from "./message-codec.js";
+import { decodeRaftMessage, encodeRaftMessageParts } from "./message-codec.js";
 import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport.js";
 
 /**
@@ -86,7 +86,7 @@ export interface WireFrame {
 export function encodeFrame(frame: PeerFrame): EncodedFrame {
   switch (frame.kind) {
     case "raft":
-      return seal(WireKind.Raft, frame.group, ...encodeMessageParts(frame.message, HEADERS_BYTES));
+      return seal(WireKind.Raft, frame.group, ...encodeRaftMessageParts(frame.message, HEADERS_BYTES));
     case "proposal":
       return seal(WireKind.Proposal, frame.group, Buffer.allocUnsafe(HEADERS_BYTES), frame.payload);
     case "request": {
@@ -115,7 +115,7 @@ export function encodeLinkFrame(kind: WireKind, content: Uint8Array): Buffer {
 export function decodeFrame({ kind, group, content }: WireFrame): PeerFrame | null {
   switch (kind) {
     case WireKind.Raft:
-      return { kind: "raft", group, message: decodeMessage(content) };
+      return { kind: "raft", group, message: decodeRaftMessage(content) };
     case WireKind.Proposal:
       return { kind: "proposal", group, payload: content };
     case WireKind.Request:
@@ -186,11 +186,11 @@ function decodeResponse(group: GroupId, content: Buffer): ResponseFrame {
 function readFacts(content: Buffer): { facts: CallParams; bytes: Buffer } {
   const end = content.byteLength < 4 ? Number.POSITIVE_INFINITY : 4 + content.readUInt32LE(0);
   if (end > content.byteLength) throw malformedFrame("it ends too early");
-  return { facts: parseFacts(content.toString("utf8", 4, end)), bytes: content.subarray(end) };
+  return { facts: parseFrameJson(content.toString("utf8", 4, end)), bytes: content.subarray(end) };
 }
 
 /** Parses the JSON object of a frame. Throws `peer_frame`. */
-export function parseFacts(text: string): CallParams {
+export function parseFrameJson(text: string): CallParams {
   try {
     return toParams(JSON.parse(text));
   } catch {
@@ -288,7 +288,7 @@ export class FrameDecoder {
     this.#at += here;
     if (here === length) return this.#chunk.subarray(from, from + length);
     if (here === 0) return null;
-    const body = this.#roomFor(this.#bodyBytes + here, length);
+    const body = this.#ensureCapacity(this.#bodyBytes + here, length);
     this.#chunk.copy(body, this.#bodyBytes, from, from + here);
     this.#bodyBytes += here;
     if (this.#bodyBytes < length) return null;
@@ -301,13 +301,13 @@ export class FrameDecoder {
    * Returns the body buffer, grown to at least `needed` and at most `length` bytes. Memory is allocated as
    * data arrives, not up front for the announced length.
    */
-  #roomFor(needed: number, length: number): Buffer {
+  #ensureCapacity(needed: number, length: number): Buffer {
     const body = this.#body;
     if (body !== null && body.byteLength >= needed) return body;
-    const roomy = Math.max(needed, BODY_BEGIN_BYTES, 2 * (body?.byteLength ?? 0));
+    const capacity = Math.max(needed, BODY_BEGIN_BYTES, 2 * (body?.byteLength ?? 0));
     // Bypass Node's buffer pool, because the body is large and a receiver may hold views of it for a long
     // time.
-    const larger = Buffer.allocUnsafeSlow(Math.min(length, roomy));
+    const larger = Buffer.allocUnsafeSlow(Math.min(length, capacity));
     body?.copy(larger, 0, 0, this.#bodyBytes);
     this.#body = larger;
     return larger;

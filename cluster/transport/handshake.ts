@@ -17,14 +17,14 @@
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { isNodeId, type NodeId } from "../base/types.js";
-import { malformedFrame, PROTOCOL_VERSION, PROTOCOL_VERSION_OLDEST, parseFacts } from "./frame-codec.js";
+import { malformedFrame, PROTOCOL_VERSION, PROTOCOL_VERSION_OLDEST, parseFrameJson } from "./frame-codec.js";
 import type { CallParams, Lane } from "./transport.js";
 
 /**
  * The reason why a handshake was rejected. All codes except `peer_unauthorized` are revealed only to a peer
  * that knows the cluster secret.
  */
-export type RefusalCode =
+export type HandshakeRefusalCode =
   | "peer_unauthorized"
   | "peer_version"
   | "wrong_cluster"
@@ -66,7 +66,7 @@ export interface Decision {
   readonly peer: PeerIdentity;
   readonly lane: Lane;
   /** The reason why the peer was rejected, or `null` if it was accepted. */
-  readonly refusal: RefusalCode | null;
+  readonly refusal: HandshakeRefusalCode | null;
   /**
    * Set if the dialing node is authenticated, but associates this node's id with a different data directory.
    */
@@ -76,7 +76,7 @@ export interface Decision {
 /**
  * Checks the membership of an authenticated peer. Returns the reason to reject it, or `null` to accept it.
  */
-export type Admit = (peer: PeerIdentity) => RefusalCode | null;
+export type Admit = (peer: PeerIdentity) => HandshakeRefusalCode | null;
 
 interface Hello extends PeerIdentity {
   readonly to: NodeId;
@@ -96,7 +96,7 @@ const MAC_BYTES = 32;
 const TEXT_LENGTH_MAX = 300;
 const LANES: ReadonlySet<unknown> = new Set<Lane>(["control", "entries", "bulk"]);
 
-const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
+const REFUSAL_TEXTS: Readonly<Record<HandshakeRefusalCode, string>> = {
   peer_unauthorized:
     "the cluster secrets differ: give all nodes the same --cluster-secret-file, and let no proxy between them end TLS",
   peer_version: "the two nodes have no version of the peer protocol in common: upgrade the older one",
@@ -132,7 +132,7 @@ function isSuccessor(self: PeerIdentity, peer: PeerIdentity): boolean {
   return own !== "" && self.clusterId.split("-").includes(own, 1);
 }
 
-export function refusalText(code: RefusalCode): string {
+export function refusalText(code: HandshakeRefusalCode): string {
   return REFUSAL_TEXTS[code];
 }
 
@@ -172,7 +172,7 @@ export class DialerHandshake {
    * Verifies the CHALLENGE message, and returns the proof to send and the accepting node's identity. Returns
    * `null` if that node does not know the cluster secret.
    */
-  answer(
+  respond(
     content: Buffer,
   ): { readonly proof: Uint8Array; readonly peer: PeerIdentity; readonly hasTls: boolean } | null {
     const [challenge, mac] = splitMac(content);
@@ -186,9 +186,9 @@ export class DialerHandshake {
    * Throws `peer_frame` if the MAC is invalid, except for `peer_unauthorized`, which cannot be authenticated
    * because the secrets differ.
    */
-  verdict(content: Buffer): { readonly code: RefusalCode; readonly text: string } | null {
+  verdict(content: Buffer): { readonly code: HandshakeRefusalCode; readonly text: string } | null {
     const [verdict, mac] = splitMac(content);
-    const { code, text } = parseFacts(verdict.toString("utf8"));
+    const { code, text } = parseFrameJson(verdict.toString("utf8"));
     const isSigned = isEqual(mac, this.#mac(`verdict ${code}`));
     if (!isSigned && code !== "peer_unauthorized") throw malformedFrame("verdict");
     if (code === "") return null;
@@ -237,11 +237,11 @@ export class AcceptorHandshake {
    * Verifies the dialing node's proof and membership. Returns the decision and the VERDICT message to send.
    * If the proof is wrong, none of the node's other claims are evaluated.
    */
-  judge(proof: Buffer, admit: Admit): { readonly verdict: Uint8Array; readonly decision: Decision } {
+  verify(proof: Buffer, admit: Admit): { readonly verdict: Uint8Array; readonly decision: Decision } {
     const dialer = this.#dialer;
     if (dialer === null) throw malformedFrame("proof before hello");
     const refusal = isEqual(proof, this.#mac("dialer"))
-      ? this.#refusalOf(dialer, admit)
+      ? this.#checkDialer(dialer, admit)
       : "peer_unauthorized";
     const code = refusal ?? "";
     const isShutOut = refusal === "member_removed" && isSuccessor(this.#self, dialer);
@@ -260,7 +260,7 @@ export class AcceptorHandshake {
     };
   }
 
-  #refusalOf(dialer: Hello, admit: Admit): RefusalCode | null {
+  #checkDialer(dialer: Hello, admit: Admit): HandshakeRefusalCode | null {
     const { id, clusterId, tag, address, oldest, newest } = dialer;
     if (oldest > PROTOCOL_VERSION || newest < PROTOCOL_VERSION_OLDEST) return "peer_version";
     if (isSuccessor(this.#self, dialer)) return "member_removed";
@@ -311,7 +311,7 @@ function toJson(facts: CallParams): Buffer {
 }
 
 function readHello(content: Buffer): Hello {
-  const facts = parseFacts(content.toString("utf8"));
+  const facts = parseFrameJson(content.toString("utf8"));
   const { magic, to, toTag = "", lane } = facts;
   if (magic !== MAGIC) throw malformedFrame("magic");
   if (!isNodeId(to) || !isText(toTag) || !isLane(lane)) throw malformedFrame("hello");
@@ -323,7 +323,7 @@ function readHello(content: Buffer): Hello {
  * decides whether they are compatible.
  */
 function readChallenge(content: Buffer): { readonly peer: PeerIdentity; readonly hasTls: boolean } {
-  const facts = parseFacts(content.toString("utf8"));
+  const facts = parseFrameJson(content.toString("utf8"));
   readVersions(facts);
   return { peer: readIdentity(facts), hasTls: facts["tls"] === true };
 }
@@ -356,6 +356,6 @@ function isText(value: unknown): value is string {
   return typeof value === "string" && value.length <= TEXT_LENGTH_MAX && /^[\x20-\x7e]*$/.test(value);
 }
 
-function isRefusalCode(value: unknown): value is RefusalCode {
+function isRefusalCode(value: unknown): value is HandshakeRefusalCode {
   return typeof value === "string" && Object.hasOwn(REFUSAL_TEXTS, value);
 }

@@ -10,10 +10,10 @@
 
 import { ClusterError } from "../base/errors.js";
 import {
-  type Entry,
   EntryKind,
   PEER_MESSAGE_KINDS,
   type PeerMessage,
+  type RaftEntry,
   type SnapshotMeta,
 } from "../base/types.js";
 import { isChangeData } from "../log/change-data.js";
@@ -34,7 +34,7 @@ const ENTRY_HEADER_BYTES = 8 + 8 + 1 + 4;
 const BY_REFERENCE_BYTES = 8 * 1024;
 
 /** Encodes a Raft message into a single buffer, copying the entries' data. */
-export function encodeMessage(message: PeerMessage): Uint8Array {
+export function encodeRaftMessage(message: PeerMessage): Uint8Array {
   return encode(message, 0, Number.POSITIVE_INFINITY)[0] ?? new Uint8Array(0);
 }
 
@@ -42,7 +42,10 @@ export function encodeMessage(message: PeerMessage): Uint8Array {
  * Encodes a Raft message as a list of buffers to send in order. The data of large entries is referenced, not
  * copied. The first `reservedBytes` of the first buffer are left for the caller to fill.
  */
-export function encodeMessageParts(message: PeerMessage, reservedBytes: number): [Buffer, ...Uint8Array[]] {
+export function encodeRaftMessageParts(
+  message: PeerMessage,
+  reservedBytes: number,
+): [Buffer, ...Uint8Array[]] {
   return encode(message, reservedBytes, BY_REFERENCE_BYTES);
 }
 
@@ -90,7 +93,7 @@ function writeHead(bytes: Buffer, offset: number, message: PeerMessage): number 
 function writeEntries(
   bytes: Buffer,
   offset: number,
-  entries: readonly Entry[],
+  entries: readonly RaftEntry[],
   byReferenceBytes: number,
 ): [Buffer, ...Uint8Array[]] {
   const parts: Uint8Array[] = [];
@@ -119,7 +122,7 @@ function writeEntries(
  * Decodes a Raft message. The entries' data are views of `bytes`. Throws `peer_frame` if the message is
  * malformed.
  */
-export function decodeMessage(bytes: Uint8Array): PeerMessage {
+export function decodeRaftMessage(bytes: Uint8Array): PeerMessage {
   const reader = new Reader(bytes);
   const version = reader.u8();
   if (version !== MESSAGE_VERSION)
@@ -190,9 +193,9 @@ class Reader {
     return this.#bytes.toString("utf8", from, from + length);
   }
 
-  entries(): Entry[] {
+  entries(): RaftEntry[] {
     const count = this.u32();
-    const entries: Entry[] = [];
+    const entries: RaftEntry[] = [];
     for (let i = 0; i < count; i += 1) {
       const term = this.integer();
       const index = this.integer();

@@ -18,15 +18,15 @@ import {
 import {
   type Admit,
   DialerHandshake,
+  type HandshakeRefusalCode,
   type HandshakeSelf,
   type PeerIdentity,
-  type RefusalCode,
   refusalText,
 } from "./handshake.js";
 import { PeerConnection } from "./peer-connection.js";
-import { connectToPeer, parseAddress, type Resolve } from "./peer-sockets.js";
+import { connectToPeer, type PeerNameResolver, parseAddress } from "./peer-sockets.js";
 import { bindingOf, dialTls } from "./peer-tls.js";
-import { SendQueue } from "./send-queue.js";
+import { PeerSendQueue } from "./send-queue.js";
 import { LANE_BYTES_MAX, type TransportTimings } from "./timings.js";
 import type { Lane } from "./transport.js";
 
@@ -40,7 +40,7 @@ const WRITE_BYTES = 1024 * 1024;
  * The number of failed connection attempts after which one warning is logged. They take several hundred
  * milliseconds, longer than a restarting peer needs to start listening.
  */
-const FAILURES_TOLD = 6;
+const FAILURES_BEFORE_WARNING = 6;
 
 /**
  * The ping interval of an idle "entries" or "bulk" connection, as a multiple of `pingMs`. Pings on the
@@ -54,7 +54,7 @@ export interface PeerLinkOptions {
   /** Returns the peer's possible addresses (`host:port`), the most likely first. */
   readonly addresses: () => readonly string[];
   readonly lane: Lane;
-  readonly resolve: Resolve;
+  readonly resolve: PeerNameResolver;
   /** Returns this node's current identity and secret for a handshake. */
   readonly self: () => HandshakeSelf;
   readonly admit: Admit;
@@ -70,13 +70,13 @@ export interface PeerLinkOptions {
   readonly onUnreachable: (hasHungUp: boolean) => void;
   readonly onHeard: () => void;
   readonly onMet: (peer: PeerIdentity) => void;
-  readonly onRefused: (code: RefusalCode, text: string) => void;
+  readonly onRefused: (code: HandshakeRefusalCode, text: string) => void;
   readonly onWarning: (facts: Readonly<Record<string, unknown>>, text: string) => void;
 }
 
 export class PeerLink {
   readonly #options: PeerLinkOptions;
-  readonly #queue: SendQueue;
+  readonly #queue: PeerSendQueue;
   /** The address that was dialed last. `#wasThere` is whether the handshake succeeded at that address. */
   #address = "";
   #wasThere = false;
@@ -98,7 +98,7 @@ export class PeerLink {
   #isRefused = false;
   #awaitsDrain = false;
   #flushIsDue = false;
-  #fullIsTold = false;
+  #isFullReported = false;
   #failures = 0;
   #attemptMs = 0;
   #upMs = 0;
@@ -116,7 +116,7 @@ export class PeerLink {
   /** Creates the link and starts connecting immediately. */
   constructor(options: PeerLinkOptions) {
     this.#options = options;
-    this.#queue = new SendQueue(LANE_BYTES_MAX[options.lane]);
+    this.#queue = new PeerSendQueue(LANE_BYTES_MAX[options.lane]);
     this.#dial();
   }
 
@@ -126,7 +126,7 @@ export class PeerLink {
    */
   send(encode: () => EncodedFrame): void {
     if (this.#isClosed) return;
-    if (this.#queue.isFull || !this.#queue.push(encode())) this.#tellFull();
+    if (this.#queue.isFull || !this.#queue.push(encode())) this.#reportFull();
     else this.#flushSoon();
   }
 
@@ -223,19 +223,19 @@ export class PeerLink {
     const handshake = this.#handshake;
     if (handshake === null || this.#isUp) throw malformedFrame(`kind ${kind} on a link that only sends`);
     if (kind === WireKind.Challenge && this.#acceptor === null) {
-      const answer = handshake.answer(content);
-      if (answer === null) {
+      const response = handshake.respond(content);
+      if (response === null) {
         this.#refused("peer_unauthorized", refusalText("peer_unauthorized"));
         return;
       }
-      if (answer.hasTls && this.#triesPlain) {
+      if (response.hasTls && this.#triesPlain) {
         this.#connection?.fail(
           new Error("the peer has TLS, but something on the way does not let it through"),
         );
         return;
       }
-      this.#acceptor = answer.peer;
-      this.#connection?.write(encodeLinkFrame(WireKind.Proof, answer.proof));
+      this.#acceptor = response.peer;
+      this.#connection?.write(encodeLinkFrame(WireKind.Proof, response.proof));
     } else if (kind === WireKind.Verdict && this.#acceptor !== null) {
       const refusal = handshake.verdict(content);
       if (refusal === null) this.#welcomed(this.#acceptor);
@@ -243,7 +243,7 @@ export class PeerLink {
     } else throw malformedFrame(`kind ${kind} in a handshake`);
   }
 
-  #refused(code: RefusalCode, text: string): void {
+  #refused(code: HandshakeRefusalCode, text: string): void {
     this.#isRefused = true;
     this.#connection?.fail(new Error(text));
     this.#options.onRefused(code, text);
@@ -295,7 +295,7 @@ export class PeerLink {
           { peer, lane, reason: reason.message },
           "the link to a peer is lost; the node connects again",
         );
-      else this.#tellFailure(reason);
+      else this.#reportFailure(reason);
       this.#lost(wasUp);
     }
   }
@@ -307,7 +307,7 @@ export class PeerLink {
     // timeout.
     const hasHungUp = wasUp && nowMs() - this.#heardMs < timings.silenceMs;
     this.#wasThere = wasUp;
-    this.#fullIsTold = false;
+    this.#isFullReported = false;
     if (this.#queue.clear() || wasUp) onUnreachable(hasHungUp);
     this.#cancelRetry = ticker.after(this.#retryDelayMs(), () => this.#dial());
     this.#failures += 1;
@@ -317,9 +317,9 @@ export class PeerLink {
    * Warns that the peer is unreachable after repeated failures. Only the control connection warns, and not
    * again until it has been up for a while.
    */
-  #tellFailure(reason: Error): void {
+  #reportFailure(reason: Error): void {
     const { peer, lane, onWarning } = this.#options;
-    if (lane !== "control" || this.#isRefused || this.#failures !== FAILURES_TOLD) return;
+    if (lane !== "control" || this.#isRefused || this.#failures !== FAILURES_BEFORE_WARNING) return;
     onWarning(
       { peer, address: this.#address, reason: reason.message },
       "a peer cannot be reached; the node keeps trying to connect",
@@ -362,7 +362,7 @@ export class PeerLink {
       this.#isIdle = false;
       this.#awaitsDrain = this.#connection?.write(...this.#queue.take(WRITE_BYTES)) === false;
     }
-    if (this.#queue.isEmpty) this.#fullIsTold = false;
+    if (this.#queue.isEmpty) this.#isFullReported = false;
   }
 
   #drained(): void {
@@ -371,9 +371,9 @@ export class PeerLink {
   }
 
   /** Reports that the send queue is full. It is not reported again until the queue has been empty. */
-  #tellFull(): void {
-    if (this.#fullIsTold) return;
-    this.#fullIsTold = true;
+  #reportFull(): void {
+    if (this.#isFullReported) return;
+    this.#isFullReported = true;
     const { peer, lane, onWarning, onUnreachable } = this.#options;
     if (this.#isUp)
       onWarning(

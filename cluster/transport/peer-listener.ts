@@ -159,7 +159,7 @@ class AcceptedConnection {
   #heardMs: number;
   readonly #acceptedMs: number;
   /** Whether data has arrived since the last pong, so that another pong is due. */
-  #owesPong = false;
+  #isPongPending = false;
   #pongMs = 0;
 
   constructor(socket: PeerSocket, options: PeerListenerOptions, events: AcceptedEvents) {
@@ -200,12 +200,12 @@ class AcceptedConnection {
     if (this.#peer === null) {
       if (now - this.#acceptedMs >= timings.handshakeMs) this.close("it proved nothing in time");
     } else if (now - this.#heardMs >= timings.acceptedSilenceMs) this.close("nothing was heard in time");
-    else if (this.#owesPong && now - this.#pongMs >= timings.pingMs) this.#pong();
+    else if (this.#isPongPending && now - this.#pongMs >= timings.pingMs) this.#pong();
   }
 
   #heard(): void {
     this.#heardMs = this.#options.nowMs();
-    this.#owesPong = true;
+    this.#isPongPending = true;
     if (this.#peer !== null) this.#options.onHeard(this.#peer);
   }
 
@@ -221,7 +221,7 @@ class AcceptedConnection {
    */
   #pong(): void {
     this.#pongMs = this.#options.nowMs();
-    this.#owesPong = false;
+    this.#isPongPending = false;
     if (this.#connection?.isIdle) this.#connection.write(PONG);
   }
 
@@ -230,7 +230,7 @@ class AcceptedConnection {
       this.#handshake = new AcceptorHandshake({ ...this.#options.self(), binding: bindingOf(this.#socket) });
       this.#connection?.write(encodeLinkFrame(WireKind.Challenge, this.#handshake.challenge(content)));
     } else if (this.#handshake !== null && kind === WireKind.Proof) {
-      const { verdict, decision } = this.#handshake.judge(content, this.#options.admit);
+      const { verdict, decision } = this.#handshake.verify(content, this.#options.admit);
       this.#conclude(encodeLinkFrame(WireKind.Verdict, verdict), decision);
     } else throw malformedFrame(`kind ${kind} in a handshake`);
   }
@@ -246,7 +246,7 @@ class AcceptedConnection {
       return;
     }
     this.#peer = peer.id;
-    this.#owesPong = false;
+    this.#isPongPending = false;
     this.#connection?.allow(BODY_BYTES_MAX);
     this.#connection?.write(verdict);
     this.#events.onProven(peer.id, lane);

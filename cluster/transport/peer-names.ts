@@ -4,14 +4,14 @@
  * get the previous result meanwhile. This way, unresolvable names cannot cut this node off from known peers.
  */
 import { systemCode } from "../../common/errors.js";
-import type { HostAddresses, Resolve } from "./peer-sockets.js";
+import type { HostAddresses, PeerNameResolver } from "./peer-sockets.js";
 
 export class PeerNames {
-  readonly #resolve: Resolve;
+  readonly #resolve: PeerNameResolver;
   readonly #underWay = new Map<string, Promise<HostAddresses>>();
-  readonly #lastAnswers = new Map<string, HostAddresses>();
+  readonly #lastResults = new Map<string, HostAddresses>();
 
-  constructor(resolve: Resolve) {
+  constructor(resolve: PeerNameResolver) {
     this.#resolve = resolve;
   }
 
@@ -19,13 +19,13 @@ export class PeerNames {
    * Resolves a host name, falling back to the previous result after a temporary DNS failure. Rejects if the
    * name does not exist, or if there is no previous result to fall back to.
    */
-  readonly addressesOf: Resolve = async (name) => {
+  readonly addressesOf: PeerNameResolver = async (name) => {
     const underWay = this.#underWay.get(name);
-    if (underWay !== undefined) return this.#lastAnswers.get(name) ?? underWay;
-    const answer = this.#lookUp(name);
-    this.#underWay.set(name, answer);
+    if (underWay !== undefined) return this.#lastResults.get(name) ?? underWay;
+    const result = this.#lookUp(name);
+    this.#underWay.set(name, result);
     try {
-      return await answer;
+      return await result;
     } finally {
       this.#underWay.delete(name);
     }
@@ -34,10 +34,10 @@ export class PeerNames {
   async #lookUp(name: string): Promise<HostAddresses> {
     try {
       const addresses = await this.#resolve(name);
-      this.#lastAnswers.set(name, addresses);
+      this.#lastResults.set(name, addresses);
       return addresses;
     } catch (error) {
-      const last = isNoAnswer(error) ? this.#lastAnswers.get(name) : undefined;
+      const last = isTemporaryDnsFailure(error) ? this.#lastResults.get(name) : undefined;
       if (last === undefined) throw error;
       return last;
     }
@@ -45,6 +45,6 @@ export class PeerNames {
 }
 
 /** Returns whether `error` is a temporary DNS failure, as opposed to an unknown name. */
-function isNoAnswer(error: unknown): boolean {
+function isTemporaryDnsFailure(error: unknown): boolean {
   return systemCode(error) === "EAI_AGAIN";
 }

@@ -33,19 +33,19 @@ function formatAddress(host: string, port: number): string {
 export type HostAddresses = LookupAddress[];
 
 /** Resolves a host name to its IP addresses. */
-export type Resolve = (name: string) => Promise<HostAddresses>;
+export type PeerNameResolver = (name: string) => Promise<HostAddresses>;
 
 /**
  * Resolves a host name with the system resolver. Rejects with `ENOTFOUND` if the name does not exist, and
  * with `EAI_AGAIN` if no name server responded.
  */
-export const resolveName: Resolve = (name) => lookup(name, { all: true });
+export const resolveName: PeerNameResolver = (name) => lookup(name, { all: true });
 
 /**
  * Starts a TCP connection and returns the socket, whose events report the outcome. `resolve` is not called if
  * `host` is an IP address.
  */
-export function connectToPeer(host: string, port: number, resolve: Resolve): PeerSocket {
+export function connectToPeer(host: string, port: number, resolve: PeerNameResolver): PeerSocket {
   return connect({
     host,
     port,

@@ -10,7 +10,7 @@ const JOINED_PART_BYTES_MAX = 16 * 1024;
 /** The target size when small buffers are concatenated. Once it is reached, a new buffer is started. */
 const JOINED_BYTES = 64 * 1024;
 
-export class SendQueue {
+export class PeerSendQueue {
   readonly #bytesMax: number;
   #parts: Uint8Array[] = [];
   /** The index in `#parts` of the first buffer that is still queued. */

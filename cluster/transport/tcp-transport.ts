@@ -10,14 +10,14 @@
 
 import { assertInvariant } from "../../common/errors.js";
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
-import { RestingTimer } from "../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../common/resting-timer.js";
 import type { NodeId, Timers } from "../base/types.js";
 import { encodeFrame } from "./frame-codec.js";
-import type { Admit, HandshakeSelf, PeerIdentity, RefusalCode } from "./handshake.js";
+import type { Admit, HandshakeRefusalCode, HandshakeSelf, PeerIdentity } from "./handshake.js";
 import { PeerLink } from "./peer-link.js";
 import { PeerListener } from "./peer-listener.js";
 import { PeerNames } from "./peer-names.js";
-import type { Resolve } from "./peer-sockets.js";
+import type { PeerNameResolver } from "./peer-sockets.js";
 import { resolveName } from "./peer-sockets.js";
 import { DEFAULT_TIMINGS, type TransportTimings } from "./timings.js";
 import { type Lane, laneOf, type PeerFrame, type PeerView, type Transport } from "./transport.js";
@@ -60,14 +60,14 @@ export interface TcpTransportOptions {
    * Called when an authenticated peer rejects this node, or with `peer_unauthorized` when authentication
    * fails. It is called repeatedly while the rejection persists.
    */
-  readonly onRefused: (peer: NodeId, code: RefusalCode, text: string) => void;
+  readonly onRefused: (peer: NodeId, code: HandshakeRefusalCode, text: string) => void;
   readonly ticker: Timers;
   /** Returns a random number in [0, 1), used for the jitter of reconnect delays. */
   readonly random: () => number;
   /** Logs a warning for the operator. The transport rate-limits these calls. */
   readonly onWarning: (facts: object, text: string) => void;
   /** A host name resolver to use instead of the system's. */
-  readonly resolve?: Resolve;
+  readonly resolve?: PeerNameResolver;
   /** Overrides for the timeouts and intervals in `DEFAULT_TIMINGS`. */
   readonly timings?: Partial<TransportTimings>;
 }
@@ -102,14 +102,14 @@ export class TcpTransport implements Transport {
   /**
    * The code with which each peer last rejected this node. It is cleared when the peer accepts a connection.
    */
-  readonly #refusals = new Map<NodeId, RefusalCode>();
+  readonly #refusals = new Map<NodeId, HandshakeRefusalCode>();
   readonly #closing = new Set<Promise<void>>();
   #receiver: (from: NodeId, frame: PeerFrame) => void = () => undefined;
   #unreachable: (peer: NodeId, hasHungUp: boolean) => void = () => undefined;
   #address: string | null = null;
   #isRunning = false;
   #isStopped = false;
-  #timer: RestingTimer | null = null;
+  #timer: IdleAwareTimer | null = null;
   #tickedMs = 0;
   /** Total time that this node's event loop stalled; it does not count as silence of the peers. */
   #stalledMs = 0;
@@ -146,7 +146,7 @@ export class TcpTransport implements Transport {
   send(to: NodeId, frame: PeerFrame): void {
     const link = this.#isRunning ? this.#peers.get(to)?.links.get(laneOf(frame)) : undefined;
     if (link === undefined) {
-      this.#tellUnreachable(to);
+      this.#reportUnreachable(to);
       return;
     }
     try {
@@ -157,7 +157,7 @@ export class TcpTransport implements Transport {
         { peer: to, err: error },
         "a message to a peer could not be encoded and was dropped",
       );
-      this.#tellUnreachable(to);
+      this.#reportUnreachable(to);
     }
   }
 
@@ -203,7 +203,7 @@ export class TcpTransport implements Transport {
     this.#isRunning = true;
     const { ticker } = this.#options;
     this.#tickedMs = ticker.monotonicMs();
-    this.#timer = new RestingTimer({
+    this.#timer = new IdleAwareTimer({
       clock: ticker,
       periodMs: this.#timings.tickMs,
       task: () => this.#tick(),
@@ -246,7 +246,7 @@ export class TcpTransport implements Transport {
       timings: this.#timings,
       self: () => ({ ...this.#self(), toTag: this.#options.tagOf?.(id) ?? "" }),
       nowMs: () => this.#nowMs(),
-      onUnreachable: (hasHungUp: boolean) => this.#tellUnreachable(id, hasHungUp),
+      onUnreachable: (hasHungUp: boolean) => this.#reportUnreachable(id, hasHungUp),
       onHeard: () => this.#heardMs.set(id, this.#nowMs()),
       onMet: (met: PeerIdentity) => {
         this.#refusals.delete(id);
@@ -257,7 +257,8 @@ export class TcpTransport implements Transport {
       onWarning: (facts: object, text: string) => this.#warnings.warn(`${id}: ${text}`, facts, text),
     };
     const linkOf = (lane: Lane): PeerLink => {
-      const onRefused = (code: RefusalCode, text: string): void => this.#refused(id, lane, code, text);
+      const onRefused = (code: HandshakeRefusalCode, text: string): void =>
+        this.#refused(id, lane, code, text);
       return new PeerLink({ ...shared, lane, onRefused });
     };
     peer.links = new Map(LANES.map((lane) => [lane, linkOf(lane)]));
@@ -284,7 +285,7 @@ export class TcpTransport implements Transport {
    * Reports that a peer rejected this node. All three connections get the same rejection, so a repeated code
    * is reported only for the control connection.
    */
-  #refused(peer: NodeId, lane: Lane, code: RefusalCode, text: string): void {
+  #refused(peer: NodeId, lane: Lane, code: HandshakeRefusalCode, text: string): void {
     const isNews = this.#refusals.get(peer) !== code;
     this.#refusals.set(peer, code);
     if (isNews || lane === "control") this.#options.onRefused(peer, code, text);
@@ -294,7 +295,7 @@ export class TcpTransport implements Transport {
    * Notifies the listener that a peer is unreachable. The call is deferred, so that the listener never runs
    * inside `send`.
    */
-  #tellUnreachable(peer: NodeId, hasHungUp = false): void {
+  #reportUnreachable(peer: NodeId, hasHungUp = false): void {
     queueMicrotask(() => {
       if (this.#isRunning) this.#unreachable(peer, hasHungUp);
     });

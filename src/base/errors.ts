@@ -556,5 +556,5 @@ export const PAUSED =
  * The `login_failed` message for credentials that were valid but no longer are. Both the protocol servers and
  * the state machine use it.
  */
-export const LOGIN_ENDED =
+export const AUTHENTICATION_ENDED =
   "the credentials are no longer valid or the user is blocked: authenticate again, or ask an administrator";

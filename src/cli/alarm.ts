@@ -11,7 +11,7 @@ import { type CliCommand, type Given, jsonOption, repeatable } from "./base/comm
 import { counted, note, noteWarning, print, report, table } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { clientOf } from "./remote/api.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 
 const options = {
   silent: {
@@ -87,7 +87,7 @@ jangada sub '$alarms/#', or forward them to a webhook (see jangada consumer add 
     if (verb === "mute" && given.for === undefined)
       throw new ConfigError("alarm mute needs --for, such as --for 8h");
   },
-  target: async (given) => clientOf(await logIn(given)).alarms,
+  target: async (given) => clientOf(await selectNode(given)).alarms,
 });
 
 /**

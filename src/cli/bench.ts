@@ -15,9 +15,9 @@ import { note, print } from "./base/output.js";
 import { ProgressLine } from "./base/progress.js";
 import { call } from "./remote/api.js";
 import { SILENCE_MS_MAX, topicPath } from "./remote/http.js";
-import { connectionFailure, problemOf, silenceOf } from "./remote/http-failure.js";
-import { isRefusal, type Proof, proofFor } from "./remote/identity.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { connectionFailure, failureOfResponse, timeoutFailure } from "./remote/http-failure.js";
+import { type ConnectionCredentials, credentialsFor, isAuthFailure } from "./remote/identity.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 import { clientTls } from "./tls/client-tls.js";
 
 const options = {
@@ -39,7 +39,7 @@ const TAG_LENGTH = 8;
  * Options for the requests that follow the measurement. The timeout is short, so that an unresponsive node
  * does not delay the exit.
  */
-const CLOSING = { answerMsMax: 5_000 } as const;
+const CLOSING = { responseMsMax: 5_000 } as const;
 /** How long a rate-limited publisher waits before retrying. Rate limits are counted per second. */
 const LIMITED_WAIT_MS = 1_000;
 const BAR_WIDTH = 40;
@@ -59,7 +59,7 @@ ${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     if (positionals.length > 0) throw new ConfigError("bench accepts only flags");
-    const base = await logIn(given);
+    const base = await selectNode(given);
     const topic = `bench/${systemRandom.tag(TAG_LENGTH)}`;
     const path = topicPath(topic);
     const stopped = new AbortController();
@@ -73,7 +73,7 @@ ${optionsHelp(options)}`,
       hasRun = true;
     } finally {
       await call(base, `DELETE ${path}`, {}, CLOSING).catch((failure: unknown) => {
-        if (hasRun && isRefusal(failure)) note(`the topic ${topic} stays: only @admins delete topics`);
+        if (hasRun && isAuthFailure(failure)) note(`the topic ${topic} stays: only @admins delete topics`);
       });
     }
     return 0;
@@ -112,9 +112,9 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
   const endsAtMs = begunMs + time;
   const progress = new ProgressLine(() => ({
     published: times.length,
-    share: Math.min((performance.now() - begunMs) / time, 1),
+    fraction: Math.min((performance.now() - begunMs) / time, 1),
   }));
-  const proof = proofFor(url);
+  const proof = credentialsFor(url);
   let limited: ClientFailure | undefined;
   const publisher = async (): Promise<void> => {
     while (performance.now() < endsAtMs && !signal.aborted) {
@@ -148,16 +148,20 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
  * Publishes one message. Uses `node:http` directly, so that the timers and checks of the CLI's usual HTTP
  * client are not measured.
  */
-function publish({ url, headers: login }: Proof, payload: Buffer, agent: Agent): Promise<void> {
+function publish(
+  { url, headers: authHeaders }: ConnectionCredentials,
+  payload: Buffer,
+  agent: Agent,
+): Promise<void> {
   return new Promise((resolve, reject) => {
-    const headers = { ...login, "content-length": payload.length };
-    const asked = send(url, { method: "POST", timeout: SILENCE_MS_MAX, agent, headers }, (answer) => {
-      if (answer.statusCode === 201) answer.resume().once("end", resolve);
-      else problemOf({ head: answer, body: answer }).then(reject, reject);
+    const headers = { ...authHeaders, "content-length": payload.length };
+    const asked = send(url, { method: "POST", timeout: SILENCE_MS_MAX, agent, headers }, (response) => {
+      if (response.statusCode === 201) response.resume().once("end", resolve);
+      else failureOfResponse({ head: response, body: response }).then(reject, reject);
     });
     asked.once("error", (error) => reject(connectionFailure(error, url)));
     asked.once("timeout", () => {
-      reject(silenceOf(url));
+      reject(timeoutFailure(url));
       asked.destroy();
     });
     asked.end(payload);
@@ -177,7 +181,7 @@ async function prove(base: URL, path: string, acknowledged: number): Promise<str
   }
 }
 
-const SHARES = [0.5, 0.9, 0.99, 0.999] as const;
+const QUANTILES = [0.5, 0.9, 0.99, 0.999] as const;
 
 function report(
   { clients, size, signal }: Run,
@@ -185,9 +189,9 @@ function report(
   proof: string,
 ): string {
   const sorted = [...times].sort((one, other) => one - other);
-  const at = (share: number): number =>
-    sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? 0;
-  const quantiles = SHARES.map((share) => `p${share * 100} ${formatSpan(at(share))}`).join(", ");
+  const at = (quantile: number): number =>
+    sorted[Math.min(sorted.length - 1, Math.floor(quantile * sorted.length))] ?? 0;
+  const quantiles = QUANTILES.map((quantile) => `p${quantile * 100} ${formatSpan(at(quantile))}`).join(", ");
   const rate = formatNumber(Math.round((times.length * 1_000) / elapsedMs));
   const [least = 0, middle = 0, most = 0] = [...thirds].sort((one, other) => one - other);
   const spread = signal.aborted || middle === 0 ? "-" : `${Math.round((100 * (most - least)) / middle)}%`;

@@ -10,7 +10,7 @@ import type { CliCommand, Given } from "./base/command.js";
 import { oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call } from "./remote/api.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 import { clusterOf } from "./remote/node-facts.js";
 
 const options = {
@@ -46,7 +46,7 @@ export const cluster: CliCommand = verbCommand({
   cluster remove ID                      remove a member; its id can never be used again
   cluster promote ID                     make a learner a voter
   cluster transfer [ID]                  make this member the leader; without ID, any other voter`,
-  target: logIn,
+  target: selectNode,
 });
 
 /** Returns the first argument as a node id. Throws `ConfigError` if it is invalid. */
@@ -143,12 +143,12 @@ async function remove(base: URL, args: readonly string[]): Promise<void> {
 
 async function promote(base: URL, args: readonly string[], given: ClusterOptions): Promise<void> {
   const id = idOf(args);
-  const answer = await call<Wire.MemberId>(base, `POST cluster/members/${id}/promote`);
-  await report(given, answer, [`${id} votes, or will when it has caught up`]);
+  const response = await call<Wire.MemberId>(base, `POST cluster/members/${id}/promote`);
+  await report(given, response, [`${id} votes, or will when it has caught up`]);
 }
 
 async function transfer(base: URL, args: readonly string[], given: ClusterOptions): Promise<void> {
   const body: Wire.NewLeader = args.length === 0 ? {} : { id: idOf(args) };
-  const answer = await call<Wire.LeaderId>(base, "POST cluster/leader", { leaderId: "string" }, { body });
-  await report(given, answer, [`node ${textOf(answer.leaderId)} leads`]);
+  const response = await call<Wire.LeaderId>(base, "POST cluster/leader", { leaderId: "string" }, { body });
+  await report(given, response, [`node ${textOf(response.leaderId)} leads`]);
 }

@@ -10,7 +10,7 @@ import { ClientFailure } from "./base/failure.js";
 import { oneLine, print } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call } from "./remote/api.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 import { damageOf } from "./remote/node-facts.js";
 
 const options = {
@@ -36,7 +36,7 @@ export const damage: CliCommand = verbCommand({
 
 A member of a cluster repairs itself from the others. To make a node verify all its files now, run
 jangada doctor --check-data.`,
-  target: logIn,
+  target: selectNode,
 });
 
 function holeLines({ messages, holes }: Wire.GivenUp): string {

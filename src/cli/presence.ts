@@ -9,7 +9,7 @@ import { type CliCommand, type Given, jsonOption } from "./base/command.js";
 import { report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call } from "./remote/api.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 
 const options = { json: jsonOption, ...nodeOptions };
 
@@ -32,7 +32,7 @@ prints whether it is on. To follow the clients, run:
     if (args[0] !== undefined && !/^(on|off)$/.test(args[0]))
       throw new ConfigError("presence clients takes on or off, or nothing to print the setting");
   },
-  target: logIn,
+  target: selectNode,
 });
 
 async function clients(base: URL, [word]: readonly string[], given: PresenceOptions): Promise<void> {

@@ -8,7 +8,7 @@ import { ConfigError, FatalError } from "../base/errors.js";
 import { version } from "../base/runtime/package.js";
 import { inColumns } from "../config/columns.js";
 import { suggestion } from "../config/nearest.js";
-import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
 import { access } from "./access/access.js";
 import { grant, revoke } from "./access/grant.js";
 import { issuer } from "./access/issuer.js";
@@ -23,7 +23,7 @@ import { chat } from "./chat/chat.js";
 import { cluster } from "./cluster.js";
 import { completionOf } from "./completion/completion.js";
 import { consumer } from "./consumers/consumer.js";
-import { delayed } from "./consumers/delayed.js";
+import { delayedCommand } from "./consumers/delayed.js";
 import { damage } from "./damage.js";
 import { doctor } from "./doctor/doctor.js";
 import { importCommand } from "./import/import.js";
@@ -52,7 +52,7 @@ async function main(argv: readonly string[]): Promise<number> {
     // Print only the release version on standard output, because scripts compare it. The cluster version goes
     // to standard error.
     const failure = await new Promise((written) => process.stdout.write(`${version()}\n`, written));
-    if (!failure) process.stderr.write(`behaviour ${NEWEST_BEHAVIOUR}\n`);
+    if (!failure) process.stderr.write(`behaviour ${NEWEST_CLUSTER_VERSION}\n`);
     return 0;
   }
   if (word === "help") return help(rest);
@@ -93,7 +93,7 @@ const COMMANDS: readonly CliCommand[] = [
   retention,
   alarm,
   consumer,
-  delayed,
+  delayedCommand,
   sessions,
   presence,
   cluster,

@@ -11,9 +11,9 @@ import { count, path, printable, seconds, text, toggle } from "../config/kinds.j
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
 import { note, oneLine, print } from "./base/output.js";
-import { argumentAdvice, payloadOf, topicAndMessage } from "./pub/payload.js";
+import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./pub/payload.js";
 import { open, SILENCE_MS_MAX, withRetryAfter } from "./remote/http.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 
 const options = {
   timeout: {
@@ -70,8 +70,8 @@ ${optionsHelp(options)}`,
     const [topic, message] = topicAndMessage("request", positionals, given.file);
     if (given.match !== undefined && given.reply === undefined)
       throw new ConfigError("flag --match: only with --reply, the topic on which the device replies");
-    const base = await logIn(given);
-    const payload = await payloadOf("request", message, given.file);
+    const base = await selectNode(given);
+    const payload = await readPayloadArgument("request", message, given.file);
     const reply = await replyTo(base, topic, payload, given).catch((failure: unknown) => {
       if (!(failure instanceof ClientFailure && mayBePublished(failure)) || failure.code === "no_reply")
         throw failure;
@@ -99,7 +99,7 @@ async function replyTo(
   const { method, headers = {} } = await publishOne(payload, { contentType });
   const query = { topic, timeout, reply, match, client, qos };
   const answerMsMax = timeout * 1_000 + SILENCE_MS_MAX;
-  const asked = { method, path: "topic/requests", query, headers, body: payload, answerMsMax };
+  const asked = { method, path: "topic/requests", query, headers, body: payload, responseMsMax: answerMsMax };
   const { head, body } = await withRetryAfter(() => open(base, asked)).catch(orUnsupported("requests"));
   return new Reply(new Uint8Array(await buffer(body)), (name) => head.headers[name]?.toString());
 }

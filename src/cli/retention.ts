@@ -11,15 +11,15 @@ import type {
 import type * as Wire from "../../clients/js/src/wire.js";
 import { formatSpan, quoted } from "../../common/format.js";
 import { ConfigError } from "../base/errors.js";
-import { bytes, count, type Kind, oneOf, printable, toggle } from "../config/kinds.js";
-import { approximateBytes, formatBytes, formatDurationMs } from "../config/units.js";
+import { bytes, count, oneOf, printable, type SettingKind, toggle } from "../config/kinds.js";
+import { approximateBytes, formatDurationMs, formatExactBytes } from "../config/units.js";
 import { postponedText } from "../services/retention/rule-advice.js";
 import { type CliCommand, type Given, jsonOption } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
 import { counted, note, noteWarning, oneLine, print, report, table } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call, clientOf } from "./remote/api.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 
 /**
  * Matches a size of up to four digits without a unit. So few bytes would hold almost nothing, so the user
@@ -27,7 +27,7 @@ import { logIn, nodeOptions } from "./remote/log-in.js";
  */
 export const FEW_BYTES = /^\s*\d{1,4}(\.\d+)?\s*$/;
 
-const budget: Kind<number> = {
+const budget: SettingKind<number> = {
   ...bytes(1),
   schema: z
     .unknown()
@@ -91,14 +91,14 @@ terminal, they ask before removing most of the messages; in a script, try --dry-
     if (verb === "set" && (given.age ?? given.bytes ?? given.last) === undefined)
       throw new ConfigError("retention set needs --age, --bytes or --last");
   },
-  target: logIn,
+  target: selectNode,
 });
 
 /** Formats a rule as arguments for `jangada retention set`, so that the user can restore a replaced rule. */
 function ruleWords({ filter, age, bytes, last, whenFull }: RetentionRule): string {
   const flags = [
     age && `--age ${age}`,
-    bytes && `--bytes ${formatBytes(bytes).replace(FEW_BYTES, "$&B")}`,
+    bytes && `--bytes ${formatExactBytes(bytes).replace(FEW_BYTES, "$&B")}`,
     last && `--last ${last}`,
     whenFull === "refuse" && "--when-full refuse",
   ];
@@ -135,9 +135,9 @@ function mayAsk(given: RetentionOptions): boolean {
 async function confirm(question: string): Promise<void> {
   const terminal = createInterface({ input: process.stdin, output: process.stderr, terminal: false });
   const ended = new Promise<string>((resolve) => terminal.once("close", () => resolve("")));
-  const answer = await Promise.race([terminal.question(`${question} [y/N] `), ended]);
+  const response = await Promise.race([terminal.question(`${question} [y/N] `), ended]);
   terminal.close();
-  if (!/^y(es)?$/i.test(answer.trim())) throw new ClientFailure("cancelled", "nothing was changed");
+  if (!/^y(es)?$/i.test(response.trim())) throw new ClientFailure("cancelled", "nothing was changed");
 }
 
 async function carryOut(
@@ -176,12 +176,14 @@ async function apply(base: URL, _args: readonly string[], given: RetentionOption
   const asked = mayAsk(given) ? pending(await ask(true)) : [];
   if (asked.length > 0) await confirm([...asked, "Remove them now, for good?"].join("\n"));
   const isDryRun = given["dry-run"] === true;
-  const answer = await ask(isDryRun);
+  const response = await ask(isDryRun);
   const lines = isDryRun
-    ? pending(answer)
-    : answer.members.map(({ node, messages }) => `node ${node} removes ${counted(messages, "message")} now`);
-  await report(given, answer, lines.length > 0 ? lines : ["no removal is postponed"]);
-  for (const node of answer.unanswered)
+    ? pending(response)
+    : response.members.map(
+        ({ node, messages }) => `node ${node} removes ${counted(messages, "message")} now`,
+      );
+  await report(given, response, lines.length > 0 ? lines : ["no removal is postponed"]);
+  for (const node of response.unanswered)
     note(
       `warning: node ${oneLine(node)} did not respond; if it postpones a removal, run this again when it is back`,
     );

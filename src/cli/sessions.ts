@@ -6,12 +6,12 @@ import { hasCode } from "../../clients/js/src/errors.js";
 import type * as Wire from "../../clients/js/src/wire.js";
 import { oneOf, toggle } from "../config/kinds.js";
 import type { CliCommand, Given } from "./base/command.js";
-import { described, timeText } from "./base/describe.js";
+import { formatFields, timeText } from "./base/describe.js";
 import { ClientFailure } from "./base/failure.js";
 import { counted, oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call, consistencyOf, rowsOf } from "./remote/api.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 import { lagText } from "./top/overview-text.js";
 
 const options = {
@@ -43,7 +43,7 @@ export const sessions: CliCommand = verbCommand({
   sessions ls               list the sessions
   sessions show CLIENT-ID   show one session with its subscriptions
   sessions rm CLIENT-ID     delete a session, and disconnect its client`,
-  target: logIn,
+  target: selectNode,
 });
 
 /**
@@ -93,7 +93,7 @@ function cellsOf(session: Wire.Session): readonly string[] {
 
 async function show(base: URL, [id = ""]: readonly string[], given: SessionOptions): Promise<void> {
   const session = await askAbout(base, id, "GET", given);
-  await report(given, session, described(session));
+  await report(given, session, formatFields(session));
 }
 
 async function remove(base: URL, [id = ""]: readonly string[], given: SessionOptions): Promise<void> {

@@ -7,7 +7,7 @@ import { seconds } from "../config/kinds.js";
 import { type CliCommand, jsonOption, optionsHelp, readArguments, requireWith } from "./base/command.js";
 import { report } from "./base/output.js";
 import { call } from "./remote/api.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 import { presenceFlags } from "./sub/presence-flags.js";
 
 const options = {
@@ -40,7 +40,12 @@ ${optionsHelp(options)}`,
     if (filters.length === 0) throw new ConfigError("ticket needs a FILTER");
     requireWith(given, ["info", "grace"], "presence");
     const body = ticketBody(filters, { ...given, expiresSeconds: given.expires });
-    const made = await call<Wire.Ticket>(await logIn(given), "POST tickets", { url: "string" }, { body });
+    const made = await call<Wire.Ticket>(
+      await selectNode(given),
+      "POST tickets",
+      { url: "string" },
+      { body },
+    );
     await report(given, made, [made.url]);
     return 0;
   },

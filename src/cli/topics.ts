@@ -7,14 +7,14 @@ import { ConfigError } from "../base/errors.js";
 import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
 import { approximateBytes } from "../config/units.js";
 import type { CliCommand, Given } from "./base/command.js";
-import { described } from "./base/describe.js";
+import { formatFields } from "./base/describe.js";
 import { ClientFailure } from "./base/failure.js";
 import { counted, oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { recordLine, recordsOf } from "./pub/records.js";
 import { call, clientOf, consistencyOf, rowsOf } from "./remote/api.js";
 import { topicPath } from "./remote/http.js";
-import { logIn, nodeOptions } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/log-in.js";
 import { FEW_BYTES, inForceLines } from "./retention.js";
 
 const options = {
@@ -50,7 +50,7 @@ const options = {
 
 const POLL_MS_MIN = 200;
 const POLL_MS_MAX = 5_000;
-const UNANSWERED = "it is down or of an older release; waiting for it";
+const NO_RESPONSE = "it is down or of an older release; waiting for it";
 
 const TOPIC = { name: "string", messages: "number", bytes: "number" } as const;
 
@@ -67,7 +67,7 @@ export const topics: CliCommand = verbCommand({
     show: { takes: ["NAME"], flags: ["local"], run: show },
     delete: { takes: ["[NAME]"], flags: ["prefix", "yes", "erase"], run: remove },
     erase: { takes: [], run: erase },
-    export: { takes: ["NAME"], run: copyOut },
+    export: { takes: ["NAME"], run: exportTopic },
   },
   help: `Subcommands:
   topics ls                       list the topics
@@ -83,7 +83,7 @@ export const topics: CliCommand = verbCommand({
     if (args.length > 0 && given.yes === false)
       throw new ConfigError("flag --yes=false: only with --prefix; topics delete NAME does not count first");
   },
-  target: logIn,
+  target: selectNode,
 });
 
 async function list(base: URL, _args: readonly string[], given: TopicOptions): Promise<void> {
@@ -110,17 +110,17 @@ async function show(base: URL, [name = ""]: readonly string[], given: TopicOptio
   const { retentionInForce, ...fields } = topic;
   // An older node does not report `retentionInForce`.
   const lines = retentionInForce ? inForceLines(retentionInForce) : [];
-  await print(described(fields) + lines.map((line) => `retentionInForce.${oneLine(line)}\n`).join(""));
+  await print(formatFields(fields) + lines.map((line) => `retentionInForce.${oneLine(line)}\n`).join(""));
 }
 
 async function removeByPrefix(base: URL, prefix: string, given: TopicOptions): Promise<void> {
-  const answer = await clientOf(base).topics.deleteByPrefix(prefix, { preview: !given.yes });
-  const { topics: count, messages, bytes, first } = answer;
+  const response = await clientOf(base).topics.deleteByPrefix(prefix, { preview: !given.yes });
+  const { topics: count, messages, bytes, first } = response;
   const all = `${counted(count, "topic")} with ${counted(messages, "message")} (${approximateBytes(bytes)})`;
-  if (count === 0) return report(given, answer, [`no topic begins with ${prefix}`]);
-  if (given.yes) return report(given, answer, [`deleted ${all}`]);
+  if (count === 0) return report(given, response, [`no topic begins with ${prefix}`]);
+  if (given.yes) return report(given, response, [`deleted ${all}`]);
   const names = first.length === count ? first : [...first, "..."];
-  await report(given, answer, [...names, `nothing deleted: --yes deletes ${all}`]);
+  await report(given, response, [...names, `nothing deleted: --yes deletes ${all}`]);
 }
 
 async function remove(base: URL, [name = ""]: readonly string[], given: TopicOptions): Promise<void> {
@@ -146,7 +146,7 @@ async function erase(base: URL, _args: readonly string[], { json }: TopicOptions
   const told = new Map<string, string>();
   let last = await ask();
   for (let pauseMs = POLL_MS_MIN; ; pauseMs = Math.min(POLL_MS_MAX, 1.5 * pauseMs)) {
-    const silent = last.unanswered.map((node) => ({ node, pending: UNANSWERED }));
+    const silent = last.unanswered.map((node) => ({ node, pending: NO_RESPONSE }));
     for (const { node, pending } of json === true ? [] : [...last.members, ...silent]) {
       const line = oneLine(`node ${node}: ${pending ?? "erased"}`);
       if (told.get(node) !== line) await print(`${line}\n`);
@@ -162,6 +162,6 @@ async function erase(base: URL, _args: readonly string[], { json }: TopicOptions
   await print(`${json === true ? JSON.stringify(last) : "all members have erased the deleted topics"}\n`);
 }
 
-async function copyOut(base: URL, [name = ""]: readonly string[]): Promise<void> {
+async function exportTopic(base: URL, [name = ""]: readonly string[]): Promise<void> {
   for await (const record of recordsOf(base, name)) await print(recordLine(JSON.stringify(record)));
 }

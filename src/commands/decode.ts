@@ -7,8 +7,8 @@ import { ByteReader } from "../base/codec/byte-reader.js";
 import { FatalError } from "../base/errors.js";
 import { readActor } from "../state-machine/access/codec.js";
 import { ADMISSION_SINCE, DEADLINES_SINCE } from "../state-machine/behaviour.js";
-import type { Actor, Command, Deadline, Envelope } from "../state-machine/command.js";
-import { COMMAND_RULES, PUBLISH } from "../state-machine/features.js";
+import type { Command, CommandActor, Deadline, Envelope } from "../state-machine/command.js";
+import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.js";
 import { codeTable } from "./code-table.js";
 import * as format from "./format.js";
 
@@ -31,10 +31,11 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
     );
   }
   const allFlags = reader.byte();
-  const lacksRoom = version >= format.versionOf(ADMISSION_SINCE) && (allFlags & format.LACKS_ROOM) !== 0;
-  const flags = lacksRoom ? allFlags & ~format.LACKS_ROOM : allFlags;
+  const lacksRoom =
+    version >= format.envelopeVersionOf(ADMISSION_SINCE) && (allFlags & format.LACKS_CAPACITY) !== 0;
+  const flags = lacksRoom ? allFlags & ~format.LACKS_CAPACITY : allFlags;
   const hasDeadline =
-    version >= format.versionOf(DEADLINES_SINCE) &&
+    version >= format.envelopeVersionOf(DEADLINES_SINCE) &&
     (flags & ~(format.FOLLOWS | format.OUTLIVED_LEADER)) === format.HAS_DEADLINE;
   if (version === 0 || (flags !== 0 && !hasDeadline)) throw reader.malformed("not an envelope");
   const count = reader.uint32();
@@ -50,7 +51,7 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const envelope: Envelope = hasDeadline
     ? { origin, incarnation, sequence, timeMs, commands, lagMs, deadline: deadlineOf(atMs, flags) }
     : { origin, incarnation, sequence, timeMs, commands };
-  return lacksRoom ? { ...envelope, lacksRoom } : envelope;
+  return lacksRoom ? { ...envelope, lacksCapacity: lacksRoom } : envelope;
 }
 
 function deadlineOf(atMs: number, flags: number): Deadline {
@@ -64,7 +65,7 @@ function deadlineOf(atMs: number, flags: number): Deadline {
 function decodeCommands(reader: ByteReader, count: number): Command[] {
   const commands: Command[] = [];
   let lastTopic: string | null = null;
-  let actor: Actor | undefined;
+  let actor: CommandActor | undefined;
   for (let i = 0; i < count; i += 1) {
     const first = reader.byte();
     const hasActor = first === format.ACTOR || first === format.SAME_ACTOR;
@@ -72,7 +73,7 @@ function decodeCommands(reader: ByteReader, count: number): Command[] {
     const command = decodeCommand(reader, hasActor ? reader.byte() : first, lastTopic);
     if (hasActor) {
       if (actor === undefined) throw reader.malformed("no actor before");
-      (command as { actor?: Actor }).actor = actor;
+      (command as { actor?: CommandActor }).actor = actor;
     }
     if (command.kind === "publish") lastTopic = command.topic;
     commands.push(command);
@@ -83,7 +84,7 @@ function decodeCommands(reader: ByteReader, count: number): Command[] {
 
 function decodeCommand(reader: ByteReader, first: number, lastTopic: string | null): Command {
   const found = CODES[first];
-  if (found === PUBLISH.codec) return PUBLISH.codec.read(reader, first, lastTopic);
+  if (found === PUBLISH_RULES.codec) return PUBLISH_RULES.codec.read(reader, first, lastTopic);
   const codec = Array.isArray(found) ? found[reader.byte()] : found;
   if (codec === undefined) throw reader.malformed("unknown command");
   return codec.read(reader, first, lastTopic);

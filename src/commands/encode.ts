@@ -6,9 +6,9 @@
 import { ByteWriter } from "../base/codec/byte-writer.js";
 import { FatalError } from "../base/errors.js";
 import { sinceOfActor, writeActor } from "../state-machine/access/codec.js";
-import { DEADLINES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
-import type { Actor, Command, Deadline, PublishCommand } from "../state-machine/command.js";
-import { PUBLISH, rulesOf } from "../state-machine/features.js";
+import { DEADLINES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
+import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.js";
+import { PUBLISH_RULES, rulesOf } from "../state-machine/features.js";
 import * as format from "./format.js";
 
 const DEFAULT_CAPACITY_HINT = 64 * 1024;
@@ -22,12 +22,12 @@ export class EnvelopeEncoder {
   #count = 0;
   #begun = false;
   /** The lowest cluster version that supports everything added to the envelope so far. */
-  #behaviour = FIRST_BEHAVIOUR;
+  #clusterVersion = FIRST_CLUSTER_VERSION;
   readonly #soFar: { lastTopic: string | null; hasDeadline: boolean } = {
     lastTopic: null,
     hasDeadline: false,
   };
-  #lastActor: Actor | null = null;
+  #lastActor: CommandActor | null = null;
 
   /** `capacityHint` is the initial buffer size in bytes. The buffer grows for larger envelopes. */
   constructor(capacityHint: number = DEFAULT_CAPACITY_HINT) {
@@ -56,12 +56,12 @@ export class EnvelopeEncoder {
     this.#soFar.lastTopic = null;
     this.#lastActor = null;
     writer.skip(format.HEADER_BYTES);
-    this.#behaviour = FIRST_BEHAVIOUR;
+    this.#clusterVersion = FIRST_CLUSTER_VERSION;
     writer.byteAt(format.FLAGS_AT, 0);
     writer.uint64At(format.INCARNATION_AT, incarnation);
     this.#soFar.hasDeadline = deadline !== undefined;
     if (deadline !== undefined) {
-      this.#behaviour = DEADLINES_SINCE;
+      this.#clusterVersion = DEADLINES_SINCE;
       writer.skip(format.DEADLINE_BYTES);
       writer.byteAt(format.FLAGS_AT, format.HAS_DEADLINE | (deadline.follows ? format.FOLLOWS : 0));
       writer.uint64At(format.DEADLINE_AT, deadline.atMs);
@@ -99,7 +99,7 @@ export class EnvelopeEncoder {
   finish(sequence: number, timeMs: number): Uint8Array {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
     const writer = this.#writer;
-    writer.byteAt(0, format.versionOf(this.#behaviour));
+    writer.byteAt(0, format.envelopeVersionOf(this.#clusterVersion));
     writer.uint32At(format.COUNT_AT, this.#count);
     writer.uint64At(format.SEQUENCE_AT, sequence);
     writer.uint64At(format.TIME_AT, timeMs);
@@ -112,23 +112,23 @@ export class EnvelopeEncoder {
     const { codec, since } = rulesOf(command);
     for (const byte of codec.code) this.#writer.byte(byte);
     codec.write(this.#writer, command, this.#soFar);
-    this.#behaviour = Math.max(this.#behaviour, since(command));
+    this.#clusterVersion = Math.max(this.#clusterVersion, since(command));
   }
 
-  /** Encodes a publish command. This hot path uses `PUBLISH` directly instead of looking up the codec. */
+  /** Encodes a publish command. This hot path uses `PUBLISH_RULES` directly instead of looking up the codec. */
   #encodePublish(command: PublishCommand): void {
-    const { codec, since } = PUBLISH;
+    const { codec, since } = PUBLISH_RULES;
     this.#writer.byte(codec.code[0]);
     codec.write(this.#writer, command, this.#soFar);
-    this.#behaviour = Math.max(this.#behaviour, since(command));
+    this.#clusterVersion = Math.max(this.#clusterVersion, since(command));
     this.#soFar.lastTopic = command.topic;
   }
 
-  #encodeActor(actor: Actor): void {
+  #encodeActor(actor: CommandActor): void {
     const last = this.#lastActor;
-    const isSame = last !== null && last.revision === actor.revision && last.login === actor.login;
+    const isSame = last !== null && last.revision === actor.revision && last.identity === actor.identity;
     this.#writer.byte(isSame ? format.SAME_ACTOR : format.ACTOR);
     if (!isSame) writeActor(this.#writer, actor);
-    this.#behaviour = Math.max(this.#behaviour, sinceOfActor(actor));
+    this.#clusterVersion = Math.max(this.#clusterVersion, sinceOfActor(actor));
   }
 }

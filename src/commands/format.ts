@@ -16,18 +16,18 @@
  * Each format version only extends the previous one, so one decoder reads them all. An envelope is written in
  * the format of the lowest cluster version that supports its contents, so that older nodes can read it.
  */
-import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
 
 /**
  * Returns the envelope format version for a cluster version. The numbers differ below 5, because format 1
  * predates sessions and cluster version 5 added no commands.
  */
-export function versionOf(behaviour: number): number {
-  return behaviour < 5 ? behaviour + 1 : behaviour;
+export function envelopeVersionOf(clusterVersion: number): number {
+  return clusterVersion < 5 ? clusterVersion + 1 : clusterVersion;
 }
 
 /** The newest envelope format version that this release can decode. */
-export const NEWEST_VERSION = versionOf(NEWEST_BEHAVIOUR);
+export const NEWEST_VERSION = envelopeVersionOf(NEWEST_CLUSTER_VERSION);
 
 export const FLAGS_AT = 1;
 export const COUNT_AT = 2;
@@ -43,7 +43,7 @@ export const OUTLIVED_LEADER = 0x04;
  * The envelope flag by which the leader reports a lack of capacity, so that scheduled work waits. It does not
  * require `HAS_DEADLINE`.
  */
-export const LACKS_ROOM = 0x08;
+export const LACKS_CAPACITY = 0x08;
 export const DEADLINE_AT = 30;
 export const LAG_AT = 38;
 export const DEADLINE_BYTES = 16;

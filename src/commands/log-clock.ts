@@ -19,11 +19,11 @@ import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../..
 import type { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import { MAJORITY_TIME_SINCE } from "../state-machine/behaviour.js";
-import { PUT_RIGHT_SHARE } from "../state-machine/stream/calendar.js";
+import { UNDO_JUMP_RATIO } from "../state-machine/stream/calendar.js";
 import type { CorrectDatesCommand, CountDowntimeCommand } from "../state-machine/stream/commands.js";
 
 interface AppliedState extends LogTime {
-  readonly behaviour: number;
+  readonly clusterVersion: number;
   readonly delays: { readonly nextNumber: number };
 }
 
@@ -36,7 +36,7 @@ export interface LogClockOptions {
   readonly uptimeMs: () => number;
   /** Returns the state as of the last entry that this node applied. Its time is 0 before the first entry. */
   readonly applied: () => AppliedState;
-  readonly leads: () => boolean;
+  readonly isReadyLeader: () => boolean;
   /** Returns whether the cluster version supports correcting the offset between log time and the date. */
   readonly hasCalendar: () => boolean;
   /**
@@ -58,7 +58,7 @@ export interface ClockReport extends LogTime, TimeBounds {
 }
 
 /** Describes the cluster outage after which this leader resumed log time. */
-interface Stop extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
+interface ClusterOutage extends Omit<CountDowntimeCommand, "kind" | "lengthMs"> {
   /**
    * The largest offset between the date and log time that is consistent with the state before the outage. Any
    * excess is missed downtime.
@@ -75,7 +75,7 @@ const PRECISION_MS = 40;
  * How often the node compares its wall clock, monotonic clock and uptime, to detect clock jumps and system
  * suspends.
  */
-const LOOK_MS = 1_000;
+const CHECK_PERIOD_MS = 1_000;
 /**
  * A date correction counts as missed downtime if it is at least `msMin`, and happens within `withinMs` of the
  * cluster's restart.
@@ -117,7 +117,7 @@ export class LogClock implements Clock {
    */
   #wallOffsets: TimeBounds | null = null;
   #isAlone = false;
-  #stop: Stop | null = null;
+  #stop: ClusterOutage | null = null;
   #lookedWallMs: number;
   #lookedUptimeMs: number;
   #lookedMonotonicMs: number;
@@ -190,7 +190,7 @@ export class LogClock implements Clock {
     const timeMs = this.nowMs();
     // Check for a system suspend now. A duration that started between a suspend and the next periodic check
     // would expire early.
-    if (this.#wallGainMs() > SLACK_MS) this.#look();
+    if (this.#wallGainMs() > SLACK_MS) this.#checkClocks();
     if (this.#term === null || this.#suspendedMs > 0) return null;
     return { timeMs, lagMs: this.#lagMs, offsetMs: this.#offsetMs, term: this.#term };
   }
@@ -231,7 +231,7 @@ export class LogClock implements Clock {
     const beforeMs = this.#timeMs;
     this.#wallOffsets = shifted(poll, -this.#monotonicMs);
     this.#isAlone = poll.isAlone;
-    if (!this.#options.leads()) return 0;
+    if (!this.#options.isReadyLeader()) return 0;
     if (!hasTime) this.resume(poll);
     // A new leader's copy of log time is behind by the network delay. Record that as lag, so that the error
     // does not accumulate over many elections.
@@ -251,15 +251,15 @@ export class LogClock implements Clock {
     const { timeMs: stoppedMs, lagMs, delays } = this.#options.applied();
     const offsetMs = this.#offsetMs + lagMs;
     const leastMs = Math.min(this.#timeMs, stoppedMs + this.#monotonicMs - this.#entrySeenMs);
-    const keptMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
-    const confirmedMs = Math.min(earliestMs - offsetMs, keptMs ?? Number.POSITIVE_INFINITY);
+    const continuedMs = this.isSet ? this.#timeMs + this.#suspendedMs : runningMs;
+    const confirmedMs = Math.min(earliestMs - offsetMs, continuedMs ?? Number.POSITIVE_INFINITY);
     // If wall clocks that had been set back were corrected during the outage, the downtime cannot be
     // measured.
-    const backMs = keptMs === null ? this.#options.setBackMs() : 0;
-    const isCorrected = backMs > 0 && confirmedMs - leastMs >= PUT_RIGHT_SHARE * backMs - 2 * SLACK_MS;
+    const backMs = continuedMs === null ? this.#options.setBackMs() : 0;
+    const isCorrected = backMs > 0 && confirmedMs - leastMs >= UNDO_JUMP_RATIO * backMs - 2 * SLACK_MS;
     this.#confirm(Math.max(stoppedMs + 1, leastMs, isCorrected ? 0 : confirmedMs), term);
     this.#offsetMaxMs = latestMs - this.#timeMs;
-    const wasDown = keptMs === null && stoppedMs >= PLAUSIBLE_MS - offsetMs && backMs === 0;
+    const wasDown = continuedMs === null && stoppedMs >= PLAUSIBLE_MS - offsetMs && backMs === 0;
     this.#stop = wasDown
       ? { stoppedMs, nextDelay: delays.nextNumber, offsetMs, resumedMs: this.#timeMs }
       : null;
@@ -270,7 +270,7 @@ export class LogClock implements Clock {
    * `null` if none is needed.
    */
   correction({ earliestMs, latestMs, ageMs }: ClockPoll): CorrectDatesCommand | null {
-    if (!this.#options.leads() || !this.#options.hasCalendar()) return null;
+    if (!this.#options.isReadyLeader() || !this.#options.hasCalendar()) return null;
     const dateMs = this.nowMs() + this.#offsetMs;
     const isBehind = earliestMs - dateMs > (this.#lagMs > 0 ? PRECISION_MS : SLACK_MS);
     // Do not move a plausible date back to match wall clocks that were never set.
@@ -286,7 +286,7 @@ export class LogClock implements Clock {
    * after boot. Returns `null` if there is none.
    */
   missedDowntime({ offsetMs }: CorrectDatesCommand): CountDowntimeCommand | null {
-    if (this.#stop === null || this.#options.applied().behaviour < MAJORITY_TIME_SINCE) return null;
+    if (this.#stop === null || this.#options.applied().clusterVersion < MAJORITY_TIME_SINCE) return null;
     const { stoppedMs, nextDelay, resumedMs } = this.#stop;
     const lengthMs = offsetMs - this.#stop.offsetMs;
     const counts = lengthMs >= MISSED_DOWNTIME.msMin && this.#timeMs - resumedMs <= MISSED_DOWNTIME.withinMs;
@@ -350,10 +350,10 @@ export class LogClock implements Clock {
     this.#monotonicMs = monotonicMs;
     if (entryMs !== this.#entryMs) this.#entrySeenMs = monotonicMs;
     this.#entryMs = entryMs;
-    if (monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look();
+    if (monotonicMs - this.#lookedMonotonicMs >= CHECK_PERIOD_MS) this.#checkClocks();
   }
 
-  /** Returns how much further the wall clock has advanced than the monotonic clock since the last `#look`. */
+  /** Returns how much further the wall clock has advanced than the monotonic clock since the last `#checkClocks`. */
   #wallGainMs(): number {
     return this.#options.clock.nowMs() - this.#lookedWallMs - (this.#monotonicMs - this.#lookedMonotonicMs);
   }
@@ -362,7 +362,7 @@ export class LogClock implements Clock {
    * Detects wall clock jumps and system suspends. After a suspend, both the wall clock and the uptime have
    * advanced further than the monotonic clock.
    */
-  #look(): void {
+  #checkClocks(): void {
     const { clock, uptimeMs, onJump } = this.#options;
     const upMs = uptimeMs();
     const wallGainMs = this.#wallGainMs();

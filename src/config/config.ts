@@ -52,14 +52,14 @@ export function loadConfig({ argv, environment, readFile, warn }: ConfigSources)
   const choice = flags.file ?? variables.file;
   const file = choice === undefined ? new Layer() : layerOfFile(bytesOf(choice, readFile), choice.path);
 
-  return configOf(defaultConfig(), [file, variables.layer, flags.layer], warn);
+  return mergeConfig(defaultConfig(), [file, variables.layer, flags.layer], warn);
 }
 
 /**
  * Merges configuration layers over the defaults, with later layers taking precedence. Throws `ConfigError` if
  * settings conflict.
  */
-export function configOf(
+export function mergeConfig(
   defaults: ServeConfig,
   layers: readonly Layer[],
   warn: ConfigSources["warn"],

@@ -4,10 +4,10 @@
  */
 import { ConfigError } from "../base/errors.js";
 import { isLoopback } from "./hosts.js";
-import { isLoopbackPeer, isWildcard, peerSettings } from "./peer-address.js";
+import { isLoopbackPeer, isWildcardAddress, peerSettings } from "./peer-address.js";
 import type { ServeConfig, SettingKey } from "./serve-config.js";
 import { SETTINGS } from "./settings.js";
-import { formatBytes } from "./units.js";
+import { formatExactBytes } from "./units.js";
 
 /**
  * Returns where a setting was given, such as `flag --mqtt-port`, or `undefined` if it has its default value.
@@ -45,7 +45,7 @@ export function checkTogether(config: ServeConfig, placeOf: PlaceOf): void {
   const checker = new Checker(config, placeOf);
   checkListeners(checker);
   checkTls(checker);
-  checkLogins(checker);
+  checkLoginService(checker);
   checkSizes(checker);
   checkEdge(checker);
   checkMembership(checker);
@@ -88,7 +88,7 @@ function checkTls(checker: Checker): void {
   );
 }
 
-function checkLogins(checker: Checker): void {
+function checkLoginService(checker: Checker): void {
   const { loginUrl, loginSecretFile, loginCa } = checker.config;
   const url = loginUrl === null ? null : new URL(loginUrl);
   checker.refuse(
@@ -106,7 +106,7 @@ function checkSizes(checker: Checker): void {
   checker.refuse(
     retentionBytes <= above,
     "retentionBytes",
-    `must be more than two message segments (${formatBytes(above)}), not ${formatBytes(retentionBytes)}; ` +
+    `must be more than two message segments (${formatExactBytes(above)}), not ${formatExactBytes(retentionBytes)}; ` +
       "raise it, or lower --message-segment-bytes",
   );
 }
@@ -200,7 +200,7 @@ function checkPeers(checker: Checker): void {
     `the others dial ${String(entry)} (${checker.place("initialCluster")}); correct one of them`,
   );
   checker.refuse(
-    isWildcard(host) && advertise === null,
+    isWildcardAddress(host) && advertise === null,
     "peerHost",
     `no peer can dial ${host}; add --peer-advertise HOST:PORT with the address that other nodes reach`,
   );

@@ -18,7 +18,7 @@ export interface FlagShape {
  * Hints for flags that users know from other programs: the flag names without dashes, and a sentence about
  * the equivalent here.
  */
-export type Advice = readonly (readonly [flags: readonly string[], text: string])[];
+export type FlagHints = readonly (readonly [flags: readonly string[], text: string])[];
 
 /** One flag from the command line. A switch given without a value has the value "true". */
 export interface GivenFlag {
@@ -42,7 +42,7 @@ export interface CommandLine {
 export function parseFlags(
   argv: readonly string[],
   shapes: ReadonlyMap<string, FlagShape>,
-  advice: Advice = [],
+  advice: FlagHints = [],
 ): CommandLine {
   const options = Object.fromEntries(
     [...shapes].map(([name, { isSwitch }]) => [name, { type: isSwitch ? "boolean" : "string" } as const]),
@@ -75,7 +75,7 @@ interface OptionToken {
   readonly inlineValue: boolean | undefined;
 }
 
-function unknownFlag(typed: string, known: readonly string[], advice: Advice): ConfigError {
+function unknownFlag(typed: string, known: readonly string[], advice: FlagHints): ConfigError {
   const name = typed.replace(/^-+/, "");
   const text = advice.find(([flags]) => flags.includes(name))?.[1];
   return new ConfigError(

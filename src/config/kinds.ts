@@ -13,14 +13,14 @@ import type { Founder } from "./serve-config.js";
 import {
   DAY_MS,
   type DurationRule,
-  formatBytes,
   formatDurationMs,
+  formatExactBytes,
   parseBytes,
   readDuration,
 } from "./units.js";
 
 /** The value type of a setting or flag: how it is validated, described and formatted. */
-export interface Kind<Value> {
+export interface SettingKind<Value> {
   /** The placeholder for the value in help text, such as `BYTES`. It is "" for a switch. */
   readonly placeholder: string;
   /** A description of the valid values, which completes the error message "must be ...". */
@@ -42,7 +42,7 @@ function ranged(
   range: readonly [number, number],
   read: (text: string) => number | undefined,
   format: (value: number) => string,
-): Kind<number> {
+): SettingKind<number> {
   const [least, most] = range;
   const said = must(expected);
   const schema = z.preprocess(
@@ -53,7 +53,7 @@ function ranged(
 }
 
 /** Returns the setting type for an integer from `least` to `most`. */
-export function count(least: number, most: number, placeholder = "N"): Kind<number> {
+export function count(least: number, most: number, placeholder = "N"): SettingKind<number> {
   const read = (text: string): number | undefined =>
     /^\d{1,15}$/.test(text.trim()) ? Number(text) : undefined;
   return ranged(placeholder, `a whole number from ${least} to ${most}`, [least, most], read, String);
@@ -64,7 +64,7 @@ export function countOr<Word extends string>(
   word: Word,
   most: number,
   placeholder = "N",
-): Kind<number | Word> {
+): SettingKind<number | Word> {
   const number = count(0, most);
   const expected = `${number.expected}, or ${word}`;
   const read = (raw: unknown): unknown =>
@@ -74,23 +74,23 @@ export function countOr<Word extends string>(
 }
 
 /** Returns the setting type for a size from `least` to `most` bytes. */
-export function bytes(least: number, most = Number.MAX_SAFE_INTEGER): Kind<number> {
-  const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatBytes(most)}`;
-  const expected = `a size (bytes, or with KiB, MiB, GiB), ${formatBytes(least)} ${upTo}`;
-  return ranged("BYTES", expected, [least, most], parseBytes, formatBytes);
+export function bytes(least: number, most = Number.MAX_SAFE_INTEGER): SettingKind<number> {
+  const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatExactBytes(most)}`;
+  const expected = `a size (bytes, or with KiB, MiB, GiB), ${formatExactBytes(least)} ${upTo}`;
+  return ranged("BYTES", expected, [least, most], parseBytes, formatExactBytes);
 }
 
 /**
  * The longest timer duration, rounded down to whole days. Node fires a timer of more than 2^31 - 1 ms
  * immediately.
  */
-export const TIMER_MS_MAX = 24 * DAY_MS;
+export const TIMER_SETTING_MS_MAX = 24 * DAY_MS;
 
 /**
- * Returns the setting type for a duration from `leastMs` to `mostMs`. Pass `TIMER_MS_MAX` as the maximum if
+ * Returns the setting type for a duration from `leastMs` to `mostMs`. Pass `TIMER_SETTING_MS_MAX` as the maximum if
  * the value sets a timer.
  */
-export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Kind<number> {
+export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): SettingKind<number> {
   const upTo = mostMs === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatDurationMs(mostMs)}`;
   const expected = `a time with a unit (ms, s, m, h, d, w, y), ${formatDurationMs(leastMs)} ${upTo}`;
   const { read, warning } = timeReader({ plain: "ms", mostMs }, 1);
@@ -135,7 +135,7 @@ export function opposite(raw: unknown): unknown {
 }
 
 /** Returns the setting type for a boolean switch. */
-export function toggle(): Kind<boolean> {
+export function toggle(): SettingKind<boolean> {
   const expected = "true or false";
   const schema = z.preprocess(switchOf, z.boolean(must(expected)));
   return { placeholder: "", expected, schema, format: String };
@@ -148,7 +148,7 @@ export function toggle(): Kind<boolean> {
 export function oneOf<const Word extends string>(
   words: readonly Word[],
   synonyms: Readonly<Record<string, NoInfer<Word>>> = {},
-): Kind<Word> {
+): SettingKind<Word> {
   const expected = `one of ${words.join(", ")}`;
   const known = new Map([
     ...words.map((word) => [word.toLowerCase(), word] as const),
@@ -162,7 +162,7 @@ export function oneOf<const Word extends string>(
 }
 
 /** Returns the setting type for a node id: a positive integer, stored as a string. */
-export function nodeNumber(): Kind<string> {
+export function nodeNumber(): SettingKind<string> {
   const expected = "a positive whole number of at most 15 digits";
   const schema = z.preprocess(
     (raw) => (typeof raw === "number" ? String(raw) : raw),
@@ -175,7 +175,7 @@ export function nodeNumber(): Kind<string> {
  * Returns the setting type for a file system path. Help shows it as a directory unless `placeholder` is
  * given.
  */
-export function path(placeholder = "DIR"): Kind<string> {
+export function path(placeholder = "DIR"): SettingKind<string> {
   const expected = "a path";
   const schema = z
     .string(must(expected))
@@ -186,7 +186,7 @@ export function path(placeholder = "DIR"): Kind<string> {
 }
 
 /** Returns the setting type for an IP address or host name to listen on. `[::1]` is accepted as `::1`. */
-export function listenAddress(): Kind<string> {
+export function listenAddress(): SettingKind<string> {
   const expected = "an IP address or a host name, without a port";
   const schema = z.preprocess(
     (raw) => (typeof raw === "string" ? raw.replace(/^\[(.*)\]$/, "$1") : raw),
@@ -234,18 +234,18 @@ function listOf(
   expected: string,
   isGood: (text: string) => boolean,
   /** Normalises a valid item. */
-  kept: (text: string) => string = (text) => text,
-): Kind<readonly string[]> {
+  normalize: (text: string) => string = (text) => text,
+): SettingKind<readonly string[]> {
   const schema = z.preprocess(
     (raw) => (typeof raw === "string" ? splitAtCommas(raw) : raw),
-    z.array(z.string(must(expected)).refine(isGood, must(expected)).transform(kept), must(expected)),
+    z.array(z.string(must(expected)).refine(isGood, must(expected)).transform(normalize), must(expected)),
   );
   const format = (list: readonly string[]): string => (list.length === 0 ? "none" : list.join(","));
   return { placeholder, expected, schema, format };
 }
 
 /** Returns the setting type for a list of CORS origins: scheme, host and port, without a path. */
-export function origins(): Kind<readonly string[]> {
+export function origins(): SettingKind<readonly string[]> {
   const expected =
     "origins such as https://example.org, https://*.example.org or capacitor://localhost separated by commas, or *";
   const isOrigin = (text: string): boolean => originIn(text) !== undefined;
@@ -253,12 +253,12 @@ export function origins(): Kind<readonly string[]> {
 }
 
 /** Returns the setting type for a list of host names that are allowed in the `Host` header. */
-export function hostNames(): Kind<readonly string[]> {
+export function hostNames(): SettingKind<readonly string[]> {
   const isGood = (name: string): boolean => name === "*" || isHost(name);
   return listOf("NAMES", "host names without ports separated by commas, or *", isGood);
 }
 
-export function networks(): Kind<readonly string[]> {
+export function networks(): SettingKind<readonly string[]> {
   return listOf("ADDRESSES", "IP addresses or networks such as 10.0.0.0/24 separated by commas", isNetwork);
 }
 
@@ -266,7 +266,7 @@ export function networks(): Kind<readonly string[]> {
  * Returns the setting type for a list of IP networks and address classes such as `private`. The keyword
  * `none` stands for the empty list.
  */
-export function networksOrClasses(): Kind<readonly string[]> {
+export function networksOrClasses(): SettingKind<readonly string[]> {
   const words: readonly string[] = [...ADDRESS_CLASSES, "none"];
   const expected = `${ADDRESS_CLASSES.join(", ")}, IP addresses or networks such as 10.0.0.0/24 separated by commas, or none`;
   const isGood = (text: string): boolean => words.includes(text.toLowerCase()) || isNetwork(text);
@@ -277,19 +277,19 @@ export function networksOrClasses(): Kind<readonly string[]> {
  * Returns the setting type for a list of MQTT topic filters. A trailing comma is rejected, because it
  * suggests that YAML has read the last filter of `secret/#, #` as a comment.
  */
-export function topicFilters(): Kind<readonly string[]> {
+export function topicFilters(): SettingKind<readonly string[]> {
   const kind = listOf("FILTERS", "topic filters separated by commas", isTopicFilter);
   const isWhole = (raw: unknown): boolean => typeof raw !== "string" || !/,\s*$/.test(raw);
   return { ...kind, schema: z.unknown().refine(isWhole, must(kind.expected)).pipe(kind.schema) };
 }
 
 /** Wraps a setting type so that its default can be `null`. Users cannot give `null` as a value. */
-export function optional<Value>(kind: Kind<Value>): Kind<Value | null> {
+export function optional<Value>(kind: SettingKind<Value>): SettingKind<Value | null> {
   return { ...kind, format: (value) => (value === null ? "none" : kind.format(value)) };
 }
 
 /** Returns the setting type for a non-empty string. */
-export function text(placeholder: string): Kind<string> {
+export function text(placeholder: string): SettingKind<string> {
   const expected = "some text";
   return { placeholder, expected, schema: z.string(must(expected)).min(1, must(expected)), format: String };
 }
@@ -298,20 +298,20 @@ export function text(placeholder: string): Kind<string> {
  * Returns the setting type for a non-empty string without control characters, which can be sent in an HTTP
  * header.
  */
-export function printable(placeholder: string): Kind<string> {
+export function printable(placeholder: string): SettingKind<string> {
   const expected = "text without control characters";
   const schema = z.string(must(expected)).min(1, must(expected)).refine(isPrintable, must(expected));
   return { placeholder, expected, schema, format: String };
 }
 
-export function httpUrls(): Kind<readonly string[]> {
+export function httpUrls(): SettingKind<readonly string[]> {
   const { schema } = httpUrl();
   const expected = "URLs that begin with http:// or https://, separated by commas";
   return listOf("URLS", expected, (url) => schema.safeParse(url).success);
 }
 
 /** Returns the setting type for an http:// or https:// URL. */
-export function httpUrl(): Kind<string> {
+export function httpUrl(): SettingKind<string> {
   const expected = "a URL that begins with http:// or https://";
   const schema = z.url({ protocol: /^https?$/, ...must(expected) });
   return { placeholder: "URL", expected, schema, format: String };
@@ -321,7 +321,7 @@ export function httpUrl(): Kind<string> {
  * Returns the setting type for a duration in whole seconds, at least one. A number without a unit means
  * seconds.
  */
-export function seconds(most = Number.MAX_SAFE_INTEGER): Kind<number> {
+export function seconds(most = Number.MAX_SAFE_INTEGER): SettingKind<number> {
   const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${most}s`;
   const expected = `a time in whole seconds with a unit (s, m, h, d, w, y), 1s ${upTo}`;
   const { read, warning } = timeReader({ plain: "s", mostMs: most * 1_000 }, 1_000);
@@ -332,13 +332,13 @@ export function seconds(most = Number.MAX_SAFE_INTEGER): Kind<number> {
  * Returns the flag type for a duration in seconds, which may be 0 or fractional. A number without a unit
  * means seconds. The range is validated by the node that receives it.
  */
-export function time(expected = "a time such as 0, 90s or 1h"): Kind<number> {
+export function time(expected = "a time such as 0, 90s or 1h"): SettingKind<number> {
   const { read, warning } = timeReader({ plain: "s" }, 1_000);
   const schema = z.preprocess((written) => read(String(written)), z.number(must(expected)));
   return { placeholder: "TIME", expected, schema, format: String, warning };
 }
 
-export function times(): Kind<readonly number[]> {
+export function times(): SettingKind<readonly number[]> {
   const { expected, schema: one, warning } = time("times separated by commas, such as 1s,30s,5m");
   return {
     placeholder: "TIMES",
@@ -357,27 +357,27 @@ export function times(): Kind<readonly number[]> {
 const SHOWN_LENGTH_MAX = 80;
 
 /** Formats a value for an error message: as single-line JSON, truncated if it is long. */
-export function shown(value: unknown): string {
+export function quoteValue(value: unknown): string {
   const text = JSON.stringify(value) ?? String(value);
   return text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}...` : text;
 }
 
 /** Returns the checked value, or throws a `ConfigError` that begins with `place` (`flag --mqtt-port`). */
-export function checkValue<Value>(kind: Kind<Value>, raw: unknown, place: string): Value {
+export function checkValue<Value>(kind: SettingKind<Value>, raw: unknown, place: string): Value {
   const checked = kind.schema.safeParse(raw);
   if (checked.success) return checked.data;
   const reason = checked.error.issues[0]?.message ?? `must be ${kind.expected}`;
-  throw new ConfigError(`${place}: ${reason}, not ${shown(raw)}`);
+  throw new ConfigError(`${place}: ${reason}, not ${quoteValue(raw)}`);
 }
 
 /** Returns a one-line warning if the value is valid but probably a mistake, and otherwise `undefined`. */
-export function warningOf(kind: Kind<unknown>, raw: unknown, place: string): string | undefined {
+export function warningOf(kind: SettingKind<unknown>, raw: unknown, place: string): string | undefined {
   const warning = kind.warning?.(String(raw));
-  return warning && `${place}: ${shown(raw)} ${warning}`;
+  return warning && `${place}: ${quoteValue(raw)} ${warning}`;
 }
 
 /** Returns the setting type for the `host:port` at which others connect to a node. */
-export function peerAddress(): Kind<string> {
+export function peerAddress(): SettingKind<string> {
   const expected = "host:port with a port from 1 to 65535, IPv6 in brackets";
   const error = { error: `must be ${expected}` };
   const schema = z.string(error).refine((text) => splitPeer(text) !== undefined, error);
@@ -388,7 +388,7 @@ export function peerAddress(): Kind<string> {
  * Returns the setting type for the initial cluster members: `1=host:port,2=host:port`. A configuration file
  * may also give a list of such entries, or a map from node ids to addresses.
  */
-export function founders(): Kind<readonly Founder[]> {
+export function founders(): SettingKind<readonly Founder[]> {
   const expected = "ID=HOST:PORT separated by commas, every number and every address once";
   const error = { error: `must be ${expected}` };
   const founder = z.object({ id: nodeNumber().schema, peer: peerAddress().schema }, error);

@@ -45,7 +45,7 @@ export function isLoopbackPeer(peer: string): boolean {
 /**
  * Returns whether `host` is a wildcard address, which listens on all interfaces but cannot be connected to.
  */
-export function isWildcard(host: string): boolean {
+export function isWildcardAddress(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
 }
 

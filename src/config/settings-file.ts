@@ -6,8 +6,8 @@ import { isScalar, parseDocument } from "yaml";
 import { asError } from "../../common/errors.js";
 import { ConfigError } from "../base/errors.js";
 import { pastedFault, yamlText } from "./encoding.js";
-import { shown } from "./kinds.js";
-import { formatBytes } from "./units.js";
+import { quoteValue } from "./kinds.js";
+import { formatExactBytes } from "./units.js";
 
 /**
  * The maximum size of a configuration file. The YAML parser needs several hundred times the file's size in
@@ -68,10 +68,10 @@ function otherFormat(text: string): string | undefined {
  * Parses a YAML or JSON configuration file into name-value pairs. Throws `ConfigError` if it is malformed.
  */
 export function settingsIn(bytes: Uint8Array, path: string): [name: string, value: unknown][] {
-  const refusal = (reason: string): ConfigError => new ConfigError(`file ${shown(path)}: ${reason}`);
+  const refusal = (reason: string): ConfigError => new ConfigError(`file ${quoteValue(path)}: ${reason}`);
   if (bytes.length > SETTINGS_FILE_BYTES_MAX)
     throw refusal(
-      `is larger than ${formatBytes(SETTINGS_FILE_BYTES_MAX)}, the limit for a file of settings; check that it is the right file`,
+      `is larger than ${formatExactBytes(SETTINGS_FILE_BYTES_MAX)}, the limit for a file of settings; check that it is the right file`,
     );
   const text = yamlText(bytes);
   if (text.includes("\0")) throw refusal("is neither UTF-8 nor UTF-16; save it as UTF-8");

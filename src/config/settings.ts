@@ -12,7 +12,6 @@ import {
   hostNames,
   httpUrl,
   httpUrls,
-  type Kind,
   listenAddress,
   networks,
   networksOrClasses,
@@ -22,8 +21,9 @@ import {
   origins,
   path,
   peerAddress,
+  type SettingKind,
   seconds,
-  TIMER_MS_MAX,
+  TIMER_SETTING_MS_MAX,
   toggle,
   topicFilters,
 } from "./kinds.js";
@@ -41,7 +41,7 @@ const KEEP_ALIVE_SECONDS_MAX = 65_535;
  */
 export interface Setting<Value> {
   readonly name: string;
-  readonly kind: Kind<Value>;
+  readonly kind: SettingKind<Value>;
   readonly defaultValue: Value;
   /** The help text: sentences joined by semicolons, starting in lower case and without a final period. */
   readonly help: string;
@@ -168,7 +168,7 @@ const transport = {
 } satisfies Partial<Settings>;
 
 /** The settings for the login service, an external HTTP service that authenticates clients. */
-const logins = {
+const loginService = {
   loginUrl: {
     name: "login-url",
     kind: optional(httpUrl()),
@@ -359,7 +359,7 @@ const operation = {
   },
   sysIntervalMs: {
     name: "sys-interval",
-    kind: duration(0, TIMER_MS_MAX),
+    kind: duration(0, TIMER_SETTING_MS_MAX),
     defaultValue: limits.sysIntervalMs,
     help: "how often the node publishes its $SYS topics; 0 turns them off",
   },
@@ -409,7 +409,7 @@ const storage = {
 export const SETTINGS: Settings = {
   ...identity,
   ...transport,
-  ...logins,
+  ...loginService,
   ...cluster,
   ...operation,
   ...storage,
@@ -419,7 +419,7 @@ export const SETTINGS: Settings = {
 export const SETTING_SECTIONS: Readonly<Record<string, Partial<Settings>>> = {
   "Node and addresses": identity,
   "TLS and load balancers": transport,
-  "Login service": logins,
+  "Login service": loginService,
   Cluster: cluster,
   "Operation and limits": operation,
   Storage: storage,

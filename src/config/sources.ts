@@ -4,7 +4,7 @@
  */
 import { ConfigError } from "../base/errors.js";
 import { type CommandLine, type FlagShape, parseFlags } from "./flags.js";
-import { checkValue, type Kind, opposite, shown, warningOf } from "./kinds.js";
+import { checkValue, opposite, quoteValue, type SettingKind, warningOf } from "./kinds.js";
 import { suggestion } from "./nearest.js";
 import { withHome } from "./paths.js";
 import type { ServeConfig, SettingKey } from "./serve-config.js";
@@ -51,7 +51,7 @@ export class Layer {
   }
 
   #keep<Key extends SettingKey>(key: Key, value: unknown, place: string): void {
-    const kind: Kind<ServeConfig[Key]> = SETTINGS[key].kind;
+    const kind: SettingKind<ServeConfig[Key]> = SETTINGS[key].kind;
     this.#values[key] = checkValue(kind, value, place);
   }
 }
@@ -88,7 +88,7 @@ export function layerOfFlags({ flags, positionals }: CommandLine): LayerWithFile
     else file = { path: withHome(value), place };
   }
   const [extra] = positionals;
-  if (extra !== undefined) throw new ConfigError(`serve takes flags only, not ${shown(extra)}`);
+  if (extra !== undefined) throw new ConfigError(`serve takes flags only, not ${quoteValue(extra)}`);
   return { layer, file };
 }
 
@@ -141,10 +141,10 @@ export function layerOfFile(bytes: Uint8Array, path: string): Layer {
     const setting = NAMED_SETTINGS.get(key);
     if (setting === undefined) {
       throw new ConfigError(
-        `unknown key ${shown(key)} in ${shown(path)}${suggestion(key, [...NAMED_SETTINGS.keys()])}`,
+        `unknown key ${quoteValue(key)} in ${quoteValue(path)}${suggestion(key, [...NAMED_SETTINGS.keys()])}`,
       );
     }
-    const place = `key ${key} in ${shown(path)}`;
+    const place = `key ${key} in ${quoteValue(path)}`;
     const isUnset = value === null || value === TILDE;
     if (isUnset && Array.isArray(SETTINGS[setting.key].defaultValue))
       throw new ConfigError(

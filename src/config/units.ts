@@ -149,7 +149,7 @@ const SIZES = [
  * Formats a size in the largest unit that represents it exactly, such as `64MiB`. The result parses back to
  * the same number.
  */
-export function formatBytes(bytes: number): string {
+export function formatExactBytes(bytes: number): string {
   return inLargestUnit(bytes, SIZES);
 }
 

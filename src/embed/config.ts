@@ -5,8 +5,8 @@
 
 import { ConfigError } from "../base/errors.js";
 import type { GivenMemory } from "../base/limits/limits.js";
-import { configOf, defaultConfig, type ServeConfig } from "../config/config.js";
-import { shown } from "../config/kinds.js";
+import { defaultConfig, mergeConfig, type ServeConfig } from "../config/config.js";
+import { quoteValue } from "../config/kinds.js";
 import { suggestion } from "../config/nearest.js";
 import { NAMED_SETTINGS, type NamedSetting } from "../config/settings.js";
 import { Layer } from "../config/sources.js";
@@ -43,10 +43,10 @@ export function configOfOptions(
   const layer = new Layer();
   for (const [option, value] of Object.entries(settings)) {
     const setting = BY_OPTION.get(option);
-    if (setting === undefined) throw new ConfigError(`unknown option ${shown(option)}${hint(option)}`);
+    if (setting === undefined) throw new ConfigError(`unknown option ${quoteValue(option)}${hint(option)}`);
     layer.give(setting, value, `option ${option}`);
   }
-  return configOf({ ...defaultConfig(), ...FREE_PORTS }, [layer], warn);
+  return mergeConfig({ ...defaultConfig(), ...FREE_PORTS }, [layer], warn);
 }
 
 function hint(option: string): string {

@@ -7,7 +7,7 @@ import { Agent, type ClientRequest, type IncomingMessage } from "node:http";
 import type { Fetch } from "jangada";
 import { roundTrip } from "../base/runtime/http-request.js";
 
-type Answer = Awaited<ReturnType<Fetch>>;
+type FetchResponse = Awaited<ReturnType<Fetch>>;
 
 /**
  * The idle timeout of pooled connections. It is well below the broker's own, so that the client closes first.
@@ -26,18 +26,20 @@ export class DirectFetch {
     // Give a string body the same default content type as `fetch` does.
     const type = typeof body === "string" && { "content-type": "text/plain;charset=UTF-8" };
     const all = { accept: "*/*", "user-agent": "node", ...type, ...headers };
-    let answer: IncomingMessage | undefined;
+    let response: IncomingMessage | undefined;
     const send = (request: ClientRequest): void => {
       // The client eventually aborts every request, even a finished one. If the response is complete, drain
       // it so that the connection can be reused.
-      signal.addEventListener("abort", () => (answer?.complete ? answer.resume() : request.destroy()));
+      signal.addEventListener("abort", () => (response?.complete ? response.resume() : request.destroy()));
       // Convert a string body to bytes. Otherwise Node would encode the headers as UTF-8 too.
       request.end(typeof body === "string" ? Buffer.from(body) : body);
     };
-    answer = await roundTrip(url.href, { agent: this.#agent, method, headers: all, send }).catch((cause) => {
-      throw new TypeError("the request has failed", { cause });
-    });
-    return answerOf(answer.on("error", () => undefined));
+    response = await roundTrip(url.href, { agent: this.#agent, method, headers: all, send }).catch(
+      (cause) => {
+        throw new TypeError("the request has failed", { cause });
+      },
+    );
+    return toFetchResponse(response.on("error", () => undefined));
   };
 
   close(): void {
@@ -45,7 +47,7 @@ export class DirectFetch {
   }
 }
 
-function answerOf(message: IncomingMessage): Answer {
+function toFetchResponse(message: IncomingMessage): FetchResponse {
   return {
     status: message.statusCode ?? 0,
     headers: { get: (name) => message.headersDistinct[name.toLowerCase()]?.join(", ") ?? null },

@@ -17,13 +17,13 @@ import {
 import { keepTickShape } from "../base/runtime/tick-shape.js";
 import type { ServeConfig } from "../config/config.js";
 import { localAddress } from "../config/hosts.js";
-import { loadAndStart, warnOfChoices } from "../node/launch.js";
+import { loadAndStart, logConfigWarnings } from "../node/launch.js";
 import { StoppedEarly } from "../node/lifecycle.js";
 import type { RunningNode } from "../node/node.js";
 import type { Addresses } from "./broker.js";
 import { configOfOptions, heapWarnings, withOptionNames } from "./config.js";
-import { HostLogins } from "./logins.js";
-import type { Failure, FromThread, ThreadData, ToThread } from "./messages.js";
+import { AuthenticationProxy } from "./logins.js";
+import type { FromThread, ThreadData, ThreadFailure, ToThread } from "./messages.js";
 
 /**
  * The maximum number of log lines queued for the application's thread. Further lines are dropped, so that
@@ -39,7 +39,7 @@ const VOTE_POLL_MS = 10;
 
 const data: ThreadData = workerData;
 const tell = (message: FromThread): void => parentPort?.postMessage(message);
-const logins = new HostLogins(tell);
+const authentication = new AuthenticationProxy(tell);
 let node: RunningNode | undefined;
 let isStopAsked = false;
 const stopAsked = new Promise<void>((resolve) => {
@@ -47,7 +47,7 @@ const stopAsked = new Promise<void>((resolve) => {
     if (message.kind === "stop") {
       isStopAsked = true;
       resolve();
-    } else if (message.kind === "answer" || message.kind === "no-answer") logins.take(message);
+    } else if (message.kind === "answer" || message.kind === "no-answer") authentication.take(message);
     else if (message.kind === "role" && node !== undefined) tell({ kind: "role", role: node.role() });
   });
 });
@@ -101,7 +101,7 @@ function addressesOf({ nodeId, http, mqtt, tls, peer }: RunningNode): Addresses 
   };
 }
 
-function failureOf(thrown: unknown): Failure {
+function failureOf(thrown: unknown): ThreadFailure {
   const error = asError(thrown);
   const message = withOptionNames(error.message);
   if (error instanceof ConfigError) return { code: "invalid_option", message };
@@ -124,8 +124,8 @@ async function run(): Promise<void> {
   const warnings = heapWarnings(data.memory, givenMemory());
   const config = configOfOptions(data.settings, (warning) => warnings.push(warning));
   const logger = data.waitingLines === null ? quietLogger() : loggerOf(config, data.waitingLines);
-  warnOfChoices(config, logger, warnings);
-  const authenticate = data.hasAuthenticate ? logins.ask : undefined;
+  logConfigWarnings(config, logger, warnings);
+  const authenticate = data.hasAuthenticate ? authentication.ask : undefined;
   node = await loadAndStart(config, { logger, stopAsked, authenticate });
   if (config.joinUrl !== null && !config.isLearner) await untilVoter(node);
   const addresses = addressesOf(node);

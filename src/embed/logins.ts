@@ -6,16 +6,16 @@ import { asError } from "../../common/errors.js";
 import type { Authenticate, LoginAnswer } from "../services/security/login-question.js";
 import type { FromThread, ToThread } from "./messages.js";
 
-type Asked = Extract<FromThread, { readonly id: number }>;
-type Answered = Extract<ToThread, { readonly id: number }>;
+type RequestMessage = Extract<FromThread, { readonly id: number }>;
+type ResultMessage = Extract<ToThread, { readonly id: number }>;
 
 /** Runs in the broker's thread, and forwards authentication requests to the application's thread. */
-export class HostLogins {
-  readonly #tell: (message: Asked) => void;
-  readonly #open = new Map<number, (message: Answered) => void>();
+export class AuthenticationProxy {
+  readonly #tell: (message: RequestMessage) => void;
+  readonly #open = new Map<number, (message: ResultMessage) => void>();
   #lastId = 0;
 
-  constructor(tell: (message: Asked) => void) {
+  constructor(tell: (message: RequestMessage) => void) {
     this.#tell = tell;
   }
 
@@ -37,7 +37,7 @@ export class HostLogins {
       this.#tell({ kind: "question", id, question });
     });
 
-  take(message: Answered): void {
+  take(message: ResultMessage): void {
     this.#open.get(message.id)?.(message);
     this.#open.delete(message.id);
   }
@@ -47,17 +47,17 @@ export class HostLogins {
  * Runs in the application's thread, and handles the broker's authentication requests by calling
  * `authenticate`.
  */
-export class LoginAnswerer {
+export class AuthenticationHandler {
   readonly #authenticate: Authenticate;
-  readonly #tell: (message: Answered) => void;
+  readonly #tell: (message: ResultMessage) => void;
   readonly #open = new Map<number, AbortController>();
 
-  constructor(authenticate: Authenticate, tell: (message: Answered) => void) {
+  constructor(authenticate: Authenticate, tell: (message: ResultMessage) => void) {
     this.#authenticate = authenticate;
     this.#tell = tell;
   }
 
-  async take(message: Asked): Promise<void> {
+  async take(message: RequestMessage): Promise<void> {
     const { id } = message;
     if (message.kind === "withdrawn") {
       this.#open.get(id)?.abort();
@@ -67,8 +67,8 @@ export class LoginAnswerer {
     const wanted = new AbortController();
     this.#open.set(id, wanted);
     try {
-      const answer = await this.#authenticate(message.question, { signal: wanted.signal });
-      this.#tell({ kind: "answer", id, answer: plain(answer) });
+      const result = await this.#authenticate(message.question, { signal: wanted.signal });
+      this.#tell({ kind: "answer", id, answer: plain(result) });
     } catch (error) {
       this.#tell({ kind: "no-answer", id, name: asError(error).name, reason: reasonOf(asError(error)) });
     } finally {
@@ -91,15 +91,15 @@ function reasonOf({ message, stack = "" }: Error): string {
  * Converts the result of `authenticate` to plain JSON data. It may contain database models, whose getters and
  * proxies a structured clone would drop or reject.
  */
-function plain(answer: unknown): unknown {
-  return typeof answer === "object" ? JSON.parse(JSON.stringify(answer, keepingMistakes)) : answer;
+function plain(result: unknown): unknown {
+  return typeof result === "object" ? JSON.parse(JSON.stringify(result, stringifyNonFinite)) : result;
 }
 
 /**
  * A JSON replacer that turns NaN and invalid dates into strings, which the node rejects. JSON would turn them
  * into `null`, and an expiry of `null` means "never expires".
  */
-function keepingMistakes(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
+function stringifyNonFinite(this: Readonly<Record<string, unknown>>, name: string, value: unknown): unknown {
   const given = this[name];
   const isNumeric = typeof given === "number" || given instanceof Date;
   return isNumeric && !Number.isFinite(Number(given)) ? String(given) : value;

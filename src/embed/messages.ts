@@ -21,7 +21,7 @@ export interface ThreadData {
   readonly waitingLines: Int32Array | null;
 }
 
-export interface Failure {
+export interface ThreadFailure {
   readonly code: string;
   readonly message: string;
   /** The stack trace. It is set only for unexpected errors, which indicate a bug in Jangada. */
@@ -40,7 +40,7 @@ export type FromThread =
    */
   | { readonly kind: "withdrawn"; readonly id: number }
   /** Reports a fatal error of the node, or an unclean shutdown. */
-  | { readonly kind: "failed"; readonly failure: Failure }
+  | { readonly kind: "failed"; readonly failure: ThreadFailure }
   /** Reports that the node has finished shutting down, and that the thread is about to exit. */
   | { readonly kind: "ended" };
 

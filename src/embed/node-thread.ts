@@ -13,8 +13,8 @@ import { limits, memoryBounds } from "../base/limits/limits.js";
 import { nodeFlags, SEMI_SPACES } from "../base/runtime/given-memory.js";
 import { BrokerError, type Role } from "./broker.js";
 import { log } from "./log.js";
-import { LoginAnswerer } from "./logins.js";
-import type { Failure, FromThread, ThreadData, ToThread } from "./messages.js";
+import { AuthenticationHandler } from "./logins.js";
+import type { FromThread, ThreadData, ThreadFailure, ToThread } from "./messages.js";
 import type { CheckedOptions } from "./options.js";
 
 export type Ready = Extract<FromThread, { readonly kind: "ready" }>;
@@ -73,7 +73,8 @@ export class NodeThread {
     const env = threadEnv(script);
     const worker = new Worker(script, { name: "jangada", workerData, execArgv: [], env, resourceLimits });
     this.#worker = worker;
-    const logins = authenticate && new LoginAnswerer(authenticate, (message) => this.#tell(message));
+    const authentication =
+      authenticate && new AuthenticationHandler(authenticate, (message) => this.#tell(message));
     this.ready = new Promise((resolve) => {
       worker.once("exit", () => resolve(null));
       worker.on("message", (message: FromThread) => {
@@ -82,7 +83,8 @@ export class NodeThread {
         else if (message.kind === "warning") process.emitWarning(message.text, "JangadaWarning");
         else if (message.kind === "failed") this.#fail(errorOf(message.failure));
         else if (message.kind === "ended") this.#hasEnded = true;
-        else if (message.kind === "question" || message.kind === "withdrawn") void logins?.take(message);
+        else if (message.kind === "question" || message.kind === "withdrawn")
+          void authentication?.take(message);
         else if (message.kind === "log" && logger !== undefined) {
           Atomics.sub(waitingLines, 0, 1);
           log(logger, message.line);
@@ -95,7 +97,7 @@ export class NodeThread {
         if (!this.#hasEnded) this.#failure ??= new BrokerError("internal", "the broker's thread has ended");
         this.#hasEnded = true;
         clearTimeout(this.#deadline);
-        logins?.close();
+        authentication?.close();
         resolve(this.#failure);
       });
     });
@@ -141,7 +143,7 @@ export class NodeThread {
   }
 }
 
-function errorOf({ code, message, stack }: Failure): BrokerError {
+function errorOf({ code, message, stack }: ThreadFailure): BrokerError {
   if (stack === undefined) return new BrokerError(code, message);
   return new BrokerError(code, message, { cause: Object.assign(new Error(message), { stack }) });
 }

@@ -5,9 +5,9 @@
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { type GivenMemory, MEMORY_BYTES_MIN } from "../base/limits/limits.js";
-import { containerBytes, HEAP_SHARE } from "../base/runtime/given-memory.js";
+import { containerBytes, WORKER_HEAP_RATIO } from "../base/runtime/given-memory.js";
 import { withHome } from "../config/paths.js";
-import { formatBytes, parseBytes } from "../config/units.js";
+import { formatExactBytes, parseBytes } from "../config/units.js";
 import { BrokerError, type BrokerOptions } from "./broker.js";
 
 const MIB = 1024 * 1024;
@@ -69,6 +69,6 @@ function memoryOf(given: BrokerOptions["memory"]): GivenMemory {
   const byDefault = Math.max(MEMORY_BYTES_MIN, Math.min(DEFAULT_MEMORY_BYTES, containerBytes() / 2));
   const totalBytes = typeof given === "string" ? parseBytes(given) : (given ?? byDefault);
   if (totalBytes === undefined || !Number.isFinite(totalBytes) || totalBytes < MEMORY_BYTES_MIN)
-    refuse("memory", `must be a size such as "512MiB", ${formatBytes(MEMORY_BYTES_MIN)} or more`);
-  return { totalBytes, heapBytes: Math.floor(HEAP_SHARE * totalBytes) };
+    refuse("memory", `must be a size such as "512MiB", ${formatExactBytes(MEMORY_BYTES_MIN)} or more`);
+  return { totalBytes, heapBytes: Math.floor(WORKER_HEAP_RATIO * totalBytes) };
 }

@@ -13,14 +13,14 @@ import { BrokerError } from "./broker.js";
  * The options for removing a data directory. Retries are needed because a running node may add a file during
  * the removal.
  */
-const WHOLLY = { recursive: true, force: true, maxRetries: 3, retryDelay: 10 };
+const REMOVE_OPTIONS = { recursive: true, force: true, maxRetries: 3, retryDelay: 10 };
 
 const folders = new Set<string>();
 
 function removeAll(): void {
   for (const folder of folders) {
     try {
-      rmSync(folder, WHOLLY);
+      rmSync(folder, REMOVE_OPTIONS);
     } catch {
       // Ignore the error, because throwing in an exit handler would change the application's exit code.
     }
@@ -47,7 +47,7 @@ export async function makeTemporaryFolder(): Promise<string> {
  */
 export async function removeTemporaryFolder(folder: string): Promise<void> {
   try {
-    await rm(folder, WHOLLY);
+    await rm(folder, REMOVE_OPTIONS);
   } catch {
     return;
   }

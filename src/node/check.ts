@@ -30,9 +30,9 @@ import { workerFailed } from "./workers/workers.js";
  * The number of attempts that must find corruption before it is reported, if a running node is using the data
  * directory. A file that was written while it was being read can look corrupt.
  */
-const LOOKS_MAX = 3;
+const ATTEMPTS_MAX = 3;
 
-export interface Checked {
+export interface DryRunResult {
   /** Whether another process holds the lock on the data directory, and would have to stop first. */
   readonly isInUse: boolean;
 }
@@ -42,11 +42,11 @@ export interface Checked {
  * `startNode` would give, or with `FatalError` `check_failed`. Startup warnings go to `logger`. Informational
  * lines, such as what retention would keep, go to `tell`.
  */
-export async function checkNode(
+export async function dryRunNode(
   given: ServeConfig,
   logger: Logger,
   tell: (text: string) => void,
-): Promise<Checked> {
+): Promise<DryRunResult> {
   const isEdge = given.edgeOf.length > 0;
   const config = isEdge ? given : { ...given, workers: workerCount(given) };
   const tls = await openTls(config, { logger });
@@ -55,7 +55,7 @@ export async function checkNode(
     front = new Front(config, { logger }, tls, "");
     if (!isEdge) return await keptAlive(checkDirectory(front, tell));
     // Assume that users exist: only the members know, and the check of an edge does not contact them.
-    front.warnOfLogins({ isClosed: true });
+    front.warnAboutAuthentication({ isClosed: true });
     tell("an edge has no data directory, and its members were not asked");
     return { isInUse: false };
   } finally {
@@ -64,25 +64,25 @@ export async function checkNode(
   }
 }
 
-async function checkDirectory(front: Front, tell: (text: string) => void): Promise<Checked> {
+async function checkDirectory(front: Front, tell: (text: string) => void): Promise<DryRunResult> {
   const { config, logger } = front.parts;
-  for (let look = 1; ; look += 1) {
+  for (let attempt = 1; ; attempt += 1) {
     const shadow = new ShadowDirectory(config.dataDir);
     const isInUse = await isLocked(shadow.original);
-    const isLast = !isInUse || look === LOOKS_MAX;
+    const isLast = !isInUse || attempt === ATTEMPTS_MAX;
     const lines: (() => void)[] = [];
     const later = (level: "warn" | "error") => (facts: object, text: string) =>
       void lines.push(() => logger[level](JSON.parse(shadow.translated(JSON.stringify(facts))), text));
     try {
       await shadow.fill();
-      const { isSound, isClosed } = await rehearse(front, shadow, {
+      const { isSound, isClosed } = await dryRunStartup(front, shadow, {
         isInUse,
         logger: { ...silentLogger, warn: later("warn"), error: later("error") },
         tell: (text) => lines.push(() => tell(text)),
       });
       if (!isSound && !isLast) continue;
       for (const line of lines) line();
-      front.warnOfLogins({ isClosed });
+      front.warnAboutAuthentication({ isClosed });
       return { isInUse };
     } catch (error) {
       if (isDamage(error) && !isLast) continue;
@@ -94,15 +94,15 @@ async function checkDirectory(front: Front, tell: (text: string) => void): Promi
   }
 }
 
-interface Look extends Checked {
+interface Attempt extends DryRunResult {
   readonly logger: Logger;
   readonly tell: (text: string) => void;
 }
 
-async function rehearse(
+async function dryRunStartup(
   front: Front,
   shadow: ShadowDirectory,
-  look: Look,
+  attempt: Attempt,
 ): Promise<{ readonly isSound: boolean; readonly isClosed: boolean }> {
   const { config } = front.parts;
   const opened = await openDataDirectory(shadow.root, config.nodeId, GROUP, systemClock.nowMs());
@@ -110,19 +110,19 @@ async function rehearse(
     // Drop the file system warnings: they describe the temporary copy, not the real data directory.
     const directory = { ...opened, warnings: [] };
     const lifecycle = new Lifecycle(systemClock, config.electionTimeoutMs);
-    const parts = { ...front.parts, logger: look.logger, directory, lifecycle };
+    const parts = { ...front.parts, logger: attempt.logger, directory, lifecycle };
     const storage = await createStorage(parts, GROUP, ownBounds(config), shadow);
-    const core = createCore(withoutNetwork(systemPorts(parts, storage), look.tell));
+    const core = createCore(withoutNetwork(systemPorts(parts, storage), attempt.tell));
     try {
-      await core.member.rehearse();
+      await core.member.dryRun();
       assertFitsWorkers(config, core);
-      if (!existsSync(shadow.original)) look.tell(`${shadow.original} does not exist, and would be made`);
+      if (!existsSync(shadow.original)) attempt.tell(`${shadow.original} does not exist, and would be made`);
       // Do not report an incomplete last write if a node is running: that write is simply still in progress.
-      if (!look.isInUse) tellOfTornTail(storage.log, look.logger);
+      if (!attempt.isInUse) reportTornTail(storage.log, attempt.logger);
       await storage.store.repairs?.examine();
-      await tellOfRemovals(core, look);
+      await reportRemovals(core, attempt);
       return {
-        isSound: tellOfDamage(core, look.logger),
+        isSound: reportDamage(core, attempt.logger),
         isClosed: core.member.replica.machine.access.isClosed,
       };
     } finally {
@@ -134,7 +134,7 @@ async function rehearse(
 }
 
 /** Returns `ports` with the network stubbed out, so that the dry run contacts no peer, webhook or bridge. */
-function withoutNetwork(ports: CorePorts, tell: Look["tell"]): CorePorts {
+function withoutNetwork(ports: CorePorts, tell: Attempt["tell"]): CorePorts {
   const offline: Omit<PeerNetwork, "address" | "advertised"> = {
     transport: silentTransport(),
     mustListenFirst: false,
@@ -168,7 +168,7 @@ function assertFitsWorkers(config: ServeConfig, { member }: Core): void {
     throw workerFailed(1, tooLittleMemory(memory, size).message);
 }
 
-function tellOfTornTail({ tornBytes }: Pick<SegmentLog, "tornBytes">, logger: Logger): void {
+function reportTornTail({ tornBytes }: Pick<SegmentLog, "tornBytes">, logger: Logger): void {
   if (tornBytes > 0)
     logger.warn(
       {},
@@ -176,8 +176,8 @@ function tellOfTornTail({ tornBytes }: Pick<SegmentLog, "tornBytes">, logger: Lo
     );
 }
 
-async function tellOfRemovals({ member }: Core, { logger, tell }: Look): Promise<void> {
-  const due = await member.upkeep.retention.housekeeping.preview();
+async function reportRemovals({ member }: Core, { logger, tell }: Attempt): Promise<void> {
+  const due = await member.maintenance.retention.maintenance.preview();
   if (due === null)
     logger.warn({}, "what retention would remove cannot be counted, because messages are damaged");
   else if (due.messages === 0) tell("retention would remove no message at the start");
@@ -189,8 +189,8 @@ async function tellOfRemovals({ member }: Core, { logger, tell }: Look): Promise
 }
 
 /** Logs a warning for each damaged file. Returns true if no file is damaged. */
-function tellOfDamage({ member }: Core, logger: Logger): boolean {
-  const { files } = member.upkeep.repair.report();
+function reportDamage({ member }: Core, logger: Logger): boolean {
+  const { files } = member.maintenance.repair.report();
   for (const { path, messages } of files)
     logger.warn(
       messages === 0 ? {} : { messages },

@@ -7,7 +7,7 @@
 import { everyStep } from "../base/runtime/every-step.js";
 import type { ProtocolServer } from "../protocols/protocol-server.js";
 import { sleep } from "./lifecycle.js";
-import { Member } from "./member.js";
+import { LocalMember } from "./member.js";
 import type { CorePorts, MemberLimits } from "./ports.js";
 import { createServing, type Serving } from "./serving.js";
 
@@ -16,7 +16,7 @@ const STOP_POLL_MS = 2;
 
 export interface Core extends AnyCore {
   readonly ports: CorePorts;
-  readonly member: Member;
+  readonly member: LocalMember;
   readonly serving: Serving;
 }
 
@@ -24,7 +24,7 @@ export interface Core extends AnyCore {
  * The part of a node that supplies the replicated state to the part that serves clients: either a Raft member
  * or an edge's copy of the state.
  */
-export interface Half {
+export interface ReplicationHalf {
   start(): Promise<void>;
   /** Transfers leadership, if this node has it, to another node before shutdown. */
   handOver(): Promise<void>;
@@ -36,15 +36,15 @@ export interface Half {
 /** The parts of a member's or an edge's core that startup and shutdown need. */
 interface AnyCore {
   readonly ports: Pick<CorePorts, "clock" | "lifecycle"> & {
-    readonly limits: Pick<MemberLimits, "stopPatienceMs" | "stopDeadlineMs">;
+    readonly limits: Pick<MemberLimits, "stopTimeoutMs" | "stopDeadlineMs">;
   };
-  readonly half: Half;
+  readonly half: ReplicationHalf;
   readonly serving: Serving;
 }
 
 /** Creates a member's core. No file or socket is opened and no timer is set until `startCore`. */
 export function createCore(ports: CorePorts): Core {
-  const member = new Member(ports, (upstream) => createServing(ports, upstream));
+  const member = new LocalMember(ports, (upstream) => createServing(ports, upstream));
   return { ports, member, half: member, serving: member.serving };
 }
 
@@ -81,20 +81,23 @@ export async function stopCore(
   for (const server of servers) server.stopAccepting();
   if (!hasFailed) await core.half.handOver();
   // Do not wait for pending commands if there is no leader, because nothing can commit.
-  const patienceMs = (atMostMs: number): number => (lifecycle.refusal() === "no_leader" ? 0 : atMostMs);
-  if (!hasFailed) await committed(core, patienceMs(limits.stopPatienceMs));
+  const timeoutMs = (atMostMs: number): number => (lifecycle.refusal() === "no_leader" ? 0 : atMostMs);
+  if (!hasFailed) await waitForPendingCommands(core, timeoutMs(limits.stopTimeoutMs));
   core.serving.brokers.flushNow();
   // Commands are still accepted here, so the servers can commit their clients' progress and disconnects.
   for (const server of servers) await server.stop();
-  const lastPatienceMs = patienceMs(closingAtMs - clock.monotonicMs());
+  const lastTimeoutMs = timeoutMs(closingAtMs - clock.monotonicMs());
   lifecycle.phase = "stopping";
-  if (!hasFailed) await committed(core, lastPatienceMs);
+  if (!hasFailed) await waitForPendingCommands(core, lastTimeoutMs);
   return closeCore(core, hasFailed);
 }
 
 /** Waits until no command is pending, with a deadline because a busy node always has some. */
-async function committed({ ports: { clock }, serving }: AnyCore, patienceMs: number): Promise<void> {
-  const deadlineMs = clock.monotonicMs() + patienceMs;
+async function waitForPendingCommands(
+  { ports: { clock }, serving }: AnyCore,
+  timeoutMs: number,
+): Promise<void> {
+  const deadlineMs = clock.monotonicMs() + timeoutMs;
   while (serving.submitter.pendingCommands > 0 && clock.monotonicMs() < deadlineMs)
     await sleep(clock, STOP_POLL_MS);
 }

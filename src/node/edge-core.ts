@@ -14,7 +14,7 @@ import { MirrorStore } from "../replica/feed/mirror-store.js";
 import type { MemberStatus } from "../replica/feed/protocol.js";
 import { noMember, Uplink, type UplinkOptions } from "../replica/feed/uplink.js";
 import type { MachineOptions } from "../state-machine/machine.js";
-import type { Half } from "./core.js";
+import type { ReplicationHalf } from "./core.js";
 import { sleep } from "./lifecycle.js";
 import type { MemberLimits, ServingPorts } from "./ports.js";
 import { createServing, type Serving, type Upstream } from "./serving.js";
@@ -25,9 +25,9 @@ import { createServing, type Serving, type Upstream } from "./serving.js";
  */
 export interface EdgePorts
   extends Omit<ServingPorts, "incarnation">,
-    Pick<UplinkOptions, "members" | "dial" | "isWorker" | "behaviour" | "facts"> {
+    Pick<UplinkOptions, "members" | "dial" | "isWorker" | "clusterVersion" | "facts"> {
   readonly limits: ServingPorts["limits"] &
-    Pick<MemberLimits, "stopPatienceMs" | "stopDeadlineMs"> & {
+    Pick<MemberLimits, "stopTimeoutMs" | "stopDeadlineMs"> & {
       readonly ceilings?: MachineOptions;
     };
   readonly random: Pick<Random, "unit">;
@@ -59,8 +59,8 @@ const STATUSES_PER_DROP = 6;
  * Serves clients from a copy of the replicated state that a member streams to this edge. Start and stop it
  * with `startCore` and `stopCore`.
  */
-export class EdgeCore implements Half {
-  readonly half: Half = this;
+export class EdgeCore implements ReplicationHalf {
+  readonly half: ReplicationHalf = this;
   readonly ports: EdgePorts;
   readonly mirror: Mirror;
   readonly store: MirrorStore;
@@ -105,7 +105,7 @@ export class EdgeCore implements Half {
       mirror: this.mirror,
       store: this.store,
       limits: limits.feed,
-      onStatus: (status) => this.#heard(status),
+      onStatus: (status) => this.#handleStatus(status),
       onProposeAgain: () => this.#proposeAgain(),
       onFailed: lifecycle.fail,
     });
@@ -172,13 +172,13 @@ export class EdgeCore implements Half {
       replica: this.mirror,
       store: this.store,
       propose: (payload) => this.uplink.propose(payload),
-      leads: () => false,
-      datesEntries: () => false,
+      isLeader: () => false,
+      isReadyLeader: () => false,
       barrier: () => this.#barrier(),
       isAlone: () => this.ports.isWorker && this.#status?.cluster.members.length === 1,
       isAdmitted: () => this.#incarnation !== 0,
       disk: () => this.#diskStatus(),
-      diskRoom: () => this.#status?.diskRoom,
+      diskFreeSpace: () => this.#status?.diskRoom,
       memories: () => new Map(this.#status?.memories),
       // Only workers redirect clients to another node. An edge's clients connect through a load balancer, and
       // must not be sent to the members behind it.
@@ -210,7 +210,7 @@ export class EdgeCore implements Half {
     };
   }
 
-  #heard(status: MemberStatus | null): void {
+  #handleStatus(status: MemberStatus | null): void {
     const { lifecycle, isWorker } = this.ports;
     const leaderId = status === null || (status.isPaused && !isWorker) ? "" : status.cluster.leaderId;
     if (status !== null) this.#status = status;

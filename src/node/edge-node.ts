@@ -22,10 +22,10 @@ import {
   clusterSecretOf,
   Front,
   keptAlive,
+  type NodeStartOptions,
   once,
   openTls,
   type RunningNode,
-  type StartOptions,
 } from "./front.js";
 import { edgeSources } from "./monitoring.js";
 import { feedLimits, systemServingPorts } from "./ports.js";
@@ -57,12 +57,12 @@ function attachmentOf(config: ServeConfig): Attachment {
     .replace(/\..*/, "")
     .replace(/[^\w-]/g, "-")
     .slice(0, HOST_LENGTH_MAX);
-  const patienceMs = 4 * feedLimits(config).beatMs;
+  const timeoutMs = 4 * feedLimits(config).beatMs;
   return {
     name: `edge-${host}-${systemRandom.tag(6)}`,
     isWorker: false,
     members: config.edgeOf,
-    connect: (member, purpose) => dialMember(member, purpose, secret, patienceMs),
+    connect: (member, purpose) => dialMember(member, purpose, secret, timeoutMs),
     localSecret: newLocalSecret(),
   };
 }
@@ -73,7 +73,7 @@ function attachmentOf(config: ServeConfig): Attachment {
  */
 export async function startEdge(
   given: ServeConfig,
-  options: StartOptions,
+  options: NodeStartOptions,
   attachment = attachmentOf(given),
 ): Promise<RunningNode> {
   const config = { ...given, nodeId: attachment.name };
@@ -90,7 +90,7 @@ export async function startEdge(
 async function startWithFront(
   front: Front,
   attachment: Attachment,
-  options: StartOptions,
+  options: NodeStartOptions,
 ): Promise<RunningNode> {
   const core = createEdgeCore(front, attachment);
   const stop = once(async () => {
@@ -102,7 +102,7 @@ async function startWithFront(
   });
   try {
     await front.listener.open();
-    await startTellingOfWaits(core);
+    await startWithProgressLog(core);
   } catch (error) {
     front.abandon();
     throw error;
@@ -118,14 +118,14 @@ async function startWithFront(
   }
 }
 
-function wireEdge(front: Front, core: EdgeCore, attachment: Attachment, options: StartOptions): void {
+function wireEdge(front: Front, core: EdgeCore, attachment: Attachment, options: NodeStartOptions): void {
   const { mirror, serving, uplink } = core;
   const { isWorker, edgeGate } = attachment;
   front.wire({
     serving,
     cluster: clusterOf(core),
     sources: edgeSources(core),
-    ofMember: passedOn,
+    ofMember: forwardedToMember,
     ...(isWorker && { passwords: passwordsOfNode(uplink) }),
     ...(options.asksNode && { verdicts: verdictsOfNode(uplink) }),
     ...(edgeGate && { edgeGate }),
@@ -150,7 +150,7 @@ function createEdgeCore(front: Front, { isWorker, members, connect }: Attachment
   });
 }
 
-async function startTellingOfWaits(core: EdgeCore): Promise<void> {
+async function startWithProgressLog(core: EdgeCore): Promise<void> {
   const { clock, logger, lifecycle, isWorker } = core.ports;
   // Periodically log what startup is waiting for. A worker stays quiet, because its main process logs that.
   const cancel = clock.every(
@@ -163,11 +163,11 @@ async function startTellingOfWaits(core: EdgeCore): Promise<void> {
 function clusterOf(core: EdgeCore): ClusterControl {
   return {
     readBarrier: () => core.readBarrier(),
-    status: passedOn,
-    addMember: passedOn,
-    promoteMember: passedOn,
-    removeMember: passedOn,
-    transferLeadership: passedOn,
+    status: forwardedToMember,
+    addMember: forwardedToMember,
+    promoteMember: forwardedToMember,
+    removeMember: forwardedToMember,
+    transferLeadership: forwardedToMember,
   };
 }
 
@@ -175,6 +175,6 @@ function clusterOf(core: EdgeCore): ClusterControl {
  * A stub for management operations, which an edge must never run itself. It forwards those HTTP requests to
  * its member (protocols/http/server/passing-on.ts).
  */
-function passedOn(): never {
+function forwardedToMember(): never {
   assertInvariant(false, "an edge passes management on");
 }

@@ -40,7 +40,7 @@ export function createFeeding(
     submit: (command, done) => serving.submitter.submit(command, done),
     barrier: () => cluster.readBarrier(),
     refuses,
-    spareBytes: () => space.room().spareBytes,
+    spareBytes: () => space.freeSpace().spareBytes,
     status: () => ({
       cluster: cluster.localStatus(),
       isPaused: diskPressure.isPaused,
@@ -50,7 +50,7 @@ export function createFeeding(
       // `Infinity`.
       spareBytes:
         Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.nodes.edgeCount + 1),
-      diskRoom: serving.diskShares.room,
+      diskRoom: serving.diskQuotas.freeSpace,
       beatMs: limits.feed.beatMs,
       memories: [[nodeId, serving.memory.report()], ...diskPressure.memories],
       otherNode: otherNode(),

@@ -23,12 +23,12 @@ import { checkDestination, systemAddresses } from "../protocols/dial/addresses.j
 import type { NodeFacts, NodeServices } from "../protocols/http/context.js";
 import { HttpListener } from "../protocols/http/server/listener.js";
 import { createHttpServer, type HttpServer } from "../protocols/http/server/server.js";
-import type { Sharing } from "../protocols/listen/sharing.js";
+import type { PortSharing } from "../protocols/listen/sharing.js";
 import { TlsService } from "../protocols/listen/tls-service.js";
 import { createMqttServer, type MqttServer } from "../protocols/mqtt/server.js";
 import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import { SocketBudget } from "../protocols/socket-budget.js";
-import type { Broker } from "../replica/broker.js";
+import type { NodeBroker } from "../replica/broker.js";
 import { ClientEvents, eventBytesWithin } from "../services/overview/clients/events.js";
 import { createAuthenticator, type OwnAuthenticator } from "../services/security/authenticator.js";
 import type { Authenticator } from "../services/security/credentials.js";
@@ -36,8 +36,12 @@ import { Gate } from "../services/security/gate.js";
 import type { Authenticate } from "../services/security/login-question.js";
 import { loadCertificate, type ServedCertificate } from "../services/security/served-certificate.js";
 import type { LoginService, Verdicts } from "../services/security/service/login-service.js";
-import { type ServiceSource, serviceOf, sourceOfLogins } from "../services/security/service/open-service.js";
-import { ServiceLogins } from "../services/security/service/service-logins.js";
+import {
+  configuredLoginService,
+  type ServiceSource,
+  serviceOf,
+} from "../services/security/service/open-service.js";
+import { ServiceAuthenticator } from "../services/security/service/service-logins.js";
 import { registerUsage } from "../services/security/usage.js";
 import { Lifecycle } from "./lifecycle.js";
 import { type MonitoredSources, startMonitoring } from "./monitoring.js";
@@ -76,7 +80,7 @@ export interface RunningNode {
   stop(): Promise<void>;
 }
 
-export interface StartOptions {
+export interface NodeStartOptions {
   readonly logger: Logger;
   /** Resolves when shutdown is requested. This aborts a startup that is still in progress. */
   readonly stopAsked?: Promise<unknown>;
@@ -91,7 +95,7 @@ export interface StartOptions {
    */
   readonly certificate?: ServedCertificate;
   readonly clusterSecret?: Uint8Array | null;
-  readonly sharing?: Sharing | undefined;
+  readonly sharing?: PortSharing | undefined;
   /**
    * A callback that authenticates clients, as an alternative to `--login-url`. Setting both is a
    * `ConfigError`. The node validates each result, and handles timeouts and caching.
@@ -134,23 +138,23 @@ export class Front {
   /**
    * The external authentication service, if one is configured. Always `null` before `wire`, and in a worker.
    */
-  loginService: LoginService | null = null;
-  readonly #loginSource: ServiceSource | null;
-  #serviceLogins: ServiceLogins | undefined;
+  authenticationService: LoginService | null = null;
+  readonly #authenticationSource: ServiceSource | null;
+  #serviceAuthentication: ServiceAuthenticator | undefined;
   readonly #localSecret: string;
   readonly #clusterSecret: Uint8Array | null;
-  readonly #sharing: Sharing | undefined;
+  readonly #sharing: PortSharing | undefined;
   readonly #httpMetrics: ProtocolMetrics;
   readonly #closers: (() => void)[] = [];
   #wired: Wired | null = null;
 
   constructor(
     config: ServeConfig,
-    { logger, stopAsked, sharing, authenticate, clusterSecret = clusterSecretOf(config) }: StartOptions,
+    { logger, stopAsked, sharing, authenticate, clusterSecret = clusterSecretOf(config) }: NodeStartOptions,
     tls: TlsService | null,
     localSecret: string,
   ) {
-    this.#loginSource = sourceOfLogins(config, authenticate);
+    this.#authenticationSource = configuredLoginService(config, authenticate);
     const lifecycle = new Lifecycle(systemClock, config.electionTimeoutMs);
     void stopAsked?.then(() => lifecycle.stopAsked());
     const metrics = createMetrics();
@@ -222,7 +226,7 @@ export class Front {
       () => requests.size,
     );
     parts.lifecycle.onPause = () => {
-      sendAway(mqtt, http);
+      disconnectClients(mqtt, http);
       requests.abandon(PAUSED);
     };
     parts.lifecycle.onCutOff = (reason) => {
@@ -241,7 +245,7 @@ export class Front {
   async start(beforeReady?: () => Promise<void>): Promise<Omit<RunningNode, "peer" | "role" | "stop">> {
     const { mqtt, http } = this.wired;
     const { config, lifecycle } = this.parts;
-    const announced = this.#serviceLogins?.announce();
+    const announced = this.#serviceAuthentication?.announce();
     if (lifecycle.knowsLeader) await keptAlive(Promise.resolve(announced));
     this.addresses.mqtt = await mqtt.start();
     this.addresses.http = await this.listener.open();
@@ -261,10 +265,13 @@ export class Front {
    * `hasService` is a parameter because a worker has no authentication service of its own, but may use that
    * of its main process.
    */
-  warnOfLogins({ isClosed }: { readonly isClosed: boolean }, hasService = this.#loginSource !== null): void {
+  warnAboutAuthentication(
+    { isClosed }: { readonly isClosed: boolean },
+    hasService = this.#authenticationSource !== null,
+  ): void {
     const { config, logger } = this.parts;
     const { host, allowAnonymous } = config;
-    for (const warning of this.#loginSource?.warnings ?? []) logger.warn({}, warning);
+    for (const warning of this.#authenticationSource?.warnings ?? []) logger.warn({}, warning);
     if (!isLoopback(host) && !isClosed && !hasService)
       logger.warn({ host }, allowAnonymous ? OPEN_TO_ALL : NO_USER_YET);
   }
@@ -292,15 +299,20 @@ export class Front {
    * Sets up authentication through the external service, if one is configured. In a worker, `verdicts`
    * forwards the requests to the main process.
    */
-  #openLogins(broker: Broker, clock: Clock, verdicts: Verdicts | undefined): ServiceLogins | undefined {
+  #openAuthentication(
+    broker: NodeBroker,
+    clock: Clock,
+    verdicts: Verdicts | undefined,
+  ): ServiceAuthenticator | undefined {
     const { config, logger, metrics } = this.parts;
-    const source = this.#loginSource;
-    this.loginService = source && serviceOf(source, config, { clock, logger });
-    this.loginService?.register(metrics);
-    const asked = this.loginService ?? verdicts;
-    this.#serviceLogins = asked && new ServiceLogins(asked, broker, clock, logger);
-    for (const part of [this.#serviceLogins, this.loginService, source]) this.onClose(() => part?.close());
-    return this.#serviceLogins;
+    const source = this.#authenticationSource;
+    this.authenticationService = source && serviceOf(source, config, { clock, logger });
+    this.authenticationService?.register(metrics);
+    const asked = this.authenticationService ?? verdicts;
+    this.#serviceAuthentication = asked && new ServiceAuthenticator(asked, broker, clock, logger);
+    for (const part of [this.#serviceAuthentication, this.authenticationService, source])
+      this.onClose(() => part?.close());
+    return this.#serviceAuthentication;
   }
 
   #sharedOptions({ serving, sources, verdicts, ...services }: Backing) {
@@ -310,17 +322,17 @@ export class Front {
     // Use the cluster's date instead of the local clock, so that all nodes agree on whether a ticket, a
     // cookie or a token has expired.
     const calendar = { ...systemClock, nowMs: () => serving.clock.calendarMs() };
-    const logins = createAuthenticator({
+    const authenticator = createAuthenticator({
       rules: () => broker.state.access,
       clock: calendar,
       logger,
       metrics,
       localSecret: this.#localSecret,
       passwords: services.passwords,
-      service: this.#openLogins(broker, calendar, verdicts),
+      service: this.#openAuthentication(broker, calendar, verdicts),
     });
-    const gate = createGate(parts, broker, logins, calendar);
-    this.warnOfLogins(broker.state.access, gate.hasLoginService);
+    const gate = createGate(parts, broker, authenticator, calendar);
+    this.warnAboutAuthentication(broker.state.access, gate.hasLoginService);
     const buffers = bufferBudget(parts);
     const { stop, ...monitoring } = startMonitoring(parts, serving, sources, {
       servers,
@@ -328,10 +340,10 @@ export class Front {
       buffers,
       tls,
       usage: gate.usage,
-      loginService: this.loginService,
+      authenticationService: this.authenticationService,
       facts: () => this.#facts(serving.fullSignal.isFull),
     });
-    this.#closers.push(stop, () => logins.close());
+    this.#closers.push(stop, () => authenticator.close());
     return {
       ...config,
       ...services,
@@ -344,7 +356,7 @@ export class Front {
       checkDestination: (url: string, field: string) =>
         checkDestination(url, systemAddresses(config.pushNetworks), field),
       gate,
-      passwords: logins.passwords,
+      passwords: authenticator.passwords,
       logger,
       clock: systemClock,
       clientEvents,
@@ -378,7 +390,7 @@ export class Front {
 
 export async function openTls(
   config: ServeConfig,
-  { logger, onCertificate, certificate }: StartOptions,
+  { logger, onCertificate, certificate }: NodeStartOptions,
 ): Promise<TlsService | null> {
   const options =
     config.tlsCert === null ? null : { ...config, tlsCert: config.tlsCert, clock: systemClock, logger };
@@ -395,7 +407,7 @@ export function clusterSecretOf({ clusterSecretFile }: ServeConfig): Uint8Array 
  * Disconnects all clients when the member pauses for lack of disk space. A paused member receives no new
  * messages, and subscribers that stayed connected would not notice.
  */
-function sendAway(mqtt: MqttServer, http: HttpServer): void {
+function disconnectClients(mqtt: MqttServer, http: HttpServer): void {
   mqtt.sendAway(PAUSED);
   http.endPulls();
   for (const { id } of http.clients()) http.kick(id);
@@ -403,7 +415,7 @@ function sendAway(mqtt: MqttServer, http: HttpServer): void {
 
 function createGate(
   { config, metrics }: FrontParts,
-  broker: Broker,
+  broker: NodeBroker,
   authenticator: Authenticator,
   clock: Clock,
 ): Gate {

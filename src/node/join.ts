@@ -21,7 +21,7 @@ const ATTEMPT_MS = 15_000;
  * How long a node keeps trying to join. Members that are starting, holding an election or briefly unreachable
  * recover within this time. A longer silence indicates a misconfiguration.
  */
-const PATIENCE_MS = 120_000;
+const JOIN_TIMEOUT_MS = 120_000;
 
 /**
  * Asks the cluster at `url` to add `member`, with a proof of the cluster secret, and resolves with the join
@@ -35,7 +35,7 @@ export async function joinCluster(
   secret: Uint8Array | null = null,
 ): Promise<JoinTicket> {
   const target = new URL("cluster/members", url.endsWith("/") ? url : `${url}/`);
-  const deadlineMs = performance.now() + PATIENCE_MS;
+  const deadlineMs = performance.now() + JOIN_TIMEOUT_MS;
   const since = new Date().toISOString();
   for (let attempt = 1; ; attempt += 1) {
     const outcome = await ask(target, member, secret);
@@ -46,7 +46,7 @@ export async function joinCluster(
     if (attempt % 10 === 1)
       logger.warn(
         { url, reason: outcome.reason },
-        `cannot join yet: waiting since ${since} for the member at ${target.origin}; the node tries for ${PATIENCE_MS / 1_000} s in all`,
+        `cannot join yet: waiting since ${since} for the member at ${target.origin}; the node tries for ${JOIN_TIMEOUT_MS / 1_000} s in all`,
       );
     await wait(RETRY_MS);
   }
@@ -63,15 +63,15 @@ async function ask(
   let status: number;
   let body: unknown;
   try {
-    const answer = await sendRequest(target, {
+    const response = await sendRequest(target, {
       method: "POST",
       headers: { "content-type": "application/json", ...proof },
       body: asked,
       signal: AbortSignal.timeout(ATTEMPT_MS),
       silenceMsMax: ATTEMPT_MS,
     });
-    status = answer.head.statusCode ?? 0;
-    body = JSON.parse(await textOf(answer.body));
+    status = response.head.statusCode ?? 0;
+    body = JSON.parse(await textOf(response.body));
   } catch (error) {
     const cause: NodeJS.ErrnoException = asError(error);
     // Fall back to the error code: if a host name has several addresses, the connection error has no message.

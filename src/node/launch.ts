@@ -6,16 +6,16 @@ import { containerBytes } from "../base/runtime/given-memory.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { ServeConfig } from "../config/config.js";
 import { readClusterSecret } from "../config/secret-file.js";
-import { formatBytes } from "../config/units.js";
+import { formatExactBytes } from "../config/units.js";
 import { loadLmdb } from "../store/state/lmdb-binary.js";
-import type { checkNode } from "./check.js";
+import type { dryRunNode } from "./check.js";
 import type { RunningNode, StartOptions } from "./node.js";
 
 /**
  * Logs the given configuration warnings, and warns about unsafe settings. Throws `ConfigError` if the cluster
  * secret is invalid.
  */
-export function warnOfChoices(config: ServeConfig, log: Logger, warnings: readonly string[]): void {
+export function logConfigWarnings(config: ServeConfig, log: Logger, warnings: readonly string[]): void {
   const { durability, clusterSecretFile: file } = config;
   const secret = file === null ? null : readClusterSecret(file);
   if (durability === "os")
@@ -34,17 +34,17 @@ export async function loadAndStart(config: ServeConfig, options: StartOptions): 
   return await startNode(config, options);
 }
 
-/** Loads the node's modules and performs a dry run of startup. See `checkNode`. */
-export async function loadAndCheck(...given: Parameters<typeof checkNode>): ReturnType<typeof checkNode> {
+/** Loads the node's modules and performs a dry run of startup. See `dryRunNode`. */
+export async function loadAndCheck(...given: Parameters<typeof dryRunNode>): ReturnType<typeof dryRunNode> {
   await prepare();
-  return await (await import("./check.js")).checkNode(...given);
+  return await (await import("./check.js")).dryRunNode(...given);
 }
 
 async function prepare(): Promise<void> {
   if (containerBytes() < MEMORY_BYTES_MIN)
     throw new FatalError(
       "memory_too_small",
-      `a node needs ${formatBytes(MEMORY_BYTES_MIN)} of memory, and has ${Math.floor(containerBytes() / 2 ** 20)} MiB: raise the limit of its container or service`,
+      `a node needs ${formatExactBytes(MEMORY_BYTES_MIN)} of memory, and has ${Math.floor(containerBytes() / 2 ** 20)} MiB: raise the limit of its container or service`,
     );
   loadLmdb();
   // Load the modules in stages, because opening them all at once can exceed a low file descriptor limit.

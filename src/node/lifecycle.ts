@@ -79,7 +79,7 @@ export class Lifecycle {
   }
 
   /** Records a change of leader. `leaderId` is "" if there is no leader. */
-  leaderIs(leaderId: string): void {
+  setLeader(leaderId: string): void {
     this.#leaderlessSinceMs = leaderId === "" ? this.#clock.monotonicMs() : null;
   }
 

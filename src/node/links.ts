@@ -1,34 +1,34 @@
 /**
- * Transports monitoring requests (see `Inquiry`) and their responses between members, edges and workers. This
+ * Transports monitoring requests (see `NodeQuery`) and their responses between members, edges and workers. This
  * file contains only wiring.
  */
 import type { CallParams } from "../../cluster/transport/transport.js";
-import type { Answer } from "../replica/feed/link.js";
+import type { LinkResponse } from "../replica/feed/link.js";
 import { MY_MEMBER, type NodeLinks } from "../services/overview/inquiry.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import type { Core } from "./core.js";
 import type { EdgeCore } from "./edge-core.js";
 
-const PATIENCE_MS = 2_000;
+const TIMEOUT_MS = 2_000;
 /**
  * The timeout of a request that another member relays to its edge. It is longer than the direct timeout,
  * because the relaying member may itself wait that long.
  */
-const RELAY_PATIENCE_MS = 2_500;
+const RELAY_TIMEOUT_MS = 2_500;
 /** The name of the RPC that asks a peer to relay a request to one of its edges or workers. */
 const RELAY = "ask-edge";
 /** The maximum size of a response. A frame of twice this size would close the connection that carries it. */
-const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
+const RESPONSE_BYTES_MAX = 32 * 1024 * 1024;
 
-function handlerOf(answer: (question: unknown) => Promise<unknown>) {
-  return async ({ question }: CallParams): Promise<Partial<Answer>> => {
-    const bytes = Buffer.from(JSON.stringify(await answer(question)));
-    if (bytes.length > ANSWER_BYTES_MAX) throw new Error("the response is too large");
+function handlerOf(respond: (question: unknown) => Promise<unknown>) {
+  return async ({ question }: CallParams): Promise<Partial<LinkResponse>> => {
+    const bytes = Buffer.from(JSON.stringify(await respond(question)));
+    if (bytes.length > RESPONSE_BYTES_MAX) throw new Error("the response is too large");
     return { bytes };
   };
 }
 
-function parsed({ bytes }: Answer): unknown {
+function parsed({ bytes }: LinkResponse): unknown {
   return JSON.parse(new TextDecoder().decode(bytes));
 }
 
@@ -37,21 +37,21 @@ function parsed({ bytes }: Answer): unknown {
  * directly, and reaches other edges through its peers.
  */
 export function memberLinks({ member: { raft, feeds, replica }, serving: { broker } }: Core): NodeLinks {
-  const askOwn = (edge: string, name: string, question: unknown): Promise<Answer> =>
-    feeds.ask(edge, name, { question }, PATIENCE_MS);
+  const askOwn = (edge: string, name: string, question: unknown): Promise<LinkResponse> =>
+    feeds.ask(edge, name, { question }, TIMEOUT_MS);
   raft.calls.handle(RELAY, (_from, { edge, name, question }) => askOwn(String(edge), String(name), question));
-  const call = async (node: string, name: string, question: unknown): Promise<Answer> => {
+  const call = async (node: string, name: string, question: unknown): Promise<LinkResponse> => {
     if (feeds.has(node)) return askOwn(node, name, question);
     const { nodeId, members } = broker.status();
     const peers = members.flatMap(({ id, alive }) => (alive && id !== nodeId ? [id] : []));
     if (!isEdge(node)) {
       if (!peers.includes(node)) throw new Error(`node ${node} is down`);
-      return raft.calls.call(node, name, { question }, { timeoutMs: PATIENCE_MS, isBulk: true });
+      return raft.calls.call(node, name, { question }, { timeoutMs: TIMEOUT_MS, isBulk: true });
     }
     // Relay through all peers, because an edge can switch members at any time. Peers that are not connected
     // to the edge fail immediately. A worker is reached only through its own node.
     const relays = peers.filter((peer) => peer === (nodeOfWorker(node) ?? peer));
-    const options = { timeoutMs: RELAY_PATIENCE_MS, isBulk: true };
+    const options = { timeoutMs: RELAY_TIMEOUT_MS, isBulk: true };
     return Promise.any(
       relays.map((peer) => raft.calls.call(peer, RELAY, { edge: node, name, question }, options)),
     );
@@ -64,8 +64,8 @@ export function memberLinks({ member: { raft, feeds, replica }, serving: { broke
       const edges = [...replica.machine.nodes.up()].map(({ node }) => node).filter(isEdge);
       return [...new Set([nodeId, ...members.map(({ id }) => id), ...edges])];
     },
-    serve: (name, answer) => {
-      const handler = handlerOf(answer);
+    serve: (name, respond) => {
+      const handler = handlerOf(respond);
       raft.calls.handle(name, (_from, params) => handler(params));
       feeds.handle(name, handler);
     },
@@ -82,10 +82,10 @@ export function edgeLinks({ uplink, ports }: EdgeCore): NodeLinks {
   return {
     self: () => nodeId,
     nodes: () => [nodeId],
-    serve: (name, answer) => uplink.handle(name, handlerOf(answer)),
+    serve: (name, respond) => uplink.handle(name, handlerOf(respond)),
     ask: async (node, name, question) => {
       if (node !== MY_MEMBER) throw new Error(`an edge does not ask node ${node}`);
-      return parsed(await uplink.call(name, { question }, PATIENCE_MS));
+      return parsed(await uplink.call(name, { question }, TIMEOUT_MS));
     },
   };
 }

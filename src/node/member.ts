@@ -4,12 +4,12 @@
  */
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
-import { dated } from "../commands/date.js";
+import { withLeaderTime } from "../commands/date.js";
 import type { DiskStatus } from "../replica/admission/check.js";
-import { settleCopy } from "../replica/copied-directory.js";
+import { handleCopiedDirectory } from "../replica/copied-directory.js";
 import { GROUP } from "../replica/data-directory.js";
-import type { DiskRoom } from "../replica/disk-shares.js";
-import { DueRoom } from "../replica/due-room.js";
+import type { DiskFreeSpace } from "../replica/disk-shares.js";
+import { DueMessageGate } from "../replica/due-room.js";
 import type { EdgeList } from "../replica/feed/edge-list.js";
 import type { Feeds } from "../replica/feed/feeds.js";
 import { GroupControl } from "../replica/group-control.js";
@@ -22,7 +22,7 @@ import { sleep } from "./lifecycle.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
 import type { MemberPorts } from "./ports.js";
 import type { Serving, StateListener, Upstream } from "./serving.js";
-import { createUpkeep, type Upkeep } from "./upkeep.js";
+import { createMaintenance, type MemberMaintenance } from "./upkeep.js";
 
 /**
  * The interval at which a starting node checks whether it can proceed. The next two constants set when it
@@ -36,7 +36,7 @@ const START_NOTICE_MS = 5_000;
  * A Raft member with its stores and maintenance tasks. It submits its own commands through the same submitter
  * as its clients, because all batches of a node must form a single sequence.
  */
-export class Member {
+export class LocalMember {
   readonly replica: Replica;
   readonly raft: RaftNode;
   readonly peers: PeerSide;
@@ -44,9 +44,9 @@ export class Member {
   readonly serving: Serving;
   readonly feeds: Feeds;
   readonly edges: EdgeList;
-  readonly upkeep: Upkeep;
+  readonly maintenance: MemberMaintenance;
   readonly #ports: MemberPorts;
-  readonly #dueRoom: DueRoom;
+  readonly #dueMessageGate: DueMessageGate;
 
   /**
    * Creates the member without opening anything. The member and `Serving` depend on each other, so `serve` is
@@ -55,27 +55,29 @@ export class Member {
   constructor(ports: MemberPorts, serve: (upstream: Upstream) => Serving) {
     this.#ports = ports;
     this.replica = this.#createReplica();
-    this.#dueRoom = this.#createDueRoom();
+    this.#dueMessageGate = this.#createDueMessageGate();
     this.peers = createPeerSide(ports, () => this.raft);
     this.raft = this.#createRaft();
-    this.cluster = new GroupControl(this.raft, ports.config.nodeId, () => this.upkeep.settings.current());
+    this.cluster = new GroupControl(this.raft, ports.config.nodeId, () =>
+      this.maintenance.settings.current(),
+    );
     this.serving = serve(this.#upstream());
     const { submitter, clock, contact } = this.serving;
     const { raft, replica, cluster, serving } = this;
-    const otherNode = (): string | null => this.upkeep.liveness.otherNode();
+    const otherNode = (): string | null => this.maintenance.liveness.otherNode();
     const { feeds, edges } = createFeeding(ports, { raft, replica, cluster, serving, otherNode });
     this.feeds = feeds;
     this.edges = edges;
-    this.upkeep = createUpkeep(ports, {
+    this.maintenance = createMaintenance(ports, {
       raft,
       replica,
       submitter,
       clock,
       contact,
-      diskShares: this.serving.diskShares,
+      diskQuotas: this.serving.diskQuotas,
       feeds,
       edges,
-      dueRoom: this.#dueRoom,
+      dueMessageGate: this.#dueMessageGate,
     });
   }
 
@@ -87,19 +89,19 @@ export class Member {
   async start(): Promise<void> {
     const { clock, lifecycle } = this.#ports;
     await this.#open();
-    this.upkeep.catchUp.start(clock);
-    const cancelNotices = this.#tellOfWaiting();
+    this.maintenance.catchUp.start(clock);
+    const cancelNotices = this.#reportStartupProgress();
     await lifecycle.unlessFailed(this.#untilCurrent()).finally(cancelNotices);
     if (lifecycle.phase === "starting") lifecycle.phase = "serving";
     this.#ports.stalls.start();
-    for (const service of this.upkeep.services) await service.start();
+    for (const service of this.maintenance.services) await service.start();
   }
 
   /**
    * Runs the part of startup that needs no other member, for `serve --check`. It then sets log time from the
    * local wall clock alone.
    */
-  async rehearse(): Promise<void> {
+  async dryRun(): Promise<void> {
     const { clock, config, lifecycle } = this.#ports;
     await this.#open();
     // A sole voter waits until its log is applied, because its last entries may only be committed now.
@@ -110,7 +112,7 @@ export class Member {
   async #open(): Promise<void> {
     const { storage, clock, lifecycle } = this.#ports;
     await this.replica.open();
-    for (const service of this.upkeep.services) await service.open?.();
+    for (const service of this.maintenance.services) await service.open?.();
     await storage.space.start(clock);
     await lifecycle.unlessFailed(this.#startRaft());
   }
@@ -120,7 +122,7 @@ export class Member {
     return [
       () => this.feeds.stop(),
       () => this.#ports.storage.space.stop(),
-      () => this.upkeep.stop(),
+      () => this.maintenance.stop(),
       () => this.raft.stop(),
     ];
   }
@@ -148,15 +150,15 @@ export class Member {
       replica,
       store,
       propose: (payload) => raft.propose(payload),
-      leads: () => raft.isLeader,
-      datesEntries: () => raft.isReadyLeader,
+      isLeader: () => raft.isLeader,
+      isReadyLeader: () => raft.isReadyLeader,
       barrier: () => raft.barrier(),
       isAlone: () => raft.peers().length === 0,
       isAdmitted: () => true,
       disk: () => this.#diskStatus(),
-      diskRoom: () => this.#diskRoom(),
+      diskFreeSpace: () => this.#diskFreeSpace(),
       memories: () => raft.diskPressure.memories,
-      liveness: { otherNode: () => this.upkeep.liveness.otherNode() },
+      liveness: { otherNode: () => this.maintenance.liveness.otherNode() },
       status: () => cluster.localStatus(),
     };
   }
@@ -165,8 +167,8 @@ export class Member {
     return diskStatusOf(this.#ports.storage.space, this.raft.diskPressure, this.replica.unstoredBytes);
   }
 
-  #diskRoom(): DiskRoom {
-    const { spareBytes, sharedBytes } = this.#ports.storage.space.room();
+  #diskFreeSpace(): DiskFreeSpace {
+    const { spareBytes, sharedBytes } = this.#ports.storage.space.freeSpace();
     const { unstoredBytes, machine } = this.replica;
     const processes = 1 + this.raft.diskPressure.memories.size + machine.nodes.edgeCount;
     return { spareBytes: spareBytes - unstoredBytes, sharedBytes, processes };
@@ -180,13 +182,13 @@ export class Member {
       onEffect: (effect) => this.#listener.onEffect(effect),
       onApplied: (applied) => {
         this.#listener.onApplied(applied);
-        this.upkeep.applied();
+        this.maintenance.applied();
       },
       watched: () => this.#listener.watched(),
       onEntries: (entries) => this.feeds.applying(entries),
       onRestored: (before) => {
         this.#listener.onRestored(before);
-        this.upkeep.timekeeper.applied();
+        this.maintenance.timekeeper.applied();
         this.feeds.restored();
       },
       ceilings: limits.ceilings,
@@ -194,14 +196,14 @@ export class Member {
       diskLeftBytes: () => storage.space.leftBytes(),
       segmentBytes: limits.messageSegmentBytes,
       slices: { records: limits.checkpointSliceRecords, pause: () => clock.scheduler.nextTurn("the log") },
-      onStateDamaged: () => this.upkeep.repair.stateIsDamaged(),
+      onStateDamaged: () => this.maintenance.repair.stateIsDamaged(),
       onBroken: lifecycle.fail,
     });
   }
 
-  #createDueRoom(): DueRoom {
+  #createDueMessageGate(): DueMessageGate {
     const { logger } = this.#ports;
-    return new DueRoom({
+    return new DueMessageGate({
       machine: () => this.replica.machine,
       disk: () => this.#diskStatus(),
       isLeader: () => this.raft.isLeader,
@@ -226,10 +228,10 @@ export class Member {
       machine: this.replica,
       dating: {
         now: () => this.serving.clock.logTime(),
-        dated: (payload, time) => this.#dueRoom.marked(dated(payload, time)),
+        dated: (payload, time) => this.#dueMessageGate.marked(withLeaderTime(payload, time)),
       },
-      behaviour: ports.behaviour,
-      groupBehaviour: () => this.replica.machine.behaviour,
+      clusterVersion: ports.clusterVersion,
+      activeClusterVersion: () => this.replica.machine.clusterVersion,
       transport: this.peers.transport,
       group: GROUP,
       ticker: ports.clock,
@@ -238,8 +240,8 @@ export class Member {
       onWarning: (facts, text) => logger.warn(facts, text),
       onFailed: lifecycle.fail,
       onLeader: (leaderId) => {
-        this.upkeep.catchUp.wake();
-        this.upkeep.schedules.wake();
+        this.maintenance.catchUp.wake();
+        this.maintenance.schedules.wake();
         metrics.leaderChanges.inc();
         logger.info(
           { leaderId, term: this.raft.status().term },
@@ -282,11 +284,11 @@ export class Member {
   /**
    * Reports what startup is waiting for in the log and in GET /readyz, until the returned function is called.
    */
-  #tellOfWaiting(): () => void {
+  #reportStartupProgress(): () => void {
     const { logger, lifecycle, directory, clock } = this.#ports;
-    const { raft, upkeep } = this;
+    const { raft, maintenance } = this;
     lifecycle.awaited = () =>
-      upkeep.catchUp.addTo(awaitedMembers(raft.status(), raft.peers(), raft.changes.unmet));
+      maintenance.catchUp.addTo(awaitedMembers(raft.status(), raft.peers(), raft.changes.unmet));
     const notice = (level: "info" | "warn"): void => {
       const { leaderId, roster } = raft.status();
       const joining = roster.clusterId === "" && directory.ticket !== null;
@@ -313,7 +315,7 @@ export class Member {
   async #untilCurrent(): Promise<void> {
     const { logger, lifecycle, directory, clock } = this.#ports;
     const { raft, replica } = this;
-    const { timekeeper, liveness } = this.upkeep;
+    const { timekeeper, liveness } = this.maintenance;
     const isStarting = (): boolean => lifecycle.phase === "starting";
     const mayWrite = (): boolean => isStarting() && !raft.diskPressure.isPaused;
     while (replica.machine.streamTag === "" && isStarting()) {
@@ -328,11 +330,11 @@ export class Member {
     const { head } = replica.machine;
     await timekeeper.start(mayWrite);
     const renew = async (streamTag: string): Promise<void> => {
-      const end = replica.machine.behaviour >= TRANSACTIONS_SINCE && { through: head };
+      const end = replica.machine.clusterVersion >= TRANSACTIONS_SINCE && { through: head };
       await this.#submitGenesis({ renews: streamTag, ...end });
       if (replica.machine.streamTag === streamTag) await sleep(clock, START_POLL_MS);
     };
-    await settleCopy({ directory, raft, replica, logger, renew, isStarting });
+    await handleCopiedDirectory({ directory, raft, replica, logger, renew, isStarting });
     const refusal = await liveness.announce("");
     if (refusal !== null)
       logger.warn(

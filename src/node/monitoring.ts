@@ -11,31 +11,31 @@ import type { MemberFacts, Monitoring, NodeServices } from "../protocols/http/co
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import type { SocketBudget } from "../protocols/socket-budget.js";
-import { nodeCeiling, stateCeilings } from "../services/overview/ceilings.js";
+import { nodeLimitUsage, stateLimitUsage } from "../services/overview/ceilings.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
 import { NodeClients } from "../services/overview/clients/node-clients.js";
 import { registerConsumerMetrics } from "../services/overview/consumer-metrics.js";
-import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../services/overview/inquiry.js";
+import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../services/overview/inquiry.js";
 import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
 import { Meters, STEP_MS } from "../services/overview/meters.js";
 import { NodeMetrics } from "../services/overview/node-metrics.js";
 import { Overview, type OverviewSources } from "../services/overview/overview.js";
 import {
-  ceilingProblems,
   certificateProblem,
   cutOffProblem,
   diskQuotaProblem,
+  limitProblems,
   loginServiceProblems,
   memoryProblems,
   proxyProblem,
   userProblems,
 } from "../services/overview/problems.js";
-import { overviewQuestions, type Problem } from "../services/overview/report.js";
+import { type OverviewProblem, overviewQuestions } from "../services/overview/report.js";
 import { expiresSoon } from "../services/security/served-certificate.js";
 import type { LoginService } from "../services/security/service/login-service.js";
-import type { Usage } from "../services/security/usage.js";
-import type { Service } from "../services/service.js";
-import { nodeOf } from "../state-machine/effects.js";
+import type { UsageTracker } from "../services/security/usage.js";
+import type { MemberService } from "../services/service.js";
+import { nodeOfProcess } from "../state-machine/effects.js";
 import type { Core } from "./core.js";
 import type { EdgeCore } from "./edge-core.js";
 import { edgeLinks, memberLinks } from "./links.js";
@@ -50,9 +50,9 @@ interface Front {
   })[];
   readonly sockets: SocketBudget;
   readonly buffers: BufferBudget;
-  readonly usage: Usage;
+  readonly usage: UsageTracker;
   readonly tls: TlsService | null;
-  readonly loginService: Pick<LoginService, "trouble"> | null;
+  readonly authenticationService: Pick<LoginService, "trouble"> | null;
   readonly facts: Monitoring["facts"];
 }
 
@@ -60,7 +60,7 @@ interface Front {
 export interface MonitoredSources extends Pick<OverviewSources, "store" | "machine" | "disks"> {
   readonly links: NodeLinks;
   /** The member's background services. Empty on an edge. */
-  readonly services: readonly Service[];
+  readonly services: readonly MemberService[];
   /** Returns the member's durability setting and disk health. Not set on an edge, which asks its member. */
   readonly memberFacts?: () => MemberFacts;
 }
@@ -128,10 +128,10 @@ function createOverview(
   meters: Meters,
 ): Overview {
   const { links } = sources;
-  const lags = new Inquiry(links, overviewQuestions.lags, async () => [
+  const lags = new NodeQuery(links, overviewQuestions.lags, async () => [
     ...(await overview.lags.ofConnections()),
   ]);
-  const reports = new Inquiry(links, overviewQuestions.report, () => overview.nodeReport());
+  const reports = new NodeQuery(links, overviewQuestions.report, () => overview.nodeReport());
   const overview: Overview = new Overview({
     ...sources,
     clock,
@@ -161,7 +161,7 @@ function memberFactsOf({ links, memberFacts }: MonitoredSources): Monitoring["me
     question: { parse: () => undefined },
     answer: { parse: (it: unknown) => it as MemberFacts | null },
   };
-  const inquiry = new Inquiry(links, kind, own);
+  const inquiry = new NodeQuery(links, kind, own);
   if (roleOf(links) === "member") return own;
   let latest: MemberFacts | null = null;
   const ask = forScrapes(clock, null, async () => {
@@ -199,7 +199,7 @@ export function memberSources(core: Core): MonitoredSources {
     machine: () => member.replica.machine,
     disks: () => member.raft.diskPressure.disks(),
     links,
-    services: member.upkeep.services,
+    services: member.maintenance.services,
   };
 }
 
@@ -220,9 +220,9 @@ function* ownProblems(
   { machine, services, links }: MonitoredSources,
   front: Front,
   lost: number,
-): Iterable<Problem> {
+): Iterable<OverviewProblem> {
   const { connectionsMax } = config;
-  const nodeId = nodeOf(config.nodeId);
+  const nodeId = nodeOfProcess(config.nodeId);
   const [mqtt, http] = front.servers;
   // Report being cut off only if a leader is known. The overview already reports a missing leader.
   if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
@@ -230,17 +230,21 @@ function* ownProblems(
   if (serving.fullSignal.usersAtQuota > 0) yield diskQuotaProblem(nodeId);
   // Only edges and workers report memory problems here. Members already exchange their memory usage.
   if (roleOf(links) !== "member") yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
-  yield* ceilingProblems(config.nodeId, [
-    ...stateCeilings(machine(), config.topicsMax),
-    nodeCeiling("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),
-    nodeCeiling("HTTP connections", http?.connectionsOpen ?? 0, connectionsMax),
-    nodeCeiling("sockets", front.sockets.open, front.sockets.socketsMax),
-    nodeCeiling("bytes of connection buffers", front.buffers.bytes, front.buffers.bytesMax),
-    nodeCeiling("commands waiting for commit", serving.submitter.pendingCommands, limits.submitCommandsMax),
+  yield* limitProblems(config.nodeId, [
+    ...stateLimitUsage(machine(), config.topicsMax),
+    nodeLimitUsage("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),
+    nodeLimitUsage("HTTP connections", http?.connectionsOpen ?? 0, connectionsMax),
+    nodeLimitUsage("sockets", front.sockets.open, front.sockets.socketsMax),
+    nodeLimitUsage("bytes of connection buffers", front.buffers.bytes, front.buffers.bytesMax),
+    nodeLimitUsage(
+      "commands waiting for commit",
+      serving.submitter.pendingCommands,
+      limits.submitCommandsMax,
+    ),
   ]);
   yield* userProblems(nodeId, front.usage.limited());
   if (http?.signOfProxy !== undefined) yield proxyProblem(nodeId, http.signOfProxy);
-  yield* loginServiceProblems(config.nodeId, front.loginService?.trouble ?? null);
+  yield* loginServiceProblems(config.nodeId, front.authenticationService?.trouble ?? null);
   const pair = front.tls?.certificate.pair();
   if (pair && expiresSoon(pair, clock.nowMs()))
     yield certificateProblem(nodeId, pair.expiresAtMs - clock.nowMs());

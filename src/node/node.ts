@@ -11,14 +11,14 @@ import type { MemberFacts, MemberServices } from "../protocols/http/context.js";
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import { TLS_MARK } from "../protocols/mqtt/refusal-notices.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "../replica/data-directory.js";
-import { EdgeGate } from "../replica/feed/net/edge-gate.js";
+import { MemberEdgeGate } from "../replica/feed/net/edge-gate.js";
 import { feedSocketOf } from "../replica/feed/net/feed-socket.js";
 import { registerGauges } from "../replica/gauges.js";
 import { createStorage, diskNotice, type FileStorage } from "../replica/storage.js";
 import { takeBackup } from "../services/backup/take-backup.js";
 import { isCertified } from "../services/security/certificate-files.js";
 import { LocalSecretFile } from "../services/security/local-secret.js";
-import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
 import { startEdge } from "./edge-node.js";
@@ -26,20 +26,20 @@ import {
   clusterSecretOf,
   Front,
   keptAlive,
+  type NodeStartOptions,
   once,
   openTls,
   type RunningNode,
-  type StartOptions,
 } from "./front.js";
 import { StoppedEarly, sleep } from "./lifecycle.js";
 import { memberSources } from "./monitoring.js";
 import { systemPorts } from "./ports.js";
-import { keepLimitsOfNode } from "./shared-limits.js";
+import { serveSharedLimits } from "./shared-limits.js";
 import { WipedFounderGuard } from "./wiped-founder.js";
 import { ownBounds, workerCount } from "./workers/sizing.js";
 import { Workers, type WorkersNode } from "./workers/workers.js";
 
-export type { RunningNode, StartOptions } from "./front.js";
+export type { NodeStartOptions as StartOptions, RunningNode } from "./front.js";
 
 /**
  * The entry script of worker processes. The relative path also works in the bundled build, which puts
@@ -50,8 +50,8 @@ const WORKER = new URL("./worker.js", import.meta.url);
  * How long startup waits for a new cluster to adopt the newest cluster version. It covers several of the
  * leader's version checks, because a member on a busy host may not respond to the first in time.
  */
-const FIRST_BEHAVIOUR_MS = 5 * limits.behaviourLookPeriodMs;
-const FIRST_BEHAVIOUR_POLL_MS = 2;
+const FIRST_UPGRADE_TIMEOUT_MS = 5 * limits.clusterVersionCheckPeriodMs;
+const FIRST_UPGRADE_POLL_MS = 2;
 
 /**
  * Creates and starts a node. Rejects with:
@@ -61,7 +61,7 @@ const FIRST_BEHAVIOUR_POLL_MS = 2;
  * - `StoppedEarly` if shutdown is requested before the node serves clients.
  * - `ConfigError` if the TLS files cannot be used.
  */
-export async function startNode(given: ServeConfig, options: StartOptions): Promise<RunningNode> {
+export async function startNode(given: ServeConfig, options: NodeStartOptions): Promise<RunningNode> {
   if (given.edgeOf.length > 0) return startEdge(given, options);
   const config = { ...given, workers: workerCount(given) };
   let workers: Workers | null = null;
@@ -118,7 +118,7 @@ async function startInDirectory(
     workers?.dispatcher.start();
     member.edges.isStarting = false;
     const mqtt = front.wired.mqtt.secureAddress ?? started.mqtt;
-    void member.upkeep.liveness.announce(reachable(config, mqtt, front.tls));
+    void member.maintenance.liveness.announce(redirectAddress(config, mqtt, front.tls));
     const role: RunningNode["role"] = () =>
       serving.broker.status().members.find(({ id }) => id === config.nodeId)?.role ?? "learner";
     return { ...started, peer: member.peers.address(), role, stop };
@@ -137,7 +137,7 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
   // Mark the workers of this node's previous run as down. They exited together with that process.
   for (const { node } of member.replica.machine.nodes.up())
     if (nodeOfWorker(node) === config.nodeId) member.feeds.end(node);
-  const { retention, repair, eraser } = member.upkeep;
+  const { retention, repair, eraser } = member.maintenance;
   const sources = memberSources(core);
   const ofMember: MemberServices = {
     retention: retention.rules,
@@ -145,13 +145,13 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
     eraser,
     allEdges: async () => (sources.links.nodes().some(isEdge) ? member.edges.all() : []),
     async backup(eventId, send) {
-      await repair.assertSoundMessages();
+      await repair.assertIntactMessages();
       await takeBackup(member.replica, { nodeId: config.nodeId, eventId }, send);
     },
   };
   const memberFacts = (): MemberFacts => ({
     durability: config.durability,
-    disk: diskNotice(storage, member.raft.diskPressure, retention.housekeeping.report()),
+    disk: diskNotice(storage, member.raft.diskPressure, retention.maintenance.report()),
     damagedFiles: repair.damagedFiles,
   });
   const { gate, passwords } = front.wire({
@@ -161,23 +161,25 @@ function wireMember(front: Front, core: Core, storage: FileStorage, workers: Wor
     edgeGate,
     ofMember: () => ofMember,
   });
-  gate.onChange(() => edgeGate.lookAgain());
+  gate.onChange(() => edgeGate.recheckAccess());
   if (workers !== null) {
     const own = { nodeId: config.nodeId, feeds: member.feeds, usage: gate.usage, passwords };
-    front.onClose(keepLimitsOfNode({ ...own, verdicts: front.loginService, workers: workers.names }));
+    front.onClose(
+      serveSharedLimits({ ...own, verdicts: front.authenticationService, workers: workers.names }),
+    );
   }
   registerGauges(metrics, { ...storage, ...member, ...serving, clients: front.clients });
   metrics.gauge("edges", "Edges and workers connected to this member", () => member.feeds.list().length);
 }
 
-function createEdgeGate(front: Front, core: Core): EdgeGate {
-  return new EdgeGate({
+function createEdgeGate(front: Front, core: Core): MemberEdgeGate {
+  return new MemberEdgeGate({
     secret: clusterSecretOf(front.parts.config),
     isOpen: () => front.wired.gate.isOpen,
     hasKey: () => core.serving.broker.state.access.key !== "",
     onProved: (purpose, socket, hasSecret) => {
       if (purpose === "feed") core.member.feeds.attach(feedSocketOf(socket, !hasSecret));
-      else front.wired.http.servePassedOn(socket, hasSecret);
+      else front.wired.http.serveForwarded(socket, hasSecret);
     },
     clock: systemClock,
     logger: front.parts.logger,
@@ -190,19 +192,19 @@ function workersNode(core: Core, front: Front): WorkersNode {
   return {
     accept: (purpose, socket) => {
       if (purpose === "feed") feeds.attach(feedSocketOf(socket), true);
-      else if (purpose === "request") front.wired.http.servePassedOn(socket, true);
+      else if (purpose === "request") front.wired.http.serveForwarded(socket, true);
       else front.listener.server.emit("connection", socket.resume());
     },
     isFed: (name) => feeds.has(name),
     end: (name) => feeds.end(name),
     obstacle: () => {
-      if (serving.broker.state.behaviour < EDGES_SINCE)
+      if (serving.broker.state.clusterVersion < EDGES_SINCE)
         return "not every member has yet been seen to run a release that knows workers";
       if (ports.storage.space.refuses({ kind: "tick" })) return "the disk is full";
       const readiness = ports.lifecycle.readiness();
       return readiness.ready ? null : readiness.reason;
     },
-    stopPatienceMs: ports.limits.stopDeadlineMs,
+    stopTimeoutMs: ports.limits.stopDeadlineMs,
   };
 }
 
@@ -231,7 +233,7 @@ async function listenThenStartCore(
       network: (gate) => ports.network({ ...gate, onOtherDirectoryExpected }),
     });
     core.member.edges.isStarting = true;
-    await keptAlive(startCore(core).then(() => firstBehaviour(core)));
+    await keptAlive(startCore(core).then(() => waitForFirstUpgrade(core)));
     return { core, storage, guard };
   } catch (error) {
     front.abandon();
@@ -244,11 +246,11 @@ async function listenThenStartCore(
  * version, and its leader upgrades it a moment later. Without this wait, a script could get `upgrade_pending`
  * right after /readyz succeeds.
  */
-async function firstBehaviour({ ports, serving: { broker } }: Core): Promise<void> {
-  const deadlineMs = systemClock.monotonicMs() + FIRST_BEHAVIOUR_MS;
-  const isNew = (): boolean => broker.state.behaviour === FIRST_BEHAVIOUR && broker.head === 0;
+async function waitForFirstUpgrade({ ports, serving: { broker } }: Core): Promise<void> {
+  const deadlineMs = systemClock.monotonicMs() + FIRST_UPGRADE_TIMEOUT_MS;
+  const isNew = (): boolean => broker.state.clusterVersion === FIRST_CLUSTER_VERSION && broker.head === 0;
   while (isNew() && ports.lifecycle.phase === "serving" && systemClock.monotonicMs() < deadlineMs)
-    await sleep(systemClock, FIRST_BEHAVIOUR_POLL_MS);
+    await sleep(systemClock, FIRST_UPGRADE_POLL_MS);
 }
 
 /**
@@ -256,7 +258,7 @@ async function firstBehaviour({ ports, serving: { broker } }: Core): Promise<voi
  * `--mqtt-advertise`, there is none if the node listens on all interfaces or its certificate does not cover
  * the address.
  */
-function reachable(config: ServeConfig, listening: string, tls: TlsService | null): string {
+function redirectAddress(config: ServeConfig, listening: string, tls: TlsService | null): string {
   const { mqttAdvertise, host, mqttsPort } = config;
   if (tls !== null && mqttsPort === "off") return "";
   const mark = tls === null ? "" : TLS_MARK;

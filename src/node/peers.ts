@@ -4,9 +4,9 @@
  */
 
 import { createHash } from "node:crypto";
-import { EMPTY_CONF_STATE, type Member, type NodeId } from "../../cluster/base/types.js";
+import { EMPTY_CONF_STATE, type NodeId, type RosterMember } from "../../cluster/base/types.js";
 import type { NodeView, Origin, RaftNode } from "../../cluster/node.js";
-import type { PeerIdentity, RefusalCode } from "../../cluster/transport/handshake.js";
+import type { HandshakeRefusalCode, PeerIdentity } from "../../cluster/transport/handshake.js";
 import { TcpTransport, type TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
 import { timingsFor } from "../../cluster/transport/timings.js";
 import type { PeerView, Transport } from "../../cluster/transport/transport.js";
@@ -26,7 +26,7 @@ export interface PeerGate
   extends Pick<TcpTransportOptions, "identity" | "admit" | "tagOf" | "onOtherDirectoryExpected"> {
   readonly onMet: (peer: PeerIdentity) => void;
   /** Called when a peer rejects this node's connection, with the reason. */
-  readonly onRefused: (peer: NodeId, code: RefusalCode, text: string) => void;
+  readonly onRefused: (peer: NodeId, code: HandshakeRefusalCode, text: string) => void;
 }
 
 /** A node's network access to its Raft peers. The simulator provides its own implementation. */
@@ -77,7 +77,7 @@ export function createPeerSide(ports: PeerPorts, raft: () => RaftNode): PeerSide
       clusterId: raft().status().roster.clusterId || (directory.ticket?.clusterId ?? ""),
       tag: directory.tag,
     }),
-    admit: (peer) => raft().refusalOf(peer),
+    admit: (peer) => raft().checkPeer(peer),
     tagOf: (member) => raft().status().roster.members[member]?.tag ?? "",
     onMet: (peer) => raft().meet(peer),
     onRefused: (peer, code, text) => {
@@ -219,7 +219,7 @@ async function originOf({ config, directory }: PeerPorts, network: PeerNetwork):
     return joined(peer, await join(joinUrl, member, directory, network));
   }
   if (initialCluster.length === 0) return lone(nodeId, directory.tag, peer);
-  const members: Record<NodeId, Member> = {};
+  const members: Record<NodeId, RosterMember> = {};
   // Leave the data directory tags empty for now, because all initial members must start from an identical log
   // entry. The tags are recorded later.
   for (const founder of initialCluster)

@@ -29,8 +29,8 @@ import type { PushSender } from "../services/consumers/sender.js";
 import type { ClientEvents } from "../services/overview/clients/events.js";
 import type { ScrubLimits } from "../services/repair/scrubber.js";
 import type { ErasureLimits } from "../services/retention/eraser.js";
-import type { HousekeepingOptions } from "../services/retention/housekeeping.js";
-import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import type { ReplicaMaintenanceOptions } from "../services/retention/housekeeping.js";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import type { FanoutLimits } from "../topics/registry.js";
 import type { Lifecycle } from "./lifecycle.js";
@@ -79,7 +79,7 @@ export interface MemberPorts extends PeerPorts {
     >;
   readonly storage: Storage;
   /** The highest cluster version that this build supports. */
-  readonly behaviour: number;
+  readonly clusterVersion: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly memory: GivenMemory;
@@ -99,7 +99,7 @@ export interface MemberPorts extends PeerPorts {
 
 /** A member's limits and timings. Fields without a comment are documented in src/base/limits/. */
 export interface MemberLimits
-  extends Pick<HousekeepingOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"> {
+  extends Pick<ReplicaMaintenanceOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"> {
   readonly raft: RaftNodeLimits;
   /** Overrides the state machine's limits. The simulator lowers them so that a short run reaches them. */
   readonly ceilings?: MachineOptions;
@@ -116,11 +116,11 @@ export interface MemberLimits
    */
   readonly edgeGoneAfterMs: number;
   readonly feed: FeedLimits;
-  readonly behaviourLookPeriodMs: number;
+  readonly clusterVersionCheckPeriodMs: number;
   readonly topicLookPeriodMs: number;
   readonly topicEmptyMs: number;
   /** How long a stopping node waits for pending commands before it closes its protocol servers. */
-  readonly stopPatienceMs: number;
+  readonly stopTimeoutMs: number;
   /**
    * The time from the beginning of shutdown after which files and peer connections are closed, even if
    * commands are still pending.
@@ -145,7 +145,7 @@ export interface NodeParts extends FrontParts {
   readonly directory: DataDirectory;
 }
 
-const STOP_PATIENCE_MS = 1_000;
+const STOP_TIMEOUT_MS = 1_000;
 /** The part of `limits.shutdownMs` that is reserved for closing files and peer links. */
 const CLOSING_MS = 4_000;
 /**
@@ -171,7 +171,7 @@ export function feedLimits(config: Pick<ServeConfig, "electionTimeoutMs" | "work
     memberSilenceBeats: 6,
     edgeSilenceBeats: 10,
     queueBytesMax: limits.feedQueueBytesMax,
-    patienceMs: Math.max(limits.submitPatienceMs, 5 * electionTimeoutMs),
+    timeoutMs: Math.max(limits.submitTimeoutMs, 5 * electionTimeoutMs),
     recentBytesMax: ownBounds(config).recentMessageBytes,
   };
 }
@@ -184,12 +184,12 @@ export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config"
     limits: {
       ...limits,
       feed,
-      submit: { ...limits, submitPatienceMs: feed.patienceMs },
+      submit: { ...limits, submitTimeoutMs: feed.timeoutMs },
       fanout: { ...limits, recentBatchBytesMax: ownBounds(config).recentBatchBytes },
-      stopPatienceMs: STOP_PATIENCE_MS,
+      stopTimeoutMs: STOP_TIMEOUT_MS,
       stopDeadlineMs: limits.shutdownMs - CLOSING_MS,
     },
-    behaviour: NEWEST_BEHAVIOUR,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     clock: systemClock,
     uptimeMs: systemUptimeMs,
     sender: createWebhookSender({ ...outward, forms: { envelopeJson, propertyHeaders } }),

@@ -6,14 +6,14 @@
 
 import { memoryLimitOf } from "../base/limits/limits.js";
 import { LogClock } from "../commands/log-clock.js";
-import { Admission } from "../replica/admission/admission.js";
+import { AdmissionControl } from "../replica/admission/admission.js";
 import type { DiskStatus } from "../replica/admission/check.js";
 import { FullSignal, type FullSignalOptions } from "../replica/admission/full-signal.js";
 import { Ledger } from "../replica/admission/ledger.js";
 import { MemoryWatch, type MemoryWatchOptions } from "../replica/admission/memory-watch.js";
 import { SessionEvents } from "../replica/client-events.js";
 import { ContactWatch, type ContactWatchOptions } from "../replica/contact-watch.js";
-import { DiskShares, type DiskSharesOptions } from "../replica/disk-shares.js";
+import { DiskQuotas, type DiskQuotasOptions } from "../replica/disk-shares.js";
 import { EventIds } from "../replica/event-id.js";
 import { expiryView, watchExpiries } from "../replica/expiry-view.js";
 import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
@@ -22,10 +22,10 @@ import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
 import { bridgesBy } from "../services/consumers/bridge/bridge.js";
 import { ConsumerService } from "../services/consumers/consumer-service.js";
-import { Presences } from "../services/presences.js";
+import { PresenceService } from "../services/presences.js";
 import { Requests } from "../services/requests/requests.js";
 import { CORRECTIONS_SINCE, DEADLINES_SINCE } from "../state-machine/behaviour.js";
-import { isEdge, isSameOwner, nodeOf } from "../state-machine/effects.js";
+import { isEdge, isSameOwner, nodeOfProcess } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
@@ -37,14 +37,14 @@ import type { ServingPorts } from "./ports.js";
 export interface Upstream
   extends Pick<LocalBrokerOptions, "liveness" | "status">,
     Pick<ContactWatchOptions, "barrier" | "isAlone">,
-    Pick<SubmitterOptions, "propose" | "leads"> {
+    Pick<SubmitterOptions, "propose" | "isLeader"> {
   /** The number of the Raft group, which event ids carry. */
   readonly group: number;
   /**
    * Returns whether this node is the leader and has applied the entries of previous leaders. Only then does
    * its clock timestamp new log entries.
    */
-  readonly datesEntries: () => boolean;
+  readonly isReadyLeader: () => boolean;
   readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
   readonly store: LocalBrokerOptions["store"] & TopicBrokersOptions["store"];
   /**
@@ -53,7 +53,7 @@ export interface Upstream
    */
   readonly isAdmitted: () => boolean;
   readonly disk: () => DiskStatus;
-  readonly diskRoom: DiskSharesOptions["room"];
+  readonly diskFreeSpace: DiskQuotasOptions["freeSpace"];
   readonly memories: MemoryWatchOptions["peers"];
 }
 
@@ -79,12 +79,12 @@ export interface Serving {
   readonly broker: LocalBroker;
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
-  readonly admission: Admission;
+  readonly admission: AdmissionControl;
   readonly fullSignal: FullSignal;
   readonly memory: MemoryWatch;
-  readonly diskShares: DiskShares;
+  readonly diskQuotas: DiskQuotas;
   readonly consumers: ConsumerService;
-  readonly presences: Presences;
+  readonly presences: PresenceService;
   readonly requests: Requests;
   readonly contact: ContactWatch;
   /** The clock whose `nowMs` returns log time, the cluster-wide time recorded in log entries. */
@@ -117,9 +117,9 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
     origin: config.nodeId,
     incarnation: () => ports.incarnation,
     propose: upstream.propose,
-    leads: upstream.leads,
+    isLeader: upstream.isLeader,
     isAlone: upstream.isAlone,
-    hasDeadlines: () => replica.machine.behaviour >= DEADLINES_SINCE,
+    hasDeadlines: () => replica.machine.clusterVersion >= DEADLINES_SINCE,
     admission: control.admission,
     ledger,
     clock,
@@ -129,7 +129,7 @@ export function createServing(ports: ServingPorts, given: Upstream): Serving {
   const parts = { ...control, brokers, submitter, clock };
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
-  const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
+  const presences = new PresenceService({ broker, clock, logger, autoCreate: config.autoCreate });
   const requests = new Requests(broker, clock);
   const contact = new ContactWatch({
     ...ports,
@@ -164,14 +164,14 @@ type Parts = Pick<Serving, "brokers" | "submitter" | "admission" | "memory" | "c
 
 function createLogClock(
   { clock, uptimeMs, logger, metrics }: ServingPorts,
-  { replica, datesEntries }: Upstream,
+  { replica, isReadyLeader }: Upstream,
 ): LogClock {
   return new LogClock({
     clock,
     uptimeMs,
     applied: () => replica.machine,
-    leads: datesEntries,
-    hasCalendar: () => replica.machine.behaviour >= CORRECTIONS_SINCE,
+    isReadyLeader,
+    hasCalendar: () => replica.machine.clusterVersion >= CORRECTIONS_SINCE,
     setBackMs: () => replica.machine.calendar.setBackMs(replica.machine.timeMs),
     onJump: (jumpMs) => {
       metrics.wallClockJumps.inc();
@@ -188,31 +188,31 @@ function createAdmission(
   upstream: Upstream,
   ledger: Ledger,
   submit: FullSignalOptions["submit"],
-): Pick<Serving, "fullSignal" | "admission" | "memory" | "diskShares"> {
+): Pick<Serving, "fullSignal" | "admission" | "memory" | "diskQuotas"> {
   const { config, limits, logger, lifecycle, stalls, clock } = ports;
   const machine = (): Machine => upstream.replica.machine;
   const memory = new MemoryWatch({
-    nodeId: nodeOf(config.nodeId),
+    nodeId: nodeOfProcess(config.nodeId),
     limitBytes: memoryLimitOf(ports.memory),
     machine,
     peers: upstream.memories,
     logger,
   });
-  const diskShares = new DiskShares({ machine, room: upstream.diskRoom });
-  const fullSignal = new FullSignal({ machine, diskShares, disk: upstream.disk, clock, logger, submit });
-  const admission = new Admission({
+  const diskQuotas = new DiskQuotas({ machine, freeSpace: upstream.diskFreeSpace });
+  const fullSignal = new FullSignal({ machine, diskQuotas, disk: upstream.disk, clock, logger, submit });
+  const admission = new AdmissionControl({
     fullSignal,
     machine,
     ledger,
     memory,
-    diskShares,
+    diskQuotas,
     disk: upstream.disk,
     unavailability: (command) => lifecycle.refusal(command) ?? (upstream.isAdmitted() ? null : "not_ready"),
     unreadMs: () => stalls.unreadMs(),
     topicsMax: config.topicsMax,
     queueLimits: limits.submit,
   });
-  return { admission, fullSignal, memory, diskShares };
+  return { admission, fullSignal, memory, diskQuotas };
 }
 
 function createBroker(
@@ -244,7 +244,7 @@ function createBroker(
 
 function createConsumers(
   { config, logger, lifecycle, sender, dialer }: ServingPorts,
-  { replica, store, leads }: Upstream,
+  { replica, store, isLeader }: Upstream,
   { brokers, sessions, clock, memory }: Parts,
   broker: LocalBroker,
 ): ConsumerService {
@@ -258,7 +258,7 @@ function createConsumers(
       hasMessages: () => !lifecycle.isPaused && !replica.needsSnapshot,
       spareBytes: () => memory.spareBytes(),
       self: () => sessions.owner,
-      leads,
+      isLeader,
       clock,
       logger,
     },
@@ -284,7 +284,7 @@ function listenerOf(
     presences.holdAgain();
     consumers.pulls.askAgain();
   };
-  const checkExpiries = watchExpiries(replica, () => brokers.dropKept());
+  const checkExpiries = watchExpiries(replica, () => brokers.dropCached());
   return {
     onForgotten,
     onEffect: (effect) => {
@@ -309,7 +309,7 @@ function listenerOf(
       onForgotten();
     },
     onLeader: (leaderId) => {
-      lifecycle.leaderIs(leaderId);
+      lifecycle.setLeader(leaderId);
       clock.leaderChanged();
       if (leaderId !== "") submitter.leaderFound();
       consumers.lookAtAll();

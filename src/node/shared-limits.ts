@@ -3,36 +3,43 @@
  * main process and its workers. This file contains only wiring.
  */
 
-import { loginLimits } from "../base/limits/limits.js";
+import { authenticationLimits } from "../base/limits/limits.js";
 import { type Cancel, systemClock as clock } from "../base/runtime/clock.js";
 import type { Feeds } from "../replica/feed/feeds.js";
 import type { Uplink } from "../replica/feed/uplink.js";
 import type { LoginQuestion } from "../services/security/login-question.js";
 import type { Passwords } from "../services/security/password-checker.js";
-import type { Accepted } from "../services/security/service/answer.js";
+import type { ServiceIdentity } from "../services/security/service/answer.js";
 import type { Verdicts } from "../services/security/service/login-service.js";
 import {
-  answerPassword,
+  handlePasswordCheck,
   NodePasswords,
-  type PasswordAnswer,
-  type PasswordQuestion,
+  type PasswordCheckRequest,
+  type PasswordCheckResponse,
 } from "../services/security/shared/node-passwords.js";
-import { type Answered, answered } from "../services/security/shared/node-questions.js";
+import {
+  type AuthenticationResponse,
+  toAuthenticationResponse,
+} from "../services/security/shared/node-questions.js";
 import { nodeVerdicts } from "../services/security/shared/node-verdicts.js";
-import { type UsageAnswer, UsageLedger, type UsageReport } from "../services/security/shared/usage-ledger.js";
+import {
+  UsageLedger,
+  type UsageReport,
+  type UsageResponse,
+} from "../services/security/shared/usage-ledger.js";
 import { UsageReporter } from "../services/security/shared/usage-reporter.js";
-import type { Usage, UsageRow } from "../services/security/usage.js";
+import type { UsageRow, UsageTracker } from "../services/security/usage.js";
 
 /**
  * The timeout of a worker's authentication request to the main process. It is longer than the main process
  * takes for any such request.
  */
-const PASSWORD_PATIENCE_MS = 2 * loginLimits.hashWaitMs;
+const AUTHENTICATION_TIMEOUT_MS = 2 * authenticationLimits.hashWaitMs;
 
 interface OwnProcess {
   readonly nodeId: string;
   readonly feeds: Feeds;
-  readonly usage: Usage;
+  readonly usage: UsageTracker;
   readonly passwords: Pick<Passwords, "fits">;
   readonly verdicts: Verdicts | null;
   /** Returns the names of the running workers. */
@@ -44,14 +51,21 @@ interface OwnProcess {
  * worker connects. The main process also reports its own usage, because it serves clients while no worker is
  * available.
  */
-export function keepLimitsOfNode({ nodeId, feeds, usage, passwords, verdicts, workers }: OwnProcess): Cancel {
+export function serveSharedLimits({
+  nodeId,
+  feeds,
+  usage,
+  passwords,
+  verdicts,
+  workers,
+}: OwnProcess): Cancel {
   let alive = new Set<string>();
   const ledger = new UsageLedger(clock, (process) => alive.has(process));
   const current = (): UsageLedger => {
     alive = new Set([nodeId, ...workers()]);
     return ledger;
   };
-  const take = (process: string, reports: readonly UsageReport[]): readonly UsageAnswer[] => {
+  const take = (process: string, reports: readonly UsageReport[]): readonly UsageResponse[] => {
     const book = current();
     return reports.map((report) => book.take(process, report));
   };
@@ -59,10 +73,10 @@ export function keepLimitsOfNode({ nodeId, feeds, usage, passwords, verdicts, wo
     params: { answers: take(from, reports as readonly UsageReport[]) },
   }));
   feeds.handle("password", async ({ question }) => ({
-    params: await answerPassword(passwords, question as PasswordQuestion),
+    params: await handlePasswordCheck(passwords, question as PasswordCheckRequest),
   }));
   feeds.handle("login", async ({ question }) => ({
-    params: await answered(() => verdicts?.verdictOn(question as LoginQuestion) ?? null),
+    params: await toAuthenticationResponse(() => verdicts?.verdictOn(question as LoginQuestion) ?? null),
   }));
   // Omit a worker that does not respond, as the other listings do.
   const rowsAt = (worker: string): Promise<readonly UsageRow[]> =>
@@ -83,14 +97,16 @@ export function keepLimitsOfNode({ nodeId, feeds, usage, passwords, verdicts, wo
 export function passwordsOfNode(uplink: Uplink): Pick<Passwords, "fits"> {
   return new NodePasswords(
     async (question) =>
-      (await uplink.call("password", { question }, PASSWORD_PATIENCE_MS)).params as PasswordAnswer,
+      (await uplink.call("password", { question }, AUTHENTICATION_TIMEOUT_MS))
+        .params as PasswordCheckResponse,
   );
 }
 
 export function verdictsOfNode(uplink: Uplink): Verdicts {
   return nodeVerdicts(
     async (question) =>
-      (await uplink.call("login", { question }, PASSWORD_PATIENCE_MS)).params as Answered<Accepted | null>,
+      (await uplink.call("login", { question }, AUTHENTICATION_TIMEOUT_MS))
+        .params as AuthenticationResponse<ServiceIdentity | null>,
   );
 }
 
@@ -98,12 +114,12 @@ export function verdictsOfNode(uplink: Uplink): Verdicts {
  * Starts reporting this worker's per-user usage to the main process. Call this before the worker accepts its
  * first client.
  */
-export function reportUsageToNode(uplink: Uplink, usage: Usage): Cancel {
+export function reportUsageToNode(uplink: Uplink, usage: UsageTracker): Cancel {
   uplink.handle("usage-rows", async () => ({ params: { rows: await usage.rows() } }));
   const reporter = new UsageReporter({
     clock,
     send: async (reports) =>
-      (await uplink.call("usage", { reports })).params["answers"] as readonly UsageAnswer[],
+      (await uplink.call("usage", { reports })).params["answers"] as readonly UsageResponse[],
     limited: () => [],
     rowsElsewhere: async () => [],
   });

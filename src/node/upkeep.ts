@@ -7,20 +7,20 @@
 import type { RaftNode } from "../../cluster/node.js";
 import { limits as usualLimits } from "../base/limits/limits.js";
 import type { LogClock } from "../commands/log-clock.js";
-import { BehaviourKeeper } from "../replica/behaviour-keeper.js";
+import { ClusterVersionUpgrader } from "../replica/behaviour-keeper.js";
 import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import type { ContactWatch } from "../replica/contact-watch.js";
-import type { DiskShares } from "../replica/disk-shares.js";
-import type { DueRoom } from "../replica/due-room.js";
+import type { DiskQuotas } from "../replica/disk-shares.js";
+import type { DueMessageGate } from "../replica/due-room.js";
 import { createEmptyTopicsCheck } from "../replica/empty-topics.js";
-import { EdgeBehaviours } from "../replica/feed/edge-behaviours.js";
+import { EdgeClusterVersions } from "../replica/feed/edge-behaviours.js";
 import type { EdgeList } from "../replica/feed/edge-list.js";
 import type { Feeds } from "../replica/feed/feeds.js";
 import { NodeLiveness } from "../replica/node-liveness.js";
 import type { Replica } from "../replica/replica.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
-import { TopicKeeper } from "../replica/topic-keeper.js";
+import { EmptyTopicRemover } from "../replica/topic-keeper.js";
 import { SelfRepair } from "../services/repair/self-repair.js";
 import { Eraser } from "../services/retention/eraser.js";
 import { MemberSettings } from "../services/retention/member-settings.js";
@@ -28,24 +28,24 @@ import { createRetention, type RetentionService } from "../services/retention/se
 import { nextOccurrence } from "../services/schedules/cron.js";
 import { CronTimes } from "../services/schedules/cron-times.js";
 import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
-import type { Service } from "../services/service.js";
+import type { MemberService } from "../services/service.js";
 import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
 /** The components through which maintenance tasks read and change the replicated state. */
-export interface Group {
+export interface MaintenanceParts {
   readonly raft: RaftNode;
   readonly replica: Replica;
   readonly submitter: Submitter;
   readonly clock: LogClock;
   readonly contact: Pick<ContactWatch, "currentAtMs">;
-  readonly diskShares: Pick<DiskShares, "roomOf">;
-  readonly dueRoom: Pick<DueRoom, "nextDueMs">;
-  readonly feeds: Pick<Feeds, "retained" | "behaviours">;
+  readonly diskQuotas: Pick<DiskQuotas, "freeSpaceOf">;
+  readonly dueMessageGate: Pick<DueMessageGate, "nextDueMs">;
+  readonly feeds: Pick<Feeds, "retained" | "clusterVersions">;
   readonly edges: Pick<EdgeList, "isVouchedFor" | "isStarting">;
 }
 
-export interface Upkeep {
+export interface MemberMaintenance {
   /**
    * Reports this node's progress in catching up with the leader. Like `timekeeper` and `liveness`, it is
    * started individually during startup.
@@ -59,20 +59,20 @@ export interface Upkeep {
   readonly repair: SelfRepair;
   readonly schedules: ScheduleKeeper;
   /** The background services, in startup order. */
-  readonly services: readonly Service[];
+  readonly services: readonly MemberService[];
   /** Notifies the maintenance tasks that a batch of commands has been applied. */
   applied(): void;
   stop(): Promise<void>;
 }
 
-export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
+export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): MemberMaintenance {
   const { config, limits, logger, storage } = ports;
   const { raft, replica, submitter, clock } = group;
   const submit: Submitter["submit"] = (command, done) => submitter.submit(command, done);
   const shared = { clock, submit, logger, isLeader: () => raft.isLeader };
   const timekeeper = new Timekeeper({
     ...shared,
-    isLeader: () => raft.isReadyLeader,
+    isReadyLeader: () => raft.isReadyLeader,
     appliedMs: () => replica.machine.timeMs,
     poll: (onLogTime) => raft.clocks.poll(onLogTime),
   });
@@ -80,14 +80,14 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     ...shared,
     nodeId: config.nodeId,
     nodesUp: () => replica.machine.nodes.up(),
-    nextDueMs: () => group.dueRoom.nextDueMs(),
+    nextDueMs: () => group.dueMessageGate.nextDueMs(),
     isAlive: (node) => (isEdge(node) ? group.edges.isVouchedFor(node) : isServing(raft, node)),
     hearsMajority: () => hearsMajority(raft, config.nodeId),
     edgeGoneAfterMs: limits.edgeGoneAfterMs,
     goneAfterMs: limits.nodeGoneAfterMs,
   });
-  const behaviours = createBehaviourKeeper(ports, group);
-  const topics = new TopicKeeper({
+  const versionUpgrader = createClusterVersionUpgrader(ports, group);
+  const topics = new EmptyTopicRemover({
     ...shared,
     // Never remove empty topics if auto-creation is off. All topics were then created explicitly and must
     // stay, even if the first release did not record how they were created.
@@ -99,7 +99,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
       raft,
       machine: () => replica.machine,
       store: storage.store,
-      hasReliableCounts: () => repair.hasSoundMessages && !replica.needsSnapshot,
+      hasReliableCounts: () => repair.hasIntactMessages && !replica.needsSnapshot,
     }),
     emptyMs: limits.topicEmptyMs,
     periodMs: limits.topicLookPeriodMs,
@@ -110,7 +110,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const retention = createRetention({ ...ports, ...common, settings: () => settings.current() });
   const eraser = new Eraser({
     ...common,
-    housekeeping: retention.housekeeping,
+    maintenance: retention.maintenance,
     tick: () => submit({ kind: "tick" }, () => undefined),
     limits: limits.erasure ?? usualLimits.erasure,
   });
@@ -121,10 +121,18 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     ...shared,
     machine: () => replica.machine,
     cronTimes,
-    diskRoomOf: (user) => group.diskShares.roomOf(user),
+    freeQuotaOf: (user) => group.diskQuotas.freeSpaceOf(user),
   });
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
-  const services: readonly Service[] = [settings, retention, behaviours, topics, schedules, repair, eraser];
+  const services: readonly MemberService[] = [
+    settings,
+    retention,
+    versionUpgrader,
+    topics,
+    schedules,
+    repair,
+    eraser,
+  ];
   return {
     catchUp,
     timekeeper,
@@ -162,13 +170,13 @@ function isServing(raft: RaftNode, member: string): boolean {
   return isAlive && raft.diskPressure.diskOf(member)?.state !== "paused";
 }
 
-function createBehaviourKeeper(
-  { behaviour: supported, config, limits, logger }: MemberPorts,
-  { raft, replica, submitter, clock, feeds, edges }: Group,
-): BehaviourKeeper {
+function createClusterVersionUpgrader(
+  { clusterVersion: supported, config, limits, logger }: MemberPorts,
+  { raft, replica, submitter, clock, feeds, edges }: MaintenanceParts,
+): ClusterVersionUpgrader {
   const newest = Math.min(supported, config.clusterVersionMax ?? supported);
-  raft.behaviours.limit = newest;
-  const ofEdges = new EdgeBehaviours({
+  raft.clusterVersions.limit = newest;
+  const ofEdges = new EdgeClusterVersions({
     feeds,
     clock,
     calls: raft.calls,
@@ -180,15 +188,15 @@ function createBehaviourKeeper(
     isStarting: () => edges.isStarting,
     returnMs: limits.edgeGoneAfterMs,
   });
-  return new BehaviourKeeper({
+  return new ClusterVersionUpgrader({
     clock,
     logger,
     newest,
     submit: (command, done) => submitter.submit(command, done),
     isLeader: () => raft.isLeader,
-    behaviour: () => replica.machine.behaviour,
-    common: () => raft.behaviours.common(),
-    edgesLacking: (behaviour) => ofEdges.lacking(behaviour),
-    periodMs: limits.behaviourLookPeriodMs,
+    clusterVersion: () => replica.machine.clusterVersion,
+    common: () => raft.clusterVersions.common(),
+    edgesLacking: (clusterVersion) => ofEdges.lacking(clusterVersion),
+    periodMs: limits.clusterVersionCheckPeriodMs,
   });
 }

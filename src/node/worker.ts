@@ -14,12 +14,12 @@ import { StoppedEarly } from "./lifecycle.js";
 import { Arrivals } from "./workers/arrivals.js";
 import { EdgeRelay } from "./workers/edge-relay.js";
 import {
+  deserializeFromIpc,
   type FromWorker,
   pairIn,
   type SentTls,
-  type Start,
   type ToWorker,
-  unpack,
+  type WorkerStartParams,
 } from "./workers/messages.js";
 import { dialNode } from "./workers/private-port.js";
 import { workerConfig } from "./workers/sizing.js";
@@ -70,7 +70,7 @@ function certificateOf(first: SentTls): ServedCertificate {
   };
 }
 
-async function run(start: Start): Promise<void> {
+async function run(start: WorkerStartParams): Promise<void> {
   const { name, config, member, localSecret, tls } = start;
   if (start.version !== version())
     throw new FatalError(
@@ -101,19 +101,19 @@ async function run(start: Start): Promise<void> {
   await edge.stop();
 }
 
-function heard(message: ToWorker, handle: unknown): void {
+function handleMessage(message: ToWorker, handle: unknown): void {
   if (message.kind === "connection")
     arrivals?.take(message.port, handle as Socket | undefined, message.waitedMs);
   else if (message.kind === "borrow")
     arrivals?.borrow(message.listener, message.port, handle as Server | undefined);
-  else if (message.kind === "give-back") arrivals?.giveBack(message.listener);
-  else if (message.kind === "tls") renewTls(unpack(message.tls));
+  else if (message.kind === "give-back") arrivals?.releaseAll(message.listener);
+  else if (message.kind === "tls") renewTls(deserializeFromIpc(message.tls));
   else if (message.kind === "stop") {
     arrivals?.giveAllBack();
     askToStop();
   } else if (message.kind === "start") {
     const leave = (): void => tell({ kind: "failed", reason: "it was told to stop" }, () => process.exit(0));
-    run(unpack(message.start)).then(leave, (error) =>
+    run(deserializeFromIpc(message.start)).then(leave, (error) =>
       error instanceof StoppedEarly ? leave() : fail(error),
     );
   }
@@ -127,5 +127,5 @@ process.on("SIGTERM", () => tell({ kind: "terminated" }));
 process.on("uncaughtException", fail).on("unhandledRejection", fail);
 // Exit together with the main process. The IPC channel closes however that process terminates.
 process.on("disconnect", () => process.exit(1));
-process.on("message", (message, handle) => heard(message as ToWorker, handle));
+process.on("message", (message, handle) => handleMessage(message as ToWorker, handle));
 tell({ kind: "loaded" });

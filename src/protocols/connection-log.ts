@@ -5,7 +5,7 @@
 
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
-import type { ClientEvents, Happening } from "../services/overview/clients/events.js";
+import type { ClientEventInput, ClientEvents } from "../services/overview/clients/events.js";
 import type { ClientView } from "./protocol-server.js";
 
 /**
@@ -18,7 +18,7 @@ export const PERIOD_MS = 10_000;
 export type LoggedClient = Pick<ClientView, "id" | "user" | "address">;
 
 /** Why a connection has ended. */
-export interface Departure {
+export interface DisconnectReason {
   readonly code: string;
   readonly detail: string;
 }
@@ -31,7 +31,10 @@ export const STOPPING = { code: "shutting_down", detail: "the node is stopping" 
  * Returns the disconnect reason for a connection whose stream failed with `error`. Returns `otherwise` if
  * `error` is `null`, which means that the peer closed the connection cleanly.
  */
-export function connectionLost(error: NodeJS.ErrnoException | null, otherwise: Departure): Departure {
+export function connectionLost(
+  error: NodeJS.ErrnoException | null,
+  otherwise: DisconnectReason,
+): DisconnectReason {
   if (error === null) return otherwise;
   return { code: "connection_lost", detail: `the connection broke (${error.code ?? error.message})` };
 }
@@ -63,7 +66,7 @@ export class ConnectionLog {
     else this.#arrivalsLeftOut += 1;
   }
 
-  left(client: LoggedClient, { code, detail }: Departure): void {
+  left(client: LoggedClient, { code, detail }: DisconnectReason): void {
     this.#note(client, { kind: "disconnected", code, detail });
     if (this.#takeLine()) this.#write(client, { code, detail }, "client disconnected");
     else this.#departuresLeftOut[code] = (this.#departuresLeftOut[code] ?? 0) + 1;
@@ -85,7 +88,7 @@ export class ConnectionLog {
     this.#departuresLeftOut = {};
   }
 
-  #note({ id, user, address }: LoggedClient, happening: Happening): void {
+  #note({ id, user, address }: LoggedClient, happening: ClientEventInput): void {
     this.#events?.note({ id, edge: this.#edge, user, address }, happening);
   }
 

@@ -16,7 +16,7 @@ export const EVERY_RULE = `${DELAY_RULE}, and at least 1s`;
 
 const EVERY_MS_MIN = 1_000;
 
-export type Timing = Pick<DelayCommand, "delayMs" | "atMs" | "schedule">;
+export type DelayTiming = Pick<DelayCommand, "delayMs" | "atMs" | "schedule">;
 
 /** Parses a delay into milliseconds. Returns `undefined` if the text violates `DELAY_RULE`. */
 export function delayMsOf(text: string, label: string, warn: Warn): number | undefined {
@@ -70,7 +70,7 @@ export function scheduleOf(
  * search can take milliseconds, so call this only after authenticating the publisher. `nowMs` is wall-clock
  * time. Throws `invalid_request`.
  */
-export function timingAt({ delayMs, atMs, schedule }: Timing, nowMs: number): Timing {
+export function timingAt({ delayMs, atMs, schedule }: DelayTiming, nowMs: number): DelayTiming {
   if (schedule === undefined) return { delayMs, atMs };
   // Pass a time that is too far in the future through unchanged, so that the state machine rejects it with
   // the accurate reason.

@@ -2,7 +2,7 @@
 
 import { invalid } from "../base/errors.js";
 import { readDuration, type Warn } from "../config/units.js";
-import type { Broker } from "../replica/broker.js";
+import type { NodeBroker } from "../replica/broker.js";
 import type { FilterSet } from "../topics/filter-set.js";
 
 /**
@@ -39,7 +39,7 @@ export function timeOf(label: string, text: string, rule = TIME_RULE): number {
   return Math.max(0, wholeMs + Math.ceil(Number(fraction.padEnd(9, "0")) / 1e6));
 }
 
-export interface Past {
+export interface ReplayWindow {
   /** The maximum number of recent messages to replay. It is `Infinity` if only `since` was given. */
   readonly last: number;
   /**
@@ -52,7 +52,7 @@ export interface Past {
 export const SINCE_RULE = `a duration with a unit, such as 30s, 10m or 1h30m, or ${TIME_RULE}`;
 
 /** Parses an absolute time, or a duration before now. Throws `invalid_request` for anything else. */
-export function sinceOf(text: string, label: string, warn: Warn, rule = SINCE_RULE): Past["since"] {
+export function sinceOf(text: string, label: string, warn: Warn, rule = SINCE_RULE): ReplayWindow["since"] {
   if (text === "0") return { atMs: 0 };
   // A number this small is not a plausible timestamp even in seconds, so report it as a duration without a
   // unit.
@@ -61,7 +61,7 @@ export function sinceOf(text: string, label: string, warn: Warn, rule = SINCE_RU
   return agoMs === undefined ? { atMs: timeOf(label, text, rule) } : { agoMs };
 }
 
-export function timeMsOf(since: Past["since"], nowMs: number): number {
+export function timeMsOf(since: ReplayWindow["since"], nowMs: number): number {
   return "atMs" in since ? since.atMs : Math.max(0, nowMs - since.agoMs);
 }
 
@@ -70,18 +70,18 @@ export function timeMsOf(since: Past["since"], nowMs: number): number {
  * must be restricted to the client's permissions, or unreadable messages would count toward `last`. The
  * search stops if the client disconnects.
  */
-export function startOfPast(
-  { broker }: { readonly broker: Broker },
+export function findReplayStart(
+  { broker }: { readonly broker: NodeBroker },
   response: { readonly destroyed: boolean },
   filters: FilterSet,
-  { last, since }: Past,
+  { last, since }: ReplayWindow,
   through = broker.head,
   hasExpired = false,
 ): Promise<number> {
   const dateMs = timeMsOf(since, broker.dateMs());
   const sinceMs = dateMs === 0 ? 0 : Math.max(0, broker.state.calendar.logTimeOf(dateMs));
   const isWanted = (): boolean => !response.destroyed;
-  return broker.messages.startOfPast(filters, {
+  return broker.messages.startOfHistory(filters, {
     last,
     sinceMs,
     through,

@@ -3,7 +3,7 @@
  * commands, and encodes message batches for subscribers.
  */
 import type { MqttFacts } from "../services/overview/clients/own-clients.js";
-import type { Subscriber } from "../services/overview/lags.js";
+import type { MeteredSubscriber } from "../services/overview/lags.js";
 
 /** A connected client, as GET /clients shows it. */
 export interface ClientView {
@@ -20,7 +20,7 @@ export interface ClientView {
 }
 
 /** A connected client, cheap to list: its details are computed on demand. */
-export interface ConnectedClient extends Subscriber {
+export interface ConnectedClient extends MeteredSubscriber {
   view(): ClientView;
   mqttFacts?(): MqttFacts;
 }

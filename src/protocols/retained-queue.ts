@@ -7,7 +7,7 @@
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
 import { isWildcard } from "../base/topic-names/topic-name.js";
-import type { Broker } from "../replica/broker.js";
+import type { NodeBroker } from "../replica/broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import { type Filter, FilterSet } from "../topics/filter-set.js";
 
@@ -31,12 +31,12 @@ interface Matched {
 }
 
 export class RetainedQueue {
-  readonly #broker: Broker;
+  readonly #broker: NodeBroker;
   #waiting: Matched[] = [];
   /** Index of the next topic in `#waiting[0]`. */
   #at = 0;
 
-  constructor(broker: Broker) {
+  constructor(broker: NodeBroker) {
     this.#broker = broker;
   }
 
@@ -75,7 +75,7 @@ export class RetainedQueue {
       const isLarge = (message?.payload.length ?? 0) >= limits.sharedPayloadBytesMin;
       if (isLarge && messages.length > 0) break;
       this.#step(matched);
-      if (message === undefined || this.#comesInItsPlace(message, matched)) continue;
+      if (message === undefined || this.#isDeliveredBySubscription(message, matched)) continue;
       if (isLarge) return [message];
       messages.push(message);
       bytes += bodyBytes(message);
@@ -93,7 +93,7 @@ export class RetainedQueue {
    * Returns whether the subscription itself will deliver this retained message, so that the queue can skip
    * it. A replay does not if retention has removed the message from the topic's history.
    */
-  #comesInItsPlace({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
+  #isDeliveredBySubscription({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
     if (position <= asOf || position > head) return position > asOf;
     return (
       this.#broker.messages.trimmedThrough(

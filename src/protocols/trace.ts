@@ -88,14 +88,15 @@ export function withTrace(
   if (typeof parent !== "string") return messages;
   const trace = checkedTrace(parent, String(headers[STATE] ?? ""));
   const usedBytes = messages.reduce((bytes, { properties }) => bytes + properties.length, 0);
-  const roomBytes = (limits.batchPropertiesBytesMax - usedBytes) / messages.length;
+  const availableBytes = (limits.batchPropertiesBytesMax - usedBytes) / messages.length;
   const additions = trace.map((pair) =>
     buildMessageProperties({ ...EMPTY_PROPERTIES, userProperties: [pair] }),
   );
   // Cache the results, so that messages that share one properties buffer still share one afterwards.
   const traced = new Map<Uint8Array, Uint8Array>();
   return messages.map((message) => {
-    const properties = traced.get(message.properties) ?? extended(message.properties, additions, roomBytes);
+    const properties =
+      traced.get(message.properties) ?? extended(message.properties, additions, availableBytes);
     traced.set(message.properties, properties);
     return { ...message, properties };
   });
@@ -105,10 +106,10 @@ export function withTrace(
  * Appends as many of the encoded trace properties as fit within the limits, unless `own` already has a trace
  * context.
  */
-function extended(own: Uint8Array, additions: readonly Uint8Array[], roomBytes: number): Uint8Array {
+function extended(own: Uint8Array, additions: readonly Uint8Array[], availableBytes: number): Uint8Array {
   const { userProperties } = readMessageProperties(own);
   if (userProperties.some(([name]) => isTraceName(name))) return own;
-  const bytesMax = Math.min(own.length + roomBytes, limits.messagePropertiesBytesMax);
+  const bytesMax = Math.min(own.length + availableBytes, limits.messagePropertiesBytesMax);
   let properties = own;
   for (const [nth, addition] of additions.entries()) {
     if (

@@ -1,7 +1,7 @@
 /** Parses the versions and conditions of compare-and-swap writes, for both HTTP and MQTT. */
 
 import { invalid } from "../base/errors.js";
-import type { Version, VersionCondition } from "../state-machine/command.js";
+import type { RetainedVersion, VersionCondition } from "../state-machine/command.js";
 
 /**
  * Matches a retained message's version or ETag, with optional quotes. It tolerates the changes that
@@ -13,7 +13,7 @@ const VERSION = /^(?:W\/)?("?)([1-9]\d{0,14})-0-([a-z0-9]{4})(?:-(?:gzip|br|zstd
  * Parses a retained message's version, or returns `null` if it is malformed. A version from another cluster
  * parses, but matches no message.
  */
-export function versionIn(text: string): Version | null {
+export function versionIn(text: string): RetainedVersion | null {
   const [, , digits, tag] = VERSION.exec(text.trim()) ?? [];
   return tag === undefined ? null : { position: Number(digits), tag };
 }
@@ -22,18 +22,18 @@ export function versionIn(text: string): Version | null {
  * Parses a write condition, which is `*` or a comma-separated list of versions. Throws `invalid_request`,
  * naming `field` in the message.
  */
-export function conditionOf(
+export function parseVersionCondition(
   topic: string,
   text: string,
   field: string,
   isNegated: boolean,
 ): VersionCondition {
-  const versions = text.trim() === "*" ? null : text.split(",").map((one) => versionOf(one, field));
+  const versions = text.trim() === "*" ? null : text.split(",").map((one) => parseMessageVersion(one, field));
   return { topic, versions, isNegated };
 }
 
 /** Parses a retained message's version. Throws `invalid_request`, naming `field`, if it is malformed. */
-export function versionOf(text: string, field: string): Version {
+export function parseMessageVersion(text: string, field: string): RetainedVersion {
   const version = versionIn(text);
   if (version !== null) return version;
   throw invalid(
@@ -55,14 +55,14 @@ export function asksForAbsence({ versions, isNegated }: VersionCondition): boole
 /**
  * Matches option names that ask for a dry run. Like `GUARD`, it expects a lowercase name without separators.
  */
-const REHEARSAL =
+const DRY_RUN =
   /^(?:dry(?:r.*)?|preview|simulate|pretend|rehearse|noop|whatif|peek|validate|(?:check|test|validate)only)$/;
 const GUARD =
   /^(?:(?:only)?if(?:|(?:no|un)?m[ao].*|no[nt].*|ver.*|exist.*|absent|present|missing|new|unchanged|etag|rev.*)|unless.*|(?:pre)?conditions?|(?:expect(?:ed)?|prev(?:ious)?|last)(?:version|rev|revision|offset|seq|id|value|exist)|etag|cas|[nx]x|absent|createonly|(?:no)?overwrite|idempotencykey|before|after|since|until|(?:old|new)er(?:than)?|where|filter|prefix)$/;
 
 const plain = (name: string): string => name.toLowerCase().replace(/[-_. ]/g, "");
 
-export const isRehearsalName = (name: string): boolean => REHEARSAL.test(plain(name));
+export const isDryRunName = (name: string): boolean => DRY_RUN.test(plain(name));
 
 /**
  * Returns the rest of a user property's name if it starts with "jangada" in any letter case, which marks it
@@ -77,5 +77,5 @@ export function ownNameOf(property: string): string | undefined {
  * dry run. Ignoring such an option would change more than the client intended.
  */
 export function isGuardName(name: string): boolean {
-  return isRehearsalName(name) || GUARD.test(plain(name));
+  return isDryRunName(name) || GUARD.test(plain(name));
 }

@@ -5,7 +5,7 @@ import type { CallParams } from "../../cluster/transport/transport.js";
 
 const TIMEOUT_MS = 5_000;
 
-export interface Answers<Answer> {
+export interface MemberResponses<Answer> {
   /** The members' responses, ordered by member id. */
   readonly members: readonly (Answer & { readonly node: string })[];
   /** The ids of the members that did not respond, because they are down or run an older release. */
@@ -16,12 +16,12 @@ export interface Answers<Answer> {
  * Registers `here` as this member's handler for the RPC named `call`. Returns a function that sends that RPC
  * to all members, including this one, and collects the responses.
  */
-export function askingMembers<Answer extends CallParams>(
+export function createMemberQuery<Answer extends CallParams>(
   { nodeId, raft }: { readonly nodeId: string; readonly raft: Pick<RaftNode, "calls" | "peers"> },
   call: string,
   shape: z.ZodType<Answer>,
   here: (question: CallParams) => Promise<Answer>,
-): (question: CallParams) => Promise<Answers<Answer>> {
+): (question: CallParams) => Promise<MemberResponses<Answer>> {
   raft.calls.handle(call, async (_from, question) => ({ params: await here(question) }));
   return async (question) => {
     const at = (node: string): Promise<Answer | null> =>
@@ -32,10 +32,10 @@ export function askingMembers<Answer extends CallParams>(
             .then(({ params }) => shape.parse(params))
             .catch(() => null);
     const nodes = [...new Set([nodeId, ...raft.peers().map(({ id }) => id)])].sort();
-    const all = await Promise.all(nodes.map(async (node) => ({ node, answer: await at(node) })));
+    const all = await Promise.all(nodes.map(async (node) => ({ node, response: await at(node) })));
     return {
-      members: all.flatMap(({ node, answer }) => (answer === null ? [] : [{ node, ...answer }])),
-      unanswered: all.filter(({ answer }) => answer === null).map(({ node }) => node),
+      members: all.flatMap(({ node, response }) => (response === null ? [] : [{ node, ...response }])),
+      unanswered: all.filter(({ response }) => response === null).map(({ node }) => node),
     };
   };
 }

@@ -6,16 +6,16 @@
 
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
-import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
 import type { Command } from "../state-machine/command.js";
 import type { Done } from "./submitter.js";
 
-export interface BehaviourKeeperOptions {
+export interface ClusterVersionUpgraderOptions {
   readonly clock: Clock;
   readonly submit: (command: Command, done: Done) => void;
   readonly isLeader: () => boolean;
   /** Returns the current cluster version, as applied on this node. */
-  readonly behaviour: () => number;
+  readonly clusterVersion: () => number;
   /** The highest cluster version that this node supports and `--max-cluster-version` allows. */
   readonly newest: number;
   /**
@@ -24,9 +24,9 @@ export interface BehaviourKeeperOptions {
   readonly common: () => Promise<number | null>;
   /**
    * Resolves with the edges that are not known to support a cluster version, or `null` if more edges may
-   * still connect. See `EdgeBehaviours.lacking`.
+   * still connect. See `EdgeClusterVersions.lacking`.
    */
-  readonly edgesLacking: (behaviour: number) => Promise<readonly string[] | null>;
+  readonly edgesLacking: (clusterVersion: number) => Promise<readonly string[] | null>;
   readonly periodMs: number;
   readonly logger: Logger;
 }
@@ -37,50 +37,50 @@ export interface BehaviourKeeperOptions {
  */
 const REMINDER_MS = 10 * 60_000;
 
-export class BehaviourKeeper {
-  readonly #options: BehaviourKeeperOptions;
+export class ClusterVersionUpgrader {
+  readonly #options: ClusterVersionUpgraderOptions;
   #isBusy = false;
   #logged = { edges: "", atMs: 0 };
   #cancel: Cancel = () => undefined;
 
-  constructor(options: BehaviourKeeperOptions) {
+  constructor(options: ClusterVersionUpgraderOptions) {
     this.#options = options;
   }
 
   start(): void {
-    const { behaviour, newest, logger } = this.#options;
-    if (behaviour() > newest)
+    const { clusterVersion, newest, logger } = this.#options;
+    if (clusterVersion() > newest)
       logger.warn(
-        { clusterVersion: behaviour(), max: newest },
+        { clusterVersion: clusterVersion(), max: newest },
         "the cluster is already above --max-cluster-version, so it cannot be rolled back to that version",
       );
-    this.#cancel = this.#options.clock.every(this.#options.periodMs, () => void this.#look());
+    this.#cancel = this.#options.clock.every(this.#options.periodMs, () => void this.#check());
     // Check immediately, so that a single node has the newest cluster version before its first client
     // connects.
-    void this.#look();
+    void this.#check();
   }
 
   stop(): void {
     this.#cancel();
   }
 
-  async #look(): Promise<void> {
-    const { behaviour, newest, isLeader, common } = this.#options;
-    if (behaviour() >= newest) {
+  async #check(): Promise<void> {
+    const { clusterVersion, newest, isLeader, common } = this.#options;
+    if (clusterVersion() >= newest) {
       this.stop();
       return;
     }
     if (this.#isBusy || !isLeader()) return;
     this.#isBusy = true;
     const known = await common();
-    if (known !== null && known > behaviour() && (await this.#suitsEdges(known)) && isLeader())
+    if (known !== null && known > clusterVersion() && (await this.#suitsEdges(known)) && isLeader())
       await this.#adopt(known);
     this.#isBusy = false;
   }
 
   async #suitsEdges(next: number): Promise<boolean> {
-    const { behaviour, edgesLacking, clock, logger } = this.#options;
-    if (behaviour() < EDGES_SINCE) return true;
+    const { clusterVersion, edgesLacking, clock, logger } = this.#options;
+    if (clusterVersion() < EDGES_SINCE) return true;
     const edges = await edgesLacking(next);
     if (edges === null) return false;
     if (edges.length === 0) return true;
@@ -95,16 +95,16 @@ export class BehaviourKeeper {
     return false;
   }
 
-  #adopt(behaviour: number): Promise<void> {
+  #adopt(clusterVersion: number): Promise<void> {
     const { submit, logger } = this.#options;
     // Log the step from the first version at debug level only: every new cluster takes it right away, so it
     // is of no interest to the operator.
-    const level = this.#options.behaviour() === FIRST_BEHAVIOUR ? "debug" : "info";
+    const level = this.#options.clusterVersion() === FIRST_CLUSTER_VERSION ? "debug" : "info";
     return new Promise((resolve) => {
-      submit({ kind: "adopt-behaviour", behaviour }, (result) => {
+      submit({ kind: "adopt-behaviour", clusterVersion }, (result) => {
         if (result.kind === "done")
           logger[level](
-            { behaviour },
+            { behaviour: clusterVersion },
             "the upgrade is complete: all members run a release with the new features",
           );
         resolve();

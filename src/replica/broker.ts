@@ -3,7 +3,7 @@
  * decisions about durable state.
  */
 
-import type { Login } from "../base/access/model.js";
+import type { Identity } from "../base/access/model.js";
 import type { Command } from "../state-machine/command.js";
 import type { CommandResult, Effect } from "../state-machine/effects.js";
 import type { Queries } from "../state-machine/features.js";
@@ -12,7 +12,7 @@ import type { MemoryWatch } from "./admission/memory-watch.js";
 import type { MessageReader } from "./message-reader.js";
 import type { TopicReader } from "./topic-reader.js";
 
-export type { ListedTopic, NodeFigures, TopicView } from "./topic-reader.js";
+export type { ListedTopic, NodeStatistics as NodeFigures, TopicView } from "./topic-reader.js";
 
 /** A member as GET /cluster shows it. */
 export interface MembershipView {
@@ -99,15 +99,15 @@ export interface SessionListener {
  * Called when the access rules change. `isTouched` returns false for identities that the change does not
  * affect.
  */
-export type AccessListener = (isTouched: (login: Login) => boolean) => void;
+export type AccessListener = (isTouched: (identity: Identity) => boolean) => void;
 
 /**
- * Read-only queries on the replicated state, as declared by each feature. `behaviour` is the current cluster
+ * Read-only queries on the replicated state, as declared by each feature. `clusterVersion` is the current cluster
  * version.
  */
-export type StateQueries = Queries & { readonly behaviour: number };
+export type StateQueries = Queries & { readonly clusterVersion: number };
 
-export interface Broker {
+export interface NodeBroker {
   /**
    * Submits a command. `done` is called exactly once: when this node has applied the command, or immediately
    * with a `failed` result if it was not accepted (for example `overloaded`, `disk_full`, `memory_full`,
@@ -117,7 +117,7 @@ export interface Broker {
    * For a publish or a management command, pass the identity whose permission the server checked in this turn
    * of the event loop. The command fails if that permission is revoked before it is applied.
    */
-  submit(command: Command, done: (result: CommandResult) => void, login?: Login): void;
+  submit(command: Command, done: (result: CommandResult) => void, identity?: Identity): void;
 
   /**
    * Whether so many commands are waiting to be committed that the servers should stop reading from publishers

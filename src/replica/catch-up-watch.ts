@@ -2,21 +2,21 @@
  * Tracks this node's progress in catching up with the leader, for logging and GET /readyz. It polls the
  * leader, because only the leader knows how much is left.
  */
-import type { CatchUp } from "../../cluster/catch-ups.js";
+import type { MemberCatchUp } from "../../cluster/catch-ups.js";
 import type { RaftNode } from "../../cluster/node.js";
-import { RestingTimer } from "../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../common/resting-timer.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { approximateBytes } from "../config/units.js";
 
 const ASK_MS = 500;
 /** The slower polling interval, used once the node has been up to date for this long. */
-const REST_MS = 5_000;
+const IDLE_POLL_MS = 5_000;
 /** The number of progress responses per log line. */
-const ANSWERS_PER_LINE = 10;
+const RESPONSES_PER_LINE = 10;
 
 /** Formats catch-up progress, for example as `120MiB of 400MiB left by log, about 3 s`. */
-export function catchUpText({ by, bytesLeft, bytesTotal, secondsLeft }: CatchUp): string {
+export function catchUpText({ by, bytesLeft, bytesTotal, secondsLeft }: MemberCatchUp): string {
   const bytes = `${approximateBytes(bytesLeft)} of ${approximateBytes(bytesTotal)} left by ${by}`;
   if (secondsLeft === null) return bytes;
   return `${bytes}, about ${secondsLeft < 120 ? `${secondsLeft} s` : `${Math.round(secondsLeft / 60)} min`}`;
@@ -26,12 +26,12 @@ export class CatchUpWatch {
   readonly #raft: Pick<RaftNode, "matches">;
   readonly #nodeId: string;
   readonly #logger: Pick<Logger, "info">;
-  #current: CatchUp | undefined;
+  #current: MemberCatchUp | undefined;
   /** The number of progress responses received since this node fell behind. */
-  #answers = 0;
+  #responses = 0;
   /** The number of consecutive responses from the current leader that showed this node as up to date. */
-  #calmAnswers = 0;
-  #timer: RestingTimer | null = null;
+  #upToDateResponses = 0;
+  #timer: IdleAwareTimer | null = null;
 
   constructor(raft: Pick<RaftNode, "matches">, nodeId: string, logger: Pick<Logger, "info">) {
     this.#raft = raft;
@@ -40,8 +40,8 @@ export class CatchUpWatch {
   }
 
   start(clock: Clock): void {
-    const restMs = (): number => (this.#calmAnswers * ASK_MS >= REST_MS ? REST_MS : 0);
-    this.#timer = new RestingTimer({ clock, periodMs: ASK_MS, task: () => void this.#ask(), restMs });
+    const restMs = (): number => (this.#upToDateResponses * ASK_MS >= IDLE_POLL_MS ? IDLE_POLL_MS : 0);
+    this.#timer = new IdleAwareTimer({ clock, periodMs: ASK_MS, task: () => void this.#ask(), restMs });
   }
 
   stop(): void {
@@ -50,7 +50,7 @@ export class CatchUpWatch {
 
   /** Resumes fast polling. Call this when the node may have fallen behind. */
   wake(): void {
-    this.#calmAnswers = 0;
+    this.#upToDateResponses = 0;
     this.#timer?.wake();
   }
 
@@ -63,14 +63,14 @@ export class CatchUpWatch {
     const reports = await this.#raft.matches().catch(() => undefined);
     const own = reports?.get(this.#nodeId);
     this.#current = own?.catchUp;
-    if (own?.alive === true && this.#current === undefined) this.#calmAnswers += 1;
+    if (own?.alive === true && this.#current === undefined) this.#upToDateResponses += 1;
     else this.wake();
     if (this.#current !== undefined) {
-      if (this.#answers % ANSWERS_PER_LINE === 0)
+      if (this.#responses % RESPONSES_PER_LINE === 0)
         this.#logger.info({ ...this.#current }, this.addTo("catching up"));
-      this.#answers += 1;
-    } else if (this.#answers > 0 && own?.alive === true && own.matchIndex > 0) {
-      this.#answers = 0;
+      this.#responses += 1;
+    } else if (this.#responses > 0 && own?.alive === true && own.matchIndex > 0) {
+      this.#responses = 0;
       this.#logger.info({}, "caught up");
     }
   }

@@ -4,11 +4,11 @@
  */
 import type { AccessRules } from "../base/access/rules.js";
 import {
-  asGiven,
   type DisplacedReason,
   type Effect,
   itemsBeyond,
   type SessionOwner,
+  sortByAssignment,
 } from "../state-machine/effects.js";
 import type { Machine, Topic } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
@@ -30,7 +30,7 @@ export class AccessEvents {
     const before = this.#revision;
     if (rules.revision === before) return;
     this.#revision = rules.revision;
-    for (const listener of this.#listeners) listener((login) => rules.touchedSince(before, login));
+    for (const listener of this.#listeners) listener((identity) => rules.touchedSince(before, identity));
   }
 }
 
@@ -60,7 +60,7 @@ export class SessionEvents {
    * Called after a snapshot has replaced the state `before`. Reports the effects that the skipped log entries
    * had on this process's connections.
    */
-  restored(before: Remnant, now: Machine): void {
+  restored(before: PreSnapshotState, now: Machine): void {
     for (const effect of skippedEffects(before, now, this.owner)) this.#tell(effect);
   }
 
@@ -79,7 +79,11 @@ export class SessionEvents {
  * Reconstructs the effects on one process's connections by comparing the states before and after a snapshot.
  * QoS 0 messages of shared subscriptions leave no trace in the state, and are lost.
  */
-function skippedEffects(before: Remnant, now: Machine, owner: SessionOwner): readonly SessionEffect[] {
+function skippedEffects(
+  before: PreSnapshotState,
+  now: Machine,
+  owner: SessionOwner,
+): readonly SessionEffect[] {
   return before.sessionsAt(owner).flatMap((session): SessionEffect[] => {
     const { number, epoch, clientId } = session;
     const present = now.sessions.byNumber(number);
@@ -89,7 +93,7 @@ function skippedEffects(before: Remnant, now: Machine, owner: SessionOwner): rea
     }
     // Report only newly assigned messages, so that a connection never receives a shared subscription's
     // message twice.
-    const items = asGiven(itemsBeyond(present.shared, session.shared));
+    const items = sortByAssignment(itemsBeyond(present.shared, session.shared));
     return items.length === 0 ? [] : [{ kind: "shared-assigned", session: number, epoch, owner, items }];
   });
 }
@@ -105,7 +109,7 @@ function reasonOf({ number, clientId, epoch }: Session, now: Machine): Displaced
   return present.number === number && present.epoch === epoch ? "node_down" : "taken_over";
 }
 
-export interface Watched {
+export interface WatchedState {
   /** Identifies this process, whose connected sessions are to be compared after a snapshot. */
   readonly owner: SessionOwner;
   /** The topic names that some subscriber has as its only filter. */
@@ -114,11 +118,16 @@ export interface Watched {
 
 /**
  * The part of the old state that a node keeps while it installs a snapshot, so that it can notify its clients
- * of what changed. It covers only the sessions and topics listed in `Watched`.
+ * of what changed. It covers only the sessions and topics listed in `WatchedState`.
  */
-export type Remnant = Pick<Machine, "sessionsAt"> & { readonly topics: Pick<Machine["topics"], "byName"> };
+export type PreSnapshotState = Pick<Machine, "sessionsAt"> & {
+  readonly topics: Pick<Machine["topics"], "byName">;
+};
 
-export function remnantOf(machine: Machine, watched: Watched | undefined): Remnant {
+export function capturePreSnapshotState(
+  machine: Machine,
+  watched: WatchedState | undefined,
+): PreSnapshotState {
   const sessions = watched === undefined ? [] : machine.sessionsAt(watched.owner);
   const topics = new Map<string, Topic | undefined>();
   // Copy the topics out. A closure that referred to the old state machine would keep all of it in memory.

@@ -3,7 +3,7 @@
  * leader is not enough: the network may work in only one direction, the disk may be stalled, or an edge's
  * member may be far behind. A read barrier fails in each of these cases.
  */
-import { RestingTimer } from "../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../common/resting-timer.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { Submitter } from "./submitter.js";
@@ -47,7 +47,7 @@ const CUT_OFF_PERIODS = 15;
  * can still open new event streams.
  */
 const REPEAT_PERIODS = 5;
-const REST_MS = 10_000;
+const IDLE_PERIOD_MS = 10_000;
 
 export class ContactWatch {
   readonly #options: ContactWatchOptions;
@@ -58,7 +58,7 @@ export class ContactWatch {
   #unconfirmedPeriods = 0;
   #isTicking = false;
   #currentAtMs = 0;
-  #timer: RestingTimer | null = null;
+  #timer: IdleAwareTimer | null = null;
 
   constructor(options: ContactWatchOptions) {
     this.#options = options;
@@ -79,11 +79,11 @@ export class ContactWatch {
 
   start(): void {
     const { clock, beatMs, isAlone } = this.#options;
-    this.#timer = new RestingTimer({
+    this.#timer = new IdleAwareTimer({
       clock,
       periodMs: BEATS_PER_PERIOD * beatMs,
-      task: () => this.#look(),
-      restMs: () => (isAlone() ? REST_MS : 0),
+      task: () => this.#check(),
+      restMs: () => (isAlone() ? IDLE_PERIOD_MS : 0),
     });
   }
 
@@ -91,7 +91,7 @@ export class ContactWatch {
     this.#timer?.stop();
   }
 
-  #look(): void {
+  #check(): void {
     const { barrier, isAlone, lifecycle, logger } = this.#options;
     // Skip the check on a single node, and on a member paused by a full disk. A paused member has already
     // disconnected its clients, with a more specific reason.

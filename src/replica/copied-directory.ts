@@ -24,7 +24,7 @@ export interface CopiedDirectoryParts {
  * If the data directory is a copy, changes the stream tag (single node) or logs a warning (cluster). Call
  * this after the log is applied and before any client is served.
  */
-export async function settleCopy(parts: CopiedDirectoryParts): Promise<void> {
+export async function handleCopiedDirectory(parts: CopiedDirectoryParts): Promise<void> {
   const { directory, raft, replica, logger, renew, isStarting } = parts;
   if (!directory.isCopy) return;
   if (Object.keys(raft.status().roster.members).length > 1) {

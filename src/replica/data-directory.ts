@@ -8,7 +8,7 @@ import { existsSync } from "node:fs";
 import { type FileHandle, open, readdir, readFile, rename, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { lockDirectory } from "../../cluster/log/directory-lock.js";
-import { writeAside } from "../../common/disk.js";
+import { writeAtomically } from "../../common/disk.js";
 import { asError, DAMAGE_REMEDY, isDiskFull } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { FatalError } from "../base/errors.js";
@@ -17,7 +17,7 @@ import type { JoinTicket } from "./cluster-control.js";
 import {
   encodeIdentity,
   IDENTITY_VERSION,
-  type Identity,
+  type NodeIdentity,
   newIdentity,
   parseIdentity,
 } from "./node-identity.js";
@@ -120,13 +120,13 @@ export async function openDataDirectory(
     await nodeDisk.makeDirectory(groupDir);
     await nodeDisk.syncDirectory(dirname(groupDir));
   } catch (error) {
-    throw unusable(root, error);
+    throw unusableDirectoryError(root, error);
   }
   await spendReserveIfRunOut(root);
   const lock = await lockDirectory(root);
   const path = join(root, NAMES.identity);
   const hasLog = (await readdir(join(groupDir, NAMES.log)).catch(() => [])).length > 0;
-  let identity: Identity;
+  let identity: NodeIdentity;
   let warnings: readonly string[];
   try {
     await removeLeftoversIfRunOut(root, join(groupDir, "log"));
@@ -139,9 +139,9 @@ export async function openDataDirectory(
     await lock.release();
     throw error;
   }
-  const amend = async (news: Partial<Identity>): Promise<void> => {
+  const amend = async (news: Partial<NodeIdentity>): Promise<void> => {
     identity = { ...identity, ...news };
-    await keep(path, identity);
+    await saveIdentity(path, identity);
   };
   return {
     root,
@@ -159,7 +159,7 @@ export async function openDataDirectory(
     isCopy: identity.isCopy,
     warnings,
     retentionNote: await readFile(join(groupDir, NAMES.retention), "utf8").catch(() => ""),
-    keepRetentionNote: (text) => writeAside(nodeDisk, groupDir, NAMES.retention, Buffer.from(text)),
+    keepRetentionNote: (text) => writeAtomically(nodeDisk, groupDir, NAMES.retention, Buffer.from(text)),
     keepTicket: (ticket) => amend({ ticket }),
     keepHasRun: async () => {
       if (!identity.hasRun) await amend({ hasRun: true });
@@ -169,7 +169,7 @@ export async function openDataDirectory(
   };
 }
 
-export function unusable(root: string, cause: unknown): FatalError {
+export function unusableDirectoryError(root: string, cause: unknown): FatalError {
   return new FatalError(
     "directory_unusable",
     `cannot use data directory ${root}: ${asError(cause).message}`,
@@ -191,7 +191,7 @@ function assertFinished(root: string): void {
  * Reads or creates node.json, verifies that it belongs to `nodeId`, and stores a new incarnation. A directory
  * is bound to one id, because using the same history under two ids would let one node vote twice.
  */
-async function claim(path: string, nodeId: string, nowMs: number): Promise<Identity> {
+async function claim(path: string, nodeId: string, nowMs: number): Promise<NodeIdentity> {
   const text = await readFile(path, "utf8").catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return null;
     throw new FatalError("directory_unusable", `cannot read ${path}: ${asError(error).message}`, {
@@ -208,9 +208,9 @@ async function claim(path: string, nodeId: string, nowMs: number): Promise<Ident
   // Store the new incarnation before anything is proposed under it. It must increase even if the clock was
   // set back.
   const incarnation = Math.max(nowMs, known.incarnation + 1);
-  const isCopy = known.isCopy || (known.place !== "" && known.place !== (await placeOf(path)));
+  const isCopy = known.isCopy || (known.place !== "" && known.place !== (await fileIdOf(path)));
   const identity = { ...known, version: IDENTITY_VERSION, tag: known.tag || newTag(), incarnation, isCopy };
-  await keep(path, identity);
+  await saveIdentity(path, identity);
   return identity;
 }
 
@@ -225,11 +225,11 @@ function newTag(): string {
   return randomBytes(TAG_BYTES).toString("hex");
 }
 
-async function keep(path: string, identity: Identity): Promise<void> {
+async function saveIdentity(path: string, identity: NodeIdentity): Promise<void> {
   try {
     const place = await writeDurably(path, (there) => encodeIdentity({ ...identity, place: there }));
     // Disable copy detection if this file system changes a file's inode number or birth time on rename.
-    if (place !== (await placeOf(path)))
+    if (place !== (await fileIdOf(path)))
       await writeDurably(path, () => encodeIdentity({ ...identity, place: "" }));
   } catch (error) {
     throw unwritable(path, error as NodeJS.ErrnoException);
@@ -240,7 +240,7 @@ async function keep(path: string, identity: Identity): Promise<void> {
  * Returns a file's inode number and birth time, which distinguish it from any copy. Returns "" if the file
  * system has no birth times.
  */
-async function placeOf(file: string | FileHandle): Promise<string> {
+async function fileIdOf(file: string | FileHandle): Promise<string> {
   const options = { bigint: true } as const;
   const { ino, birthtimeNs } = await (typeof file === "string" ? stat(file, options) : file.stat(options));
   return birthtimeNs === 0n ? "" : `${ino}-${birthtimeNs}`;
@@ -253,14 +253,14 @@ function unwritable(path: string, error: NodeJS.ErrnoException): FatalError {
 
 /**
  * Replaces a file atomically and syncs it. `textAt` builds the contents from the new file's inode number and
- * birth time (see `placeOf`), and that value is also returned.
+ * birth time (see `fileIdOf`), and that value is also returned.
  */
 async function writeDurably(path: string, textAt: (place: string) => string): Promise<string> {
   const aside = `${path}.tmp`;
   const file = await open(aside, "w", 0o600);
   let place: string;
   try {
-    place = await placeOf(file);
+    place = await fileIdOf(file);
     await file.writeFile(textAt(place));
     await file.sync();
   } finally {

@@ -3,7 +3,7 @@ import { COPIES } from "../../cluster/disk-pressure.js";
 import type { Machine } from "../state-machine/machine.js";
 import { THRESHOLDS } from "./admission/thresholds.js";
 
-export interface DiskRoom {
+export interface DiskFreeSpace {
   /** The bytes that can still be written before the member's disk counts as full. */
   readonly spareBytes: number;
   /** The free space that the user who writes the most must leave to other users. See `DiskBounds.shared`. */
@@ -12,38 +12,38 @@ export interface DiskRoom {
   readonly processes: number;
 }
 
-export interface DiskSharesOptions {
+export interface DiskQuotasOptions {
   /**
    * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
    */
   readonly machine: () => Pick<Machine, "access" | "holdings">;
   /** Returns the member's free disk space, or `undefined` on an edge whose member does not report it. */
-  readonly room: () => DiskRoom | undefined;
+  readonly freeSpace: () => DiskFreeSpace | undefined;
 }
 
 const { reservedCopies } = THRESHOLDS.disk;
 const RESERVING_POOLS = Object.keys(reservedCopies) as (keyof typeof reservedCopies)[];
 
-export class DiskShares {
-  readonly #options: DiskSharesOptions;
+export class DiskQuotas {
+  readonly #options: DiskQuotasOptions;
 
-  constructor(options: DiskSharesOptions) {
+  constructor(options: DiskQuotasOptions) {
     this.#options = options;
   }
 
   /** The member's free disk space, or `undefined` on an edge whose member does not report it. */
-  get room(): DiskRoom | undefined {
-    return this.#options.room();
+  get freeSpace(): DiskFreeSpace | undefined {
+    return this.#options.freeSpace();
   }
 
   /**
    * Returns how many bytes of commands the user may have in flight at this process without exceeding its disk
    * quota.
    */
-  roomOf(user: string, marginRatio = 1): number {
-    const { room } = this;
-    if (room === undefined) return Number.POSITIVE_INFINITY;
-    const { spareBytes, sharedBytes, processes } = room;
+  freeSpaceOf(user: string, marginRatio = 1): number {
+    const { freeSpace } = this;
+    if (freeSpace === undefined) return Number.POSITIVE_INFINITY;
+    const { spareBytes, sharedBytes, processes } = freeSpace;
     const { access, holdings } = this.#options.machine();
     if (!access.hasSeveralUsers) return spareBytes / COPIES;
     const holding = holdings.of(user);

@@ -3,13 +3,13 @@
  * whereas a rejected publisher only has to wait. Commands that free space are still accepted. It also fills
  * and releases the reserve file (reserve.ts).
  */
-import type { Floor } from "../../cluster/disk-pressure.js";
-import { RestingTimer } from "../../common/resting-timer.js";
+import type { FreeSpaceThreshold } from "../../cluster/disk-pressure.js";
+import { IdleAwareTimer } from "../../common/resting-timer.js";
 import { type DiskBounds, diskBounds } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { Command } from "../state-machine/command.js";
-import { freesRoom, needsRoom } from "../state-machine/disk-space.js";
+import { freesDiskSpace, needsDiskSpace } from "../state-machine/disk-space.js";
 import type { DiskSpace } from "../store/file-system.js";
 import type { Reserve } from "./reserve.js";
 
@@ -28,7 +28,7 @@ const PERIOD_MS = 500;
 const FOREIGN_BYTES_PER_MS = 2 * 1024 ** 2;
 const REST_MS_MAX = 5_000;
 /** The disk is also measured whenever the node has written this fraction of the free space. */
-const WRITTEN_SHARE = 1 / 32;
+const WRITTEN_RATIO = 1 / 32;
 /**
  * The free space above which creating the reserve file is delayed by a minute, so that a short-lived node
  * avoids the cost.
@@ -51,7 +51,7 @@ export class DiskWatch {
   #writtenBytes = 0;
   #looking: Promise<void> | null = null;
   #periods = 0;
-  #timer: RestingTimer | null = null;
+  #timer: IdleAwareTimer | null = null;
 
   constructor(options: DiskWatchOptions) {
     this.#options = options;
@@ -90,13 +90,13 @@ export class DiskWatch {
     return (this.#space?.freeBytes ?? Number.POSITIVE_INFINITY) - this.#writtenBytes;
   }
 
-  bytesAbove(floor: Floor): number {
+  bytesAbove(floor: FreeSpaceThreshold): number {
     return this.freeBytes - this.#bounds[floor] + (floor === "last" ? this.reserveBytes : 0);
   }
 
   refuses(command: Command): boolean {
     if (!this.#full) return false;
-    return this.bytesAbove("last") < 0 ? !freesRoom(command) : needsRoom(command);
+    return this.bytesAbove("last") < 0 ? !freesDiskSpace(command) : needsDiskSpace(command);
   }
 
   /**
@@ -105,7 +105,7 @@ export class DiskWatch {
    */
   wrote(bytes: number): void {
     this.#writtenBytes += bytes;
-    if (this.#timer?.wake() || this.#writtenBytes > this.freeBytes * WRITTEN_SHARE) void this.look();
+    if (this.#timer?.wake() || this.#writtenBytes > this.freeBytes * WRITTEN_RATIO) void this.look();
   }
 
   /** Measures the free space now, and then periodically. */
@@ -116,7 +116,7 @@ export class DiskWatch {
       this.#periods += periods;
       void this.look().then(() => this.#fillReserve());
     };
-    this.#timer = new RestingTimer({ clock, periodMs: PERIOD_MS, task, restMs: () => this.#restMs() });
+    this.#timer = new IdleAwareTimer({ clock, periodMs: PERIOD_MS, task, restMs: () => this.#restMs() });
     await this.#fillReserve();
   }
 
@@ -149,11 +149,11 @@ export class DiskWatch {
     if (space === null) return;
     this.#space = space;
     this.#bounds = diskBounds(space.totalBytes);
-    this.#judge(space.freeBytes);
+    this.#updateStatus(space.freeBytes);
     if (space.freeBytes < AMPLE_BYTES) this.#timer?.wake();
   }
 
-  #judge(freeBytes: number): void {
+  #updateStatus(freeBytes: number): void {
     const { path, logger } = this.#options;
     this.#isTight = freeBytes < this.#bounds.tight;
     if (!this.#full && freeBytes < this.#bounds.full) {

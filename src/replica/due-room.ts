@@ -5,20 +5,20 @@
  */
 
 import type { Logger } from "../base/runtime/logger.js";
-import { withoutRoom } from "../commands/date.js";
+import { markLacksCapacity } from "../commands/date.js";
 import { ADMISSION_SINCE } from "../state-machine/behaviour.js";
 import type { Machine } from "../state-machine/machine.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX } from "../state-machine/needs.js";
 import type { DiskStatus } from "./admission/check.js";
-import { diskTakesGrowth } from "./admission/disk-checks.js";
+import { diskAcceptsGrowth } from "./admission/disk-checks.js";
 
-export interface DueRoomOptions {
+export interface DueMessageGateOptions {
   /**
    * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
    */
   readonly machine: () => Pick<
     Machine,
-    "behaviour" | "appliedIndex" | "delays" | "sessions" | "nextDueMs" | "schedules"
+    "clusterVersion" | "appliedIndex" | "delays" | "sessions" | "nextDueMs" | "schedules"
   >;
   readonly disk: () => DiskStatus;
   readonly isLeader: () => boolean;
@@ -27,8 +27,8 @@ export interface DueRoomOptions {
   readonly logger: Logger;
 }
 
-export class DueRoom {
-  readonly #options: DueRoomOptions;
+export class DueMessageGate {
+  readonly #options: DueMessageGateOptions;
   /**
    * The number of entries appended without the no-space flag that were not yet applied at `#appliedIndex`.
    * Each may still publish the maximum amount of due messages.
@@ -37,7 +37,7 @@ export class DueRoom {
   #appliedIndex = 0;
   #isWaiting = false;
 
-  constructor(options: DueRoomOptions) {
+  constructor(options: DueMessageGateOptions) {
     this.#options = options;
   }
 
@@ -48,7 +48,7 @@ export class DueRoom {
     const { appliedIndex } = this.#options.machine();
     this.#unmarked = Math.max(0, this.#unmarked - (appliedIndex - this.#appliedIndex));
     this.#appliedIndex = appliedIndex;
-    if (!this.#hasRoomFor(this.#unmarked + 1)) return withoutRoom(payload);
+    if (!this.#hasFreeSpaceFor(this.#unmarked + 1)) return markLacksCapacity(payload);
     this.#unmarked += 1;
     return payload;
   }
@@ -61,26 +61,26 @@ export class DueRoom {
     const { machine, nowMs, isLeader } = this.#options;
     const dueMs = machine().nextDueMs();
     const isDue = (dueMs !== 0 && dueMs <= nowMs()) || machine().schedules.holdsDelays();
-    const isHeld = isDue && isLeader() && !this.#hasRoomFor(1);
+    const isHeld = isDue && isLeader() && !this.#hasFreeSpaceFor(1);
     const otherMs = isHeld ? machine().nextDueMs(false) : dueMs;
     // Do not report waiting for disk space if the due item needs none, such as an expiring lease or session.
     // It says nothing about whether other items are waiting.
-    if (!isHeld || otherMs !== dueMs || dueMs === 0) this.#tell(isHeld);
+    if (!isHeld || otherMs !== dueMs || dueMs === 0) this.#logWaiting(isHeld);
     return otherMs;
   }
 
-  #hasRoomFor(entries: number): boolean {
+  #hasFreeSpaceFor(entries: number): boolean {
     const { machine, disk } = this.#options;
-    const { behaviour, delays, sessions } = machine();
+    const { clusterVersion, delays, sessions } = machine();
     // Count delayed and will messages, because no admission check runs when they are published.
-    const owedBytes = delays.bytes + sessions.willBytes;
-    // Halve the total, because `diskTakesGrowth` counts its argument at least twice (for the log and the
+    const reservedBytes = delays.bytes + sessions.willBytes;
+    // Halve the total, because `diskAcceptsGrowth` counts its argument at least twice (for the log and the
     // store). Here that factor covers an entry's delayed messages plus its will messages.
-    const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, owedBytes / 2);
-    return behaviour < ADMISSION_SINCE || diskTakesGrowth(disk(), pendingBytes);
+    const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, reservedBytes / 2);
+    return clusterVersion < ADMISSION_SINCE || diskAcceptsGrowth(disk(), pendingBytes);
   }
 
-  #tell(isWaiting: boolean): void {
+  #logWaiting(isWaiting: boolean): void {
     if (isWaiting === this.#isWaiting) return;
     this.#isWaiting = isWaiting;
     const { logger, isLeader } = this.#options;

@@ -8,7 +8,7 @@ import type { RaftNode } from "../../cluster/node.js";
 import type { EmptyTopic } from "../state-machine/command.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore } from "../store/message-store.js";
-import { askingMembers } from "./ask-members.js";
+import { createMemberQuery } from "./ask-members.js";
 
 export interface EmptyTopicsOptions {
   readonly nodeId: string;
@@ -41,7 +41,7 @@ export function createEmptyTopicsCheck(
     hasReliableCounts() &&
     machine().topics.byId(id)?.newestPosition === newestPosition &&
     store.stats(id).messages === 0;
-  const ask = askingMembers(options, "empty-topics", response, async (params) => ({
+  const ask = createMemberQuery(options, "empty-topics", response, async (params) => ({
     isEmpty: request.parse(params).topics.map(isEmptyHere),
   }));
   return async (topics) => {

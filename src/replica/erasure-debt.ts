@@ -10,19 +10,19 @@ import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { DeletedNames } from "../store/erased-letters.js";
 
-export interface StoredDebt {
+export interface StoredPendingErasure {
   /** The log time of the oldest deletion whose data has not been erased from disk. */
   readonly sinceMs: number;
   readonly names: readonly (readonly [name: string, position: number])[];
 }
 
 /** The deletions that were pending when an erasure run began. */
-export interface Owed {
+export interface ErasureBatch {
   readonly index: number;
   readonly deleted: DeletedNames;
 }
 
-export class ErasureDebt {
+export class PendingErasure {
   /**
    * The deleted topics whose dead letters still have payloads on disk, each with the stream position at its
    * deletion.
@@ -38,14 +38,14 @@ export class ErasureDebt {
   #laterSinceMs = Number.POSITIVE_INFINITY;
   #hasLetters = false;
 
-  constructor(machine: Machine, stored?: StoredDebt) {
+  constructor(machine: Machine, stored?: StoredPendingErasure) {
     this.#machine = machine;
     this.#sinceMs = stored?.sinceMs ?? Number.POSITIVE_INFINITY;
     this.names = new Map(stored?.names);
     for (const topic of machine.topics.all()) this.created(topic);
   }
 
-  get stored(): StoredDebt | undefined {
+  get stored(): StoredPendingErasure | undefined {
     return Number.isFinite(this.#sinceMs) ? { sinceMs: this.#sinceMs, names: [...this.names] } : undefined;
   }
 
@@ -62,18 +62,18 @@ export class ErasureDebt {
   }
 
   deleted({ name }: Pick<TopicRef, "name">, head: number): void {
-    const { timeMs, behaviour } = this.#machine;
+    const { timeMs, clusterVersion } = this.#machine;
     this.#sinceMs = Math.min(this.#sinceMs, timeMs);
     this.#laterSinceMs = Math.min(this.#laterSinceMs, timeMs);
-    if (this.#hasLetters && behaviour >= ERASED_LETTERS_SINCE) this.names.set(name, head);
+    if (this.#hasLetters && clusterVersion >= ERASED_LETTERS_SINCE) this.names.set(name, head);
   }
 
-  begin(): Owed {
+  begin(): ErasureBatch {
     this.#laterSinceMs = Number.POSITIVE_INFINITY;
     return { index: this.#machine.appliedIndex, deleted: new Map(this.names) };
   }
 
-  settle({ index, deleted }: Owed): void {
+  settle({ index, deleted }: ErasureBatch): void {
     this.erasedThrough = index;
     this.#sinceMs = this.#laterSinceMs;
     for (const [name, position] of deleted) if (this.names.get(name) === position) this.names.delete(name);

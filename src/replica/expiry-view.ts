@@ -8,7 +8,14 @@ import type { MessageStore, ReadPage } from "../store/message-store.js";
 
 type ReadStore = Pick<
   MessageStore,
-  "lastPosition" | "read" | "readRecent" | "pageBytes" | "scan" | "startOfPast" | "stats" | "trimmedThrough"
+  | "lastPosition"
+  | "read"
+  | "readRecent"
+  | "pageBytes"
+  | "scan"
+  | "startOfHistory"
+  | "stats"
+  | "trimmedThrough"
 >;
 
 interface Holder {
@@ -31,7 +38,7 @@ export function expiryView(store: ReadStore, replica: Holder): ReadStore {
     },
     pageBytes: (...asked) => store.pageBytes(...asked),
     scan: async (...asked) => store.scan?.(...asked) ?? [],
-    startOfPast: (...asked) => store.startOfPast(...asked),
+    startOfHistory: (...asked) => store.startOfHistory(...asked),
     stats: (...asked) => store.stats(...asked),
     trimmedThrough: (...asked) => store.trimmedThrough(...asked),
   };

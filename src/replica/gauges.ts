@@ -5,7 +5,7 @@ import type { RaftNode } from "../../cluster/node.js";
 import type { Metrics } from "../base/runtime/metrics.js";
 import { version } from "../base/runtime/package.js";
 import type { LogClock } from "../commands/log-clock.js";
-import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
 import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
@@ -71,7 +71,7 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   metrics.gauge(
     "store_packed_bytes",
     "Size of the compressed (packed) message segments",
-    () => store.figures?.packedBytes ?? 0,
+    () => store.figures?.compressedBytes ?? 0,
   );
   metrics.gauge(
     "store_cache_bytes",
@@ -106,9 +106,9 @@ export function registerServingGauges(
   metrics.gauge(
     "build_behaviour",
     "The highest cluster version (behaviour) that this build supports",
-    () => NEWEST_BEHAVIOUR,
+    () => NEWEST_CLUSTER_VERSION,
   );
-  metrics.gauge("behaviour", "The current cluster version (behaviour)", () => replica.machine.behaviour);
+  metrics.gauge("behaviour", "The current cluster version (behaviour)", () => replica.machine.clusterVersion);
   for (const feature of FEATURES) feature.metrics?.(metrics, () => replica.machine);
   registerMemoryGauges(metrics, sources.memory);
   metrics.gauge(

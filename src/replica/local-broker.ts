@@ -1,9 +1,9 @@
 /**
- * A node's implementation of `Broker`. It adds local information to each command, runs admission control, and
+ * A node's implementation of `NodeBroker`. It adds local information to each command, runs admission control, and
  * passes the command to the submitter.
  */
 
-import type { Login } from "../base/access/model.js";
+import type { Identity } from "../base/access/model.js";
 import type { StallSensor } from "../base/runtime/stall-sensor.js";
 import { clientTopicOf } from "../base/topic-names/topic-name.js";
 import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
@@ -17,10 +17,10 @@ import { rulesOf } from "../state-machine/features.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
-import type { Admission } from "./admission/admission.js";
+import type { AdmissionControl } from "./admission/admission.js";
 import type {
   AccessListener,
-  Broker,
+  NodeBroker,
   NodeStatus,
   Readiness,
   SessionListener,
@@ -39,8 +39,8 @@ export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly store: MessageReaderOptions["store"] & TopicReaderOptions["store"];
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
   readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained">;
-  readonly admission: Admission;
-  readonly memory: Broker["memory"];
+  readonly admission: AdmissionControl;
+  readonly memory: NodeBroker["memory"];
   readonly stalls?: Pick<StallSensor, "unreadMs">;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly liveness: Pick<NodeLiveness, "otherNode">;
@@ -55,10 +55,10 @@ export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly wallMs: () => number;
 }
 
-export class LocalBroker implements Broker {
+export class LocalBroker implements NodeBroker {
   readonly topics: TopicReader;
   readonly messages: MessageReader;
-  readonly memory: Broker["memory"];
+  readonly memory: NodeBroker["memory"];
   readonly #options: LocalBrokerOptions;
 
   constructor(options: LocalBrokerOptions) {
@@ -72,14 +72,14 @@ export class LocalBroker implements Broker {
     return this.#options.replica.machine;
   }
 
-  submit(command: Command, done: Done, login?: Login): void {
+  submit(command: Command, done: Done, identity?: Identity): void {
     const { replica, admission, submitter } = this.#options;
     const completed = withActor(
       replica.machine,
       command.kind === "publish" ? command : this.#completed(command),
-      login,
+      identity,
     );
-    const reservation = admission.reserve(completed, login);
+    const reservation = admission.reserve(completed, identity);
     if (reservation.kind === "failed") done(reservation);
     else submitter.submit(completed, done, reservation);
   }
@@ -152,17 +152,20 @@ export class LocalBroker implements Broker {
     if (command.kind !== "open-session")
       return rulesOf(command).withDelays?.(command, (delay) => this.#notEarly(delay)) ?? command;
     const seenMs = this.#options.replica.machine.timeMs;
-    return this.#withRoom(command.arrivedMs === undefined ? command : { ...command, seenMs });
+    return this.#withTopicIfCapacity(command.arrivedMs === undefined ? command : { ...command, seenMs });
   }
 
   /**
    * Marks the command to skip the topic that announces the client, if there is no capacity for that topic.
    * The client can then still connect.
    */
-  #withRoom(command: OpenSessionCommand): Command {
+  #withTopicIfCapacity(command: OpenSessionCommand): Command {
     if (!this.state.presences.announcesClients) return command;
-    const hasRoom = this.#options.admission.allowsTopic(clientTopicOf(command.clientId), command.login);
-    return hasRoom ? command : { ...command, withoutTopic: true };
+    const hasCapacity = this.#options.admission.allowsTopic(
+      clientTopicOf(command.clientId),
+      command.identity,
+    );
+    return hasCapacity ? command : { ...command, withoutTopic: true };
   }
 
   /**
@@ -183,15 +186,15 @@ export class LocalBroker implements Broker {
   }
 }
 
-export function withActor(machine: Machine, command: Command, login: Login | undefined): Command {
-  if (login === undefined || machine.behaviour < REVOCATIONS_SINCE) return command;
+export function withActor(machine: Machine, command: Command, identity: Identity | undefined): Command {
+  if (identity === undefined || machine.clusterVersion < REVOCATIONS_SINCE) return command;
   const { revision } = machine.access;
-  if (command.kind !== "publish") return { ...command, actor: { revision, login } };
+  if (command.kind !== "publish") return { ...command, actor: { revision, identity } };
   // Copy the fields explicitly: an object spread that adds a field takes microseconds, as long as the rest of
   // a publish.
   const { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
   // Omit the identity, whose groups may take kilobytes, if the publisher's session already stores it. Keep it
   // for anonymous clients, because a user may take over their session.
-  const actor = { revision, login: publisher !== 0 && login.user !== "" ? null : login };
+  const actor = { revision, identity: publisher !== 0 && identity.user !== "" ? null : identity };
   return { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt, actor };
 }

@@ -7,7 +7,7 @@ import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { bodyBytes } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { isAlive } from "../state-machine/topics/retained.js";
-import type { MessageStore, PastQuery, ReadPage, ReadQuery } from "../store/message-store.js";
+import type { HistoryStartQuery, MessageStore, ReadPage, ReadQuery } from "../store/message-store.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import { unexpiredPage } from "./unexpired-page.js";
@@ -16,7 +16,7 @@ export interface MessageReaderOptions {
   readonly replica: { readonly machine: Machine };
   readonly store: Pick<
     MessageStore,
-    "lastPosition" | "read" | "readRecent" | "scan" | "startOfPast" | "trimmedThrough"
+    "lastPosition" | "read" | "readRecent" | "scan" | "startOfHistory" | "trimmedThrough"
   >;
   readonly brokers: Pick<TopicBrokers, "selection">;
   readonly scheduler: Scheduler;
@@ -42,7 +42,8 @@ export interface RetainedPage {
 }
 
 type Scan = NonNullable<MessageStore["scan"]>;
-type Past = Pick<PastQuery, "last" | "sinceMs" | "through" | "isWanted"> & Partial<Pick<PastQuery, "nowMs">>;
+type HistoryRange = Pick<HistoryStartQuery, "last" | "sinceMs" | "through" | "isWanted"> &
+  Partial<Pick<HistoryStartQuery, "nowMs">>;
 
 const TOPICS_PER_STEP = 256;
 
@@ -88,14 +89,14 @@ export class MessageReader {
       if (gone.position <= head && name > (after ?? "") && filters.matches(name) && isAlive(gone, nowMs))
         found.set(name, gone);
     });
-    const hasRoom = pageRoom(limit, bytesMax);
+    const hasCapacity = pageLimiter(limit, bytesMax);
     try {
       for (const step of topicSteps(machine, query)) {
         const needsMore = step.every(({ name }) => {
           const message = filters.matches(name) ? machine.retainedOf(name, nowMs) : undefined;
           if (message === undefined || message.position > head) return true;
           found.set(name, message);
-          return hasRoom(message);
+          return hasCapacity(message);
         });
         if (!needsMore) break;
         if (scheduler.isDue()) await scheduler.nextTurn();
@@ -106,7 +107,7 @@ export class MessageReader {
       unwatch();
     }
     const sorted = [...found.values()].sort((a, b) => (a.topic.name < b.topic.name ? -1 : 1));
-    const messages = sorted.filter(pageRoom(limit, bytesMax));
+    const messages = sorted.filter(pageLimiter(limit, bytesMax));
     return { messages, hasMore: messages.length < sorted.length };
   }
 
@@ -148,10 +149,10 @@ export class MessageReader {
    * Returns the position after which a replay of the requested history begins. If `nowMs` is 0, expired
    * messages count too.
    */
-  async startOfPast(filters: FilterSet, past: Past): Promise<number> {
+  async startOfHistory(filters: FilterSet, range: HistoryRange): Promise<number> {
     const { store, brokers, nowMs, isPaused } = this.#options;
     if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
-    return store.startOfPast({ nowMs: nowMs(), ...past, topics: brokers.selection(filters) });
+    return store.startOfHistory({ nowMs: nowMs(), ...range, topics: brokers.selection(filters) });
   }
 
   /** Returns the stored message at `position` if it matches the filters, even if it has expired. */
@@ -242,7 +243,7 @@ function* topicSteps(
 /**
  * Returns a function that counts a message against a page's limits, and returns false once the page is full.
  */
-function pageRoom(messagesLeft: number, bytesLeft: number): (message: StoredMessage) => boolean {
+function pageLimiter(messagesLeft: number, bytesLeft: number): (message: StoredMessage) => boolean {
   return (message) => {
     if (messagesLeft === 0 || bytesLeft <= 0) return false;
     messagesLeft -= 1;

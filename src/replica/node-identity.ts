@@ -3,14 +3,14 @@
  * returns a complete identity or throws.
  */
 import { crc32 } from "node:zlib";
-import { fieldsOf, isCount } from "../../cluster/log/snapshot-meta.js";
+import { isCount, objectFields } from "../../cluster/log/snapshot-meta.js";
 import { FatalError } from "../base/errors.js";
 import { type JoinTicket, retentionSettingsShape } from "./cluster-control.js";
 
 /** The format version of node.json. Version 2 added `tag`, `incarnation` and `ticket`. */
 export const IDENTITY_VERSION = 2;
 
-export interface Identity {
+export interface NodeIdentity {
   readonly version: number;
   readonly nodeId: string;
   /**
@@ -31,12 +31,12 @@ export interface Identity {
    * copied.
    */
   readonly place: string;
-  /** Whether the directory was detected as a copy, and `settleCopy` has not finished handling that. */
+  /** Whether the directory was detected as a copy, and `handleCopiedDirectory` has not finished handling that. */
   readonly isCopy: boolean;
 }
 
 /** Returns the initial contents of node.json for a new data directory. */
-export function newIdentity(nodeId: string): Identity {
+export function newIdentity(nodeId: string): NodeIdentity {
   return {
     version: IDENTITY_VERSION,
     nodeId,
@@ -50,7 +50,7 @@ export function newIdentity(nodeId: string): Identity {
 }
 
 /** Serializes the identity as JSON, with a `check` field that holds a checksum of all other fields. */
-export function encodeIdentity(identity: Identity): string {
+export function encodeIdentity(identity: NodeIdentity): string {
   return `${JSON.stringify({ ...identity, check: crc32(JSON.stringify(identity)) })}\n`;
 }
 
@@ -58,8 +58,8 @@ export function encodeIdentity(identity: Identity): string {
  * Parses and validates node.json. Throws `FatalError` `store_corrupt`, or `data_version` if the file has a
  * newer format.
  */
-export function parseIdentity(path: string, text: string): Identity {
-  const { check, ...fields } = fieldsOf(jsonOf(path, text));
+export function parseIdentity(path: string, text: string): NodeIdentity {
+  const { check, ...fields } = objectFields(jsonOf(path, text));
   // Verify the checksum first, because a flipped bit could look like a newer format, another node or another
   // directory. Earlier releases wrote no checksum.
   if (check !== undefined && check !== crc32(JSON.stringify(fields))) throw damaged(path);
@@ -98,13 +98,13 @@ function jsonOf(path: string, text: string): unknown {
 }
 
 function ticketOf(path: string, value: unknown): JoinTicket {
-  const { clusterId, members, retention } = fieldsOf(value);
+  const { clusterId, members, retention } = objectFields(value);
   const settings = retentionSettingsShape.optional().safeParse(retention);
   if (typeof clusterId !== "string" || !Array.isArray(members) || !settings.success) throw damaged(path);
   return {
     clusterId,
     members: members.map((member) => {
-      const { id, peer, role } = fieldsOf(member);
+      const { id, peer, role } = objectFields(member);
       if (typeof id !== "string" || typeof peer !== "string" || typeof role !== "string") throw damaged(path);
       return { id, peer, role };
     }),

@@ -3,7 +3,7 @@
  * unresponsive nodes down, and submits a `tick` command when a timed action in the state is due.
  */
 
-import { RestingTimer } from "../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../common/resting-timer.js";
 import type { ErrorCode } from "../base/errors.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
@@ -11,7 +11,7 @@ import type { Command } from "../state-machine/command.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import type { Done } from "./submitter.js";
 
-export interface NodeUp {
+export interface LiveNode {
   readonly node: string;
   readonly incarnation: number;
   /** The node's address for MQTT clients, or "" if it announced none. */
@@ -21,7 +21,7 @@ export interface NodeUp {
 export interface NodeLivenessOptions {
   readonly nodeId: string;
   readonly submit: (command: Command, done: Done) => void;
-  readonly nodesUp: () => Iterable<NodeUp>;
+  readonly nodesUp: () => Iterable<LiveNode>;
   /**
    * Returns the log time at which the next timed action is due, or 0 if there is none. See
    * `Machine.nextDueMs`.
@@ -78,7 +78,7 @@ export class NodeLiveness {
   #tickedMs = Number.NEGATIVE_INFINITY;
   /** A one-off timer for a due time that is too near for the periodic check to hit accurately. */
   #wakeUp: { readonly dueMs: number; readonly cancel: Cancel } | null = null;
-  #timer: RestingTimer | null = null;
+  #timer: IdleAwareTimer | null = null;
   #isStopped = false;
 
   constructor(options: NodeLivenessOptions) {
@@ -111,10 +111,10 @@ export class NodeLiveness {
   }
 
   start(): void {
-    this.#timer = new RestingTimer({
+    this.#timer = new IdleAwareTimer({
       clock: this.#options.clock,
       periodMs: PERIOD_MS,
-      task: () => this.#look(),
+      task: () => this.#check(),
       restMs: () => this.#restMs(),
     });
   }
@@ -150,7 +150,7 @@ export class NodeLiveness {
     return dueMs === 0 ? REST_MS_MAX : Math.min(REST_MS_MAX, dueMs - clock.nowMs());
   }
 
-  #look(): void {
+  #check(): void {
     if (!this.#options.isLeader()) {
       this.#silentSinceMs = new Map();
       return;

@@ -23,8 +23,13 @@ import {
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore, StateView } from "../store/state/state-store.js";
 import { addedBytes, RECORD_BYTES } from "./added-bytes.js";
-import { AccessEvents, type Remnant, remnantOf, type Watched } from "./client-events.js";
-import { ErasureDebt, type Owed, type StoredDebt } from "./erasure-debt.js";
+import {
+  AccessEvents,
+  capturePreSnapshotState,
+  type PreSnapshotState,
+  type WatchedState,
+} from "./client-events.js";
+import { type ErasureBatch, PendingErasure, type StoredPendingErasure } from "./erasure-debt.js";
 import { readStateFile, STATE_FILE, stateFileBytes, writeStateFile } from "./state-file.js";
 
 export interface ReplicaOptions {
@@ -42,11 +47,11 @@ export interface ReplicaOptions {
    * Called after a snapshot has replaced the state `before`. No effects are reported for the entries that the
    * snapshot skipped.
    */
-  readonly onRestored?: (before: Remnant) => void;
+  readonly onRestored?: (before: PreSnapshotState) => void;
   /**
    * Returns the sessions and topics of the old state to keep for `onRestored` when a snapshot is installed.
    */
-  readonly watched?: () => Watched;
+  readonly watched?: () => WatchedState;
   /** Overrides the state machine's default limits. */
   readonly ceilings?: MachineOptions | undefined;
   /**
@@ -76,7 +81,10 @@ export interface ReplicaOptions {
  * The stored record of where the message store ended at a checkpoint. `isHollow` is the on-disk name of
  * `needsSnapshot`, and `unerased` describes the pending erasures.
  */
-type StoredMark = StoreMark & { readonly isHollow?: boolean; readonly unerased?: StoredDebt | undefined };
+type StoredMark = StoreMark & {
+  readonly isHollow?: boolean;
+  readonly unerased?: StoredPendingErasure | undefined;
+};
 
 /**
  * The state store key of the record that says where the message store ends. No state machine record uses this
@@ -93,9 +101,9 @@ const SLICES_TO_DOUBLE = 32;
  * Applying yields to the event loop once entries have produced this fraction of a message segment beyond
  * their own size. Segments are smaller on a small disk, so the threshold scales with it.
  */
-const STEP_SHARE = 1 / 16;
+const STEP_RATIO = 1 / 16;
 /** Applying waits for the disk when unwritten messages exceed this fraction of a segment. */
-const UNWRITTEN_SHARE = 1 / 2;
+const UNWRITTEN_RATIO = 1 / 2;
 /**
  * The number of unwritten messages above which applying waits for the disk. Each message is a heap object,
  * however small its payload.
@@ -124,7 +132,7 @@ export class Replica implements StateMachine {
   readonly accessEvents = new AccessEvents();
   readonly #options: ReplicaOptions;
   #machine: Machine;
-  #debt: ErasureDebt;
+  #pendingErasure: PendingErasure;
   #durableIndex = 0;
   #mark = EMPTY_MARK;
   #needsSnapshot = false;
@@ -156,7 +164,7 @@ export class Replica implements StateMachine {
   constructor(options: ReplicaOptions) {
     this.#options = options;
     this.#machine = Machine.load([]);
-    this.#debt = new ErasureDebt(this.#machine);
+    this.#pendingErasure = new PendingErasure(this.#machine);
   }
 
   /** Loads the last checkpoint. Throws `directory_locked`, `store_corrupt`, `store_version`, `memory_too_small`. */
@@ -175,8 +183,8 @@ export class Replica implements StateMachine {
   }
 
   /** The deleted data that is still to be erased from disk. Installing a snapshot replaces this object. */
-  get debt(): ErasureDebt {
-    return this.#debt;
+  get pendingErasure(): PendingErasure {
+    return this.#pendingErasure;
   }
 
   get durableIndex(): number {
@@ -249,7 +257,7 @@ export class Replica implements StateMachine {
     let rest: Promise<unknown> | undefined;
     if (this.#replayBytes >= REPLAY_BYTES_MAX) rest = this.checkpoint();
     else if (this.#isStoreBehind(segmentBytes)) rest = this.#inTurn(() => messageStore.sync());
-    else if (this.#stepBytes > STEP_SHARE * segmentBytes) rest = slices?.pause();
+    else if (this.#stepBytes > STEP_RATIO * segmentBytes) rest = slices?.pause();
     if (rest === undefined) return null;
     this.#stepBytes = 0;
     return rest.then(
@@ -295,13 +303,13 @@ export class Replica implements StateMachine {
    * Rewrites the state store into a new file, so that deleted values do not remain in free pages. Resolves
    * with `null` on success, or with the reason for skipping it. See `StateStore.renew`.
    */
-  renewState(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
-    return this.atCheckpoint(async () => this.#options.stateStore.renew?.(roomBytes, isWanted) ?? null);
+  renewState(freeSpaceBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
+    return this.atCheckpoint(async () => this.#options.stateStore.renew?.(freeSpaceBytes, isWanted) ?? null);
   }
 
   /** Records that the data of the given deletions has been erased from disk. */
-  erased(owed: Owed): void {
-    this.#debt.settle(owed);
+  erased(batch: ErasureBatch): void {
+    this.#pendingErasure.settle(batch);
     this.#dirty = true;
   }
 
@@ -329,7 +337,7 @@ export class Replica implements StateMachine {
         const bytes = await writeStateFile(
           view,
           sink,
-          purpose === "snapshot" ? this.#roomCheck(view) : undefined,
+          purpose === "snapshot" ? this.#freeSpaceCheck(view) : undefined,
         );
         this.#filePerMemory = Math.max(1, bytes / (memoryBytes + 1));
       };
@@ -385,7 +393,9 @@ export class Replica implements StateMachine {
       );
       const records = readStateFile(source);
       const { appliedIndex, timeMs } = this.#machine;
-      await stateStore.replace(appliedIndex === 0 ? records : owingSince(timeMs, this.#debt, records));
+      await stateStore.replace(
+        appliedIndex === 0 ? records : withPendingErasure(timeMs, this.#pendingErasure, records),
+      );
       const before = this.#dropMachine();
       this.#load();
       if (this.#durableIndex !== source.meta.index) {
@@ -422,7 +432,7 @@ export class Replica implements StateMachine {
     const { unwrittenBytes = 0 } = this.#options.messageStore;
     const { perSegmentByte, min } = UNWRITTEN_MESSAGES;
     return (
-      unwrittenBytes > UNWRITTEN_SHARE * segmentBytes ||
+      unwrittenBytes > UNWRITTEN_RATIO * segmentBytes ||
       Math.min(this.#unwrittenMessages, unwrittenBytes / RECORD_BYTES) >
         Math.max(min, perSegmentByte * segmentBytes)
     );
@@ -465,15 +475,15 @@ export class Replica implements StateMachine {
    * snapshot that cannot fit is aborted immediately; otherwise each attempt would briefly fill the disk and
    * cause writes to be rejected.
    */
-  #roomCheck(view: StateView): (writtenBytes: number) => Promise<void> {
+  #freeSpaceCheck(view: StateView): (writtenBytes: number) => Promise<void> {
     const { messageStore, diskLeftBytes, segmentBytes = limits.messageSegmentBytes } = this.#options;
     const leftBytes = (): number => diskLeftBytes?.() ?? Number.POSITIVE_INFINITY;
     let fileBytes: number | undefined;
     return async (writtenBytes) => {
       if (leftBytes() === Number.POSITIVE_INFINITY) return;
       fileBytes ??= await stateFileBytes(view);
-      const owedBytes = fileBytes - writtenBytes + this.unstoredBytes + (messageStore.unwrittenBytes ?? 0);
-      if (leftBytes() - owedBytes < Math.min(fileBytes, SEGMENTS_LEFT_BY_SNAPSHOT * segmentBytes))
+      const pendingBytes = fileBytes - writtenBytes + this.unstoredBytes + (messageStore.unwrittenBytes ?? 0);
+      if (leftBytes() - pendingBytes < Math.min(fileBytes, SEGMENTS_LEFT_BY_SNAPSHOT * segmentBytes))
         throw new ClusterError("disk_full", "the disk has no free space for another copy of the state");
     };
   }
@@ -482,10 +492,10 @@ export class Replica implements StateMachine {
    * Drops the state before a snapshot is loaded, because both might not fit into memory together. Returns the
    * small part that is needed to notify clients of changes.
    */
-  #dropMachine(): Remnant {
-    const remnant = remnantOf(this.#machine, this.#options.watched?.());
+  #dropMachine(): PreSnapshotState {
+    const remnant = capturePreSnapshotState(this.#machine, this.#options.watched?.());
     this.#machine = new Machine();
-    this.#debt = new ErasureDebt(this.#machine);
+    this.#pendingErasure = new PendingErasure(this.#machine);
     return remnant;
   }
 
@@ -501,8 +511,8 @@ export class Replica implements StateMachine {
     }
     this.#machine = Machine.load(records(), this.#options.ceilings, memory);
     const { isHollow: needsSnapshot = false, unerased, ...mark } = stored;
-    this.#debt = new ErasureDebt(this.#machine, unerased);
-    messageStore.hideLetters(this.#debt.names);
+    this.#pendingErasure = new PendingErasure(this.#machine, unerased);
+    messageStore.hideLetters(this.#pendingErasure.names);
     this.#mark = mark;
     this.#needsSnapshot = needsSnapshot;
     this.#durableIndex = this.#machine.appliedIndex;
@@ -527,9 +537,10 @@ export class Replica implements StateMachine {
     if (effect.kind === "append") this.#append(effect.messages);
     if (effect.kind === "topic-deleted" || effect.kind === "topic-ended")
       messageStore.forget(effect.topic.id);
-    if (effect.kind === "topic-created") this.#debt.created(effect.topic);
-    if (effect.kind === "topic-deleted") this.#debt.deleted(effect.topic, messageStore.lastPosition);
-    if (effect.kind === "name-deleted") this.#debt.deleted(effect, messageStore.lastPosition);
+    if (effect.kind === "topic-created") this.#pendingErasure.created(effect.topic);
+    if (effect.kind === "topic-deleted")
+      this.#pendingErasure.deleted(effect.topic, messageStore.lastPosition);
+    if (effect.kind === "name-deleted") this.#pendingErasure.deleted(effect, messageStore.lastPosition);
     onEffect(effect);
   }
 
@@ -573,7 +584,7 @@ export class Replica implements StateMachine {
     this.#committingBytes = this.#replayBytes;
     this.#replayBytes = 0;
     const index = this.#machine.appliedIndex;
-    const unerased = this.#debt.stored;
+    const unerased = this.#pendingErasure.stored;
     const mark = await messageStore.sync();
     assertInvariant(mark.position <= messageStore.lastPosition, "the store's mark is beyond its messages");
     const stored: StoredMark = { ...mark, ...(this.#needsSnapshot && { isHollow: true }), unerased };
@@ -599,19 +610,19 @@ function unsharedBytesOf({ size, delays }: Machine): number {
  * and the state store's free pages. The peer's list of topic names is kept, because the message files come
  * from that peer too.
  */
-async function* owingSince(
+async function* withPendingErasure(
   timeMs: number,
-  own: ErasureDebt,
+  own: PendingErasure,
   chunks: AsyncIterable<readonly StateRecord[]>,
 ): AsyncIterable<readonly StateRecord[]> {
-  const owing = ({ key, value }: StateRecord): StateRecord => {
+  const markPending = ({ key, value }: StateRecord): StateRecord => {
     const mark: StoredMark = JSON.parse(DECODER.decode(value));
     const sinceMs = Math.min(timeMs, own.stored?.sinceMs ?? timeMs, mark.unerased?.sinceMs ?? timeMs);
     const unerased = { sinceMs, names: mark.unerased?.names ?? [] };
     return { key, value: ENCODER.encode(JSON.stringify({ ...mark, unerased })) };
   };
   for await (const chunk of chunks)
-    yield chunk.map((record) => (record.key === MARK_KEY ? owing(record) : record));
+    yield chunk.map((record) => (record.key === MARK_KEY ? markPending(record) : record));
 }
 
 /** Reads all records of a state store, and returns the one that says where the message store ends. */
@@ -630,18 +641,18 @@ function* drained(parts: (readonly StateChange[])[]): Iterable<StateChange> {
 }
 
 /** A new snapshot must free this fraction of the old one, or snapshots would be taken too often. */
-const SHARE_MIN = 1 / 4;
+const FREED_RATIO_MIN = 1 / 4;
 /**
  * If replacing a snapshot frees more than this fraction of it, the new snapshot is cheap, and is worth taking
  * for as little as a sixteenth of a segment.
  */
-const SHARE_MOST = 3 / 4;
+const FREED_RATIO_HIGH = 3 / 4;
 
 /**
  * Returns whether a snapshot is worth replacing to free disk space. Its hard links keep segments on disk that
  * retention has removed.
  *
- * Normally a replacement must free more than one segment and more than the fraction `SHARE_MIN` of the
+ * Normally a replacement must free more than one segment and more than the fraction `FREED_RATIO_MIN` of the
  * snapshot. On a full disk (`leftBytes` is not `null`), it must free more than the state file that it writes,
  * and that file must fit. `kept` names the files that the message store still has. `stateBytesMax` bounds the
  * size of the new state file, since the state may have shrunk.
@@ -665,6 +676,6 @@ export function isOutgrown(
   stateBytes = Math.min(stateBytes, stateBytesMax);
   // Let the state file use at most half of the free space, because the log and checkpoints need the rest.
   if (leftBytes !== null) return freedBytes > stateBytes && stateBytes < leftBytes / 2;
-  if (freedBytes > Math.max(segmentBytes / 16, bytes * SHARE_MOST)) return true;
-  return freedBytes > Math.max(segmentBytes, bytes * SHARE_MIN);
+  if (freedBytes > Math.max(segmentBytes / 16, bytes * FREED_RATIO_HIGH)) return true;
+  return freedBytes > Math.max(segmentBytes, bytes * FREED_RATIO_MIN);
 }

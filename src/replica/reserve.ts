@@ -104,7 +104,7 @@ export class Reserve {
  * Wraps a disk so that an open or write that fails for lack of space is retried after deleting the reserve
  * file. A failed sync is never retried, because the operating system may have dropped the dirty pages.
  */
-export function coveredDisk(disk: Disk, reserve: Reserve, onWritten: (bytes: number) => void): Disk {
+export function diskWithReserve(disk: Disk, reserve: Reserve, onWritten: (bytes: number) => void): Disk {
   const covered = (file: DiskFile): DiskFile => ({
     async write(parts, position) {
       const bytes = await reserve.cover(() => file.write(parts, position));

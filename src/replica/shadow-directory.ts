@@ -19,7 +19,7 @@ import { nodeDisk } from "../../common/node-disk.js";
 import { FatalError } from "../base/errors.js";
 import { openFilesMax } from "../base/runtime/open-files.js";
 import { CURRENT } from "../store/messages/replacement.js";
-import { GROUP, NAMES, unusable } from "./data-directory.js";
+import { GROUP, NAMES, unusableDirectoryError } from "./data-directory.js";
 
 const { R_OK, W_OK, X_OK } = fs.constants;
 const GROUP_DIR = join(NAMES.groups, String(GROUP));
@@ -46,7 +46,7 @@ const COPIED: readonly string[] = [
  */
 const STATE_HEAD_BYTES = 128 * 1024;
 const CHUNK_BYTES = 256 * 1024;
-const PATIENCE_MS = 30_000;
+const COPY_TIMEOUT_MS = 30_000;
 const PAUSE_MS = 20;
 
 /** File metadata keyed by path within the data directory. Directories come before their contents. */
@@ -80,7 +80,7 @@ export class ShadowDirectory {
   constructor(dataDir: string) {
     this.original = resolve(dataDir);
     if (`${realPathOf(tmpdir())}${sep}`.startsWith(`${realPathOf(this.original)}${sep}`))
-      throw noRoom(new Error("it lies in the data directory"));
+      throw cannotCopyError(new Error("it lies in the data directory"));
     this.root = inTemporary(() => fs.mkdtempSync(join(tmpdir(), "jangada-check-")));
     process.on("exit", this.remove);
   }
@@ -91,7 +91,7 @@ export class ShadowDirectory {
    * cannot be made.
    */
   async fill(): Promise<void> {
-    const deadlineMs = performance.now() + PATIENCE_MS;
+    const deadlineMs = performance.now() + COPY_TIMEOUT_MS;
     while (!this.#tryFill()) {
       if (performance.now() > deadlineMs)
         throw new FatalError(
@@ -115,7 +115,7 @@ export class ShadowDirectory {
     const error = asError(thrown);
     for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
       if (systemCode(cause) === "check_failed") return cause;
-      if (systemCode(cause) === "disk_full" || isDiskFull(cause)) return noRoom(cause);
+      if (systemCode(cause) === "disk_full" || isDiskFull(cause)) return cannotCopyError(cause);
     }
     error.message = this.translated(error.message);
     return error;
@@ -182,7 +182,7 @@ export class ShadowDirectory {
       return names.sort();
     } catch (error) {
       if (systemCode(error) === "ENOENT") return [];
-      throw unusable(this.original, error);
+      throw unusableDirectoryError(this.original, error);
     }
   }
 
@@ -285,7 +285,7 @@ function statOf(path: string): fs.BigIntStats | undefined {
     return fs.statSync(path, { bigint: true });
   } catch (error) {
     if (systemCode(error) === "ENOENT") return undefined;
-    throw unusable(path, error);
+    throw unusableDirectoryError(path, error);
   }
 }
 
@@ -298,7 +298,8 @@ function assertAccess(path: string, mode: number, root?: string): void {
   try {
     fs.accessSync(path, mode);
   } catch (error) {
-    if (systemCode(error) !== "ENOENT") throw root === undefined ? error : unusable(root, error);
+    if (systemCode(error) !== "ENOENT")
+      throw root === undefined ? error : unusableDirectoryError(root, error);
   }
 }
 
@@ -314,11 +315,11 @@ function inTemporary<Result>(write: () => Result): Result {
   try {
     return write();
   } catch (error) {
-    throw noRoom(error);
+    throw cannotCopyError(error);
   }
 }
 
-function noRoom(cause: unknown): FatalError {
+function cannotCopyError(cause: unknown): FatalError {
   return new FatalError(
     "check_failed",
     `the check cannot copy the state and the log to ${tmpdir()} (${asError(cause).message}): set TMPDIR to another folder with enough free space`,

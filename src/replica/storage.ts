@@ -17,21 +17,21 @@ import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { threadProgram } from "../base/runtime/package.js";
 import type { Command } from "../state-machine/command.js";
-import { choresInLine } from "../store/chores.js";
-import { ChoresThread } from "../store/chores-thread.js";
+import { inlineMaintenanceRunner } from "../store/chores.js";
+import { MaintenanceThread } from "../store/chores-thread.js";
 import { diskSpace } from "../store/file-system.js";
 import type { HeldBytes, MessageStore } from "../store/message-store.js";
-import { PACK_SIZES } from "../store/retention/packer.js";
+import { COMPRESSION_SIZES } from "../store/retention/packer.js";
 import { SegmentStore } from "../store/segment-store.js";
 import { LmdbStateStore } from "../store/state/lmdb-state-store.js";
 import type { StateStore } from "../store/state/state-store.js";
 import type { DiskStatus } from "./admission/check.js";
 import type { DiskNotice } from "./broker.js";
 import type { DataDirectory } from "./data-directory.js";
-import type { DiskRoom } from "./disk-shares.js";
+import type { DiskFreeSpace } from "./disk-shares.js";
 import { DiskWatch } from "./disk-watch.js";
 import type { Replica } from "./replica.js";
-import { coveredDisk, Reserve } from "./reserve.js";
+import { diskWithReserve, Reserve } from "./reserve.js";
 import type { ShadowDirectory } from "./shadow-directory.js";
 import { STATE_FILE } from "./state-file.js";
 
@@ -56,7 +56,7 @@ export interface StorageSpace
   extends Pick<Space, "disk" | "bytesAbove" | "tightLogBytes" | "snapshotBytes" | "sheddableBytes">,
     Pick<DiskWatch, "refuses" | "stop"> {
   freeBytes(): number;
-  room(): Pick<DiskRoom, "spareBytes" | "sharedBytes">;
+  freeSpace(): Pick<DiskFreeSpace, "spareBytes" | "sharedBytes">;
   /** Returns the free bytes if disk space is low, otherwise `null`. */
   leftBytes(): number | null;
   /** Starts monitoring the free disk space. */
@@ -90,7 +90,7 @@ export async function createStorage(
   const reserve = new Reserve(directory.root);
   const watch = new DiskWatch({ path, logger, measure: diskSpace, reserve: shadow ? NO_RESERVE : reserve });
   await watch.look();
-  const disk = shadow?.disk ?? coveredDisk(nodeDisk, reserve, (bytes) => watch.wrote(bytes));
+  const disk = shadow?.disk ?? diskWithReserve(nodeDisk, reserve, (bytes) => watch.wrote(bytes));
   const ceilings = {
     ...watch.bounds,
     messageSegmentBytes: Math.min(watch.bounds.messageSegmentBytes, memory.messageSegmentBytes),
@@ -102,13 +102,13 @@ export async function createStorage(
     segmentBytes: sized("messageSegmentBytes"),
     recentBytesMax: memory.recentMessageBytes,
     cacheBytesMax: memory.readCacheBytes,
-    packSizes: { ...PACK_SIZES, groupBytesMax: memory.packGroupBytes },
+    compressionSizes: { ...COMPRESSION_SIZES, groupBytesMax: memory.compressionGroupBytes },
     disk,
     // For `serve --check`, run file maintenance in this thread. The background thread would write through the
     // temporary copy's symbolic links into the real files.
-    chores: shadow
-      ? choresInLine({ disk, scheduler: systemScheduler })
-      : new ChoresThread({
+    runMaintenance: shadow
+      ? inlineMaintenanceRunner({ disk, scheduler: systemScheduler })
+      : new MaintenanceThread({
           program: threadProgram("chores"),
           onDied: ({ message: reason }) =>
             logger.warn({ reason }, "the thread that packs and checks files has ended; its work is repeated"),
@@ -154,7 +154,7 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
     snapshotBytes: () => store.bytes() + store.unwrittenBytes + 2 * stateBytes(),
     sheddableBytes: () => store.bytes(),
     freeBytes: () => disk.freeBytes,
-    room: () => ({
+    freeSpace: () => ({
       // Cap the value, because it is sent to edges as JSON, which cannot represent `Infinity`.
       spareBytes: Math.min(disk.freeBytes - disk.bounds.full - store.unwrittenBytes, Number.MAX_SAFE_INTEGER),
       sharedBytes: disk.bounds.shared,

@@ -10,12 +10,12 @@
 
 import { ERROR_CODES, type ErrorCode, FatalError } from "../base/errors.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
-import type { Timing } from "../base/runtime/metrics.js";
-import { outlived, overdue } from "../commands/date.js";
+import type { DurationHistogram } from "../base/runtime/metrics.js";
+import { markOutlivedLeader, markOverdue } from "../commands/date.js";
 import { EnvelopeEncoder } from "../commands/encode.js";
 import type { Command, Deadline } from "../state-machine/command.js";
 import { type Applied, type CommandResult, LATE } from "../state-machine/effects.js";
-import type { Admission } from "./admission/admission.js";
+import type { AdmissionControl } from "./admission/admission.js";
 import type { Ledger, Reservation } from "./admission/ledger.js";
 import { THRESHOLDS } from "./admission/thresholds.js";
 
@@ -39,7 +39,7 @@ export interface SubmitterOptions {
    * Returns whether this node is the leader. An accepted batch is then in its own log, and cannot be lost in
    * transit.
    */
-  readonly leads: () => boolean;
+  readonly isLeader: () => boolean;
   /**
    * Returns whether the cluster has only one member. Commits then wait only for the local disk, so a second
    * batch in flight would not speed them up.
@@ -47,11 +47,11 @@ export interface SubmitterOptions {
   readonly isAlone?: () => boolean;
   /** Returns whether the cluster version supports deadlines on batches. */
   readonly hasDeadlines?: () => boolean;
-  readonly admission: Pick<Admission, "reserveInternal">;
+  readonly admission: Pick<AdmissionControl, "reserveInternal">;
   readonly ledger: Ledger;
   /** The clock, whose `nowMs` must return the cluster's log time. Batches are timestamped with it. */
   readonly clock: Clock;
-  readonly publishSeconds: Timing;
+  readonly publishSeconds: DurationHistogram;
   readonly limits: {
     /** The size at which a batch is closed and a new one is started. */
     readonly proposalBytesTarget: number;
@@ -62,7 +62,7 @@ export interface SubmitterOptions {
      * The longest time that a caller waits for a result. After that, the command fails with
      * `outcome_unknown`.
      */
-    readonly submitPatienceMs: number;
+    readonly submitTimeoutMs: number;
   };
 }
 
@@ -98,7 +98,7 @@ const RETRY_MS = 20;
 /**
  * The initial time without progress after which batches in flight are proposed again. It doubles each time,
  * and is at least twice the last batch's latency, because duplicates only lengthen the queue on a slow link.
- * `RESEND_MS_MAX` keeps it below `submitPatienceMs`, because that latency may include an outage.
+ * `RESEND_MS_MAX` keeps it below `submitTimeoutMs`, because that latency may include an outage.
  */
 const RESEND_MS = 500;
 const RESEND_MS_MAX = 8_000;
@@ -120,7 +120,7 @@ const SPACING_MS_MIN = 1;
  * A batch's deadline, as a fraction of the callers' timeout. The margin ensures that the deadline has passed
  * on every node's clock when the callers time out.
  */
-const DEADLINE_SHARE = 0.9;
+const DEADLINE_RATIO = 0.9;
 /**
  * The maximum data that a batch's commands may write beyond their own size. It is half of what the patches in
  * one batch are allowed to copy, because the patched messages may grow before the batch is applied.
@@ -238,7 +238,7 @@ export class Submitter {
     const { clock, limits } = this.#options;
     const nowMs = clock.monotonicMs();
     if (this.#options.ledger.bytes > Math.max(queueBytesMin, this.#appliedLately(nowMs))) return true;
-    return nowMs - (this.#inFlight[0]?.begunMs ?? nowMs) > limits.submitPatienceMs / 2;
+    return nowMs - (this.#inFlight[0]?.begunMs ?? nowMs) > limits.submitTimeoutMs / 2;
   }
 
   #appliedLately(nowMs: number): number {
@@ -269,13 +269,13 @@ export class Submitter {
     this.#appliedBytes = this.#appliedLately(nowMs) + batch.bytes;
     this.#appliedMs = nowMs;
     publishSeconds.observe((nowMs - batch.begunMs) / 1000);
-    this.#answer(batch, (index) => applied.results[index]);
-    for (const follower of followers) this.#answer(follower, () => LATE);
+    this.#respond(batch, (index) => applied.results[index]);
+    for (const follower of followers) this.#respond(follower, () => LATE);
     const latencyMs = nowMs - batch.proposedMs;
     this.#resendMs = Math.min(Math.max(RESEND_MS, RESEND_FACTOR * latencyMs), RESEND_MS_MAX);
     this.#spacingMs =
       isAlone?.() === false ? Math.max(SPACING_MS_MIN, latencyMs / limits.proposalsInFlightMax) : null;
-    this.#goOn();
+    this.#resume();
   }
 
   /**
@@ -287,10 +287,10 @@ export class Submitter {
     while ((this.#inFlight[0]?.sequence ?? Number.POSITIVE_INFINITY) <= sequence) {
       const batch = this.#inFlight[0];
       if (batch === undefined) break;
-      this.#answerUnknown(batch);
+      this.#respondUnknown(batch);
       this.#next(batch.sequence);
     }
-    this.#goOn();
+    this.#resume();
   }
 
   /**
@@ -314,7 +314,8 @@ export class Submitter {
   leaderFound(): void {
     this.#resendMs = RESEND_MS;
     if (this.#waiting.length > 0) this.#close();
-    for (const batch of [...this.#inFlight, ...this.#closed]) batch.payload = outlived(batch.payload);
+    for (const batch of [...this.#inFlight, ...this.#closed])
+      batch.payload = markOutlivedLeader(batch.payload);
     for (const batch of this.#inFlight) batch.proposedMs = this.#options.clock.monotonicMs();
     this.proposeAgain();
   }
@@ -348,8 +349,8 @@ export class Submitter {
     this.#clearOpen();
     for (const batch of batches) this.#dequeue(batch);
     for (const batch of batches)
-      this.#answer(takeCallers(batch), () => ({ kind: "failed", code, detail: ERROR_CODES[code] }));
-    this.#tellDrained();
+      this.#respond(takeCallers(batch), () => ({ kind: "failed", code, detail: ERROR_CODES[code] }));
+    this.#notifyDrained();
   }
 
   /**
@@ -362,7 +363,7 @@ export class Submitter {
     this.abandon("outcome_unknown");
   }
 
-  #answer({ waiting, reservations }: Callers, resultAt: (index: number) => CommandResult | undefined): void {
+  #respond({ waiting, reservations }: Callers, resultAt: (index: number) => CommandResult | undefined): void {
     if (waiting.length === 0) return;
     for (const reservation of reservations) this.#options.ledger.releaseGrowth(reservation);
     for (let index = 0; index < waiting.length; index += 1) {
@@ -375,7 +376,7 @@ export class Submitter {
     for (const reservation of reservations) this.#options.ledger.dequeue(reservation);
   }
 
-  #tellDrained(): void {
+  #notifyDrained(): void {
     if (this.#drained.length === 0 || this.saturated) return;
     const listeners = this.#drained;
     this.#drained = [];
@@ -425,7 +426,7 @@ export class Submitter {
     const { clock, limits } = this.#options;
     const before = this.#closed.at(-1) ?? this.#inFlight.at(-1);
     return {
-      atMs: clock.nowMs() + Math.floor(DEADLINE_SHARE * limits.submitPatienceMs),
+      atMs: clock.nowMs() + Math.floor(DEADLINE_RATIO * limits.submitTimeoutMs),
       follows: before !== undefined && before.waiting.length > 0,
     };
   }
@@ -469,8 +470,8 @@ export class Submitter {
     return batch;
   }
 
-  #goOn(): void {
-    this.#tellDrained();
+  #resume(): void {
+    this.#notifyDrained();
     if (this.#waiting.length > 0 || this.#closed.length > 0) this.#flush();
   }
 
@@ -487,12 +488,12 @@ export class Submitter {
       if (this.pendingCommands === 0) this.#stopWatch();
       const nowMs = clock.monotonicMs();
       // Close the open batch if it is overdue, so that the loop below times out its callers too.
-      if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitPatienceMs) this.#close();
+      if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitTimeoutMs) this.#close();
       for (const batch of [...this.#inFlight, ...this.#closed]) {
-        if (nowMs - batch.begunMs > limits.submitPatienceMs) this.#answerUnknown(batch);
+        if (nowMs - batch.begunMs > limits.submitTimeoutMs) this.#respondUnknown(batch);
       }
-      this.#tellDrained();
-      if (this.#inFlight.length === 0 || this.#options.leads()) return;
+      this.#notifyDrained();
+      if (this.#inFlight.length === 0 || this.#options.isLeader()) return;
       if (nowMs - this.#movedMs >= this.#resendMs) {
         this.#resendMs = Math.min(this.#resendMs * 2, RESEND_MS_MAX);
         this.proposeAgain();
@@ -510,11 +511,11 @@ export class Submitter {
     propose(encoder.finish(this.#lastProbe, clock.nowMs()));
   }
 
-  #answerUnknown(batch: Batch): void {
+  #respondUnknown(batch: Batch): void {
     // Mark the batch as expired explicitly. After downtime, log time may lag and not have reached the batch's
     // deadline yet.
-    if (batch.waiting.length > 0) batch.payload = overdue(batch.payload);
-    this.#answer(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
+    if (batch.waiting.length > 0) batch.payload = markOverdue(batch.payload);
+    this.#respond(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }
 
   #retryLater(): void {

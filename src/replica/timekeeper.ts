@@ -18,7 +18,7 @@ export interface TimekeeperOptions {
   readonly submit: (command: Command, done: Done) => void;
   /** Returns the log time of the last batch applied on this node, or 0 before the first. */
   readonly appliedMs: () => number;
-  readonly isLeader: () => boolean;
+  readonly isReadyLeader: () => boolean;
   readonly poll: WallClocks["poll"];
   readonly logger: Logger;
 }
@@ -88,9 +88,9 @@ export class Timekeeper {
   }
 
   #look(): void {
-    const { clock, isLeader, appliedMs } = this.#options;
+    const { clock, isReadyLeader, appliedMs } = this.#options;
     const nowMs = clock.nowMs();
-    if (isLeader() && appliedMs() > 0 && nowMs - appliedMs() >= TICK_AFTER_MS) this.#tick();
+    if (isReadyLeader() && appliedMs() > 0 && nowMs - appliedMs() >= TICK_AFTER_MS) this.#tick();
     const lags = (clock.logTime()?.lagMs ?? 0) > 0;
     if (!clock.needsPoll && (lags || clock.monotonicMs() >= this.#askAtMs)) void this.#ask();
   }
@@ -111,7 +111,7 @@ export class Timekeeper {
   }
 
   async #ask(): Promise<void> {
-    const { clock, poll, isLeader, logger } = this.#options;
+    const { clock, poll, isReadyLeader, logger } = this.#options;
     const agreed = await poll((time) => {
       // Poll again in the next period if the time was off. A follower whose monotonic clock drifts from the
       // leader's therefore polls every second.
@@ -120,7 +120,7 @@ export class Timekeeper {
     });
     if (agreed === null) return;
     const stepMs = Math.round(clock.polled(agreed));
-    if (isLeader()) this.#askAtMs = clock.monotonicMs() + ASK_MS;
+    if (isReadyLeader()) this.#askAtMs = clock.monotonicMs() + ASK_MS;
     this.#correcting ??= this.#correct(agreed);
     if (!clock.isSet && agreed.hasOlderVoter) await this.#learnFromLog(agreed.term);
     this.#wake();

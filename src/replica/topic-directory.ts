@@ -2,7 +2,7 @@
 import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicDirectory } from "../topics/topic-selection.js";
-import type { Remnant } from "./client-events.js";
+import type { PreSnapshotState } from "./client-events.js";
 
 /**
  * Returns a `TopicDirectory` for the current state. `machine` is a getter because installing a snapshot
@@ -25,7 +25,7 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
  * have been removed automatically for being empty, because their subscribers keep waiting for the topic to be
  * created again.
  */
-export function topicsBefore(before: Remnant, now: Machine): Pick<TopicDirectory, "byName"> {
+export function topicsBefore(before: PreSnapshotState, now: Machine): Pick<TopicDirectory, "byName"> {
   return {
     byName(name) {
       const topic = before.topics.byName(name);

@@ -10,7 +10,7 @@ import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { Done } from "./submitter.js";
 
-export interface TopicKeeperOptions {
+export interface EmptyTopicRemoverOptions {
   readonly clock: Clock;
   readonly submit: (command: Command, done: Done) => void;
   readonly isLeader: () => boolean;
@@ -40,21 +40,21 @@ interface Waiting extends EmptyTopic {
  */
 const ENDED_AT_ONCE_MAX = 1_000;
 
-export class TopicKeeper {
-  readonly #options: TopicKeeperOptions;
+export class EmptyTopicRemover {
+  readonly #options: EmptyTopicRemoverOptions;
   /** The empty topics that are waiting to be removed, keyed by topic id. Only the leader fills this map. */
   #waiting: ReadonlyMap<number, Waiting> = new Map();
   #isBusy = false;
   #isStopped = false;
   #cancel: Cancel = () => undefined;
 
-  constructor(options: TopicKeeperOptions) {
+  constructor(options: EmptyTopicRemoverOptions) {
     this.#options = options;
   }
 
   start(): void {
     const { clock, periodMs } = this.#options;
-    this.#cancel = clock.every(periodMs, () => void this.#look());
+    this.#cancel = clock.every(periodMs, () => void this.#check());
   }
 
   stop(): void {
@@ -62,7 +62,7 @@ export class TopicKeeper {
     this.#cancel();
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     if (this.#isBusy) return;
     this.#isBusy = true;
     const due = await this.#findDue();

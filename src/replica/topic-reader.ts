@@ -30,7 +30,7 @@ export type ListedTopic = Pick<TopicView, "name" | "nextOffset">;
  * The statistics published under `$SYS`. The stored message and byte counts are local to this node; the rest
  * comes from the replicated state.
  */
-export interface NodeFigures {
+export interface NodeStatistics {
   /** The number of sessions whose clients are not connected. */
   readonly sessionsOffline: number;
   /**
@@ -38,7 +38,7 @@ export interface NodeFigures {
    * share name and filter.
    */
   readonly subscriptions: number;
-  readonly shares: number;
+  readonly sharedSubscriptions: number;
   readonly retainedMessages: number;
   readonly storedMessages: number;
   readonly storedBytes: number;
@@ -86,7 +86,7 @@ export class TopicReader {
   }
 
   /** Computes the statistics for `$SYS`. This iterates over all topics. */
-  figures(): NodeFigures {
+  statistics(): NodeStatistics {
     const { topics, sessions, shares, retained } = this.#options.replica.machine;
     let storedMessages = 0;
     let storedBytes = 0;
@@ -98,7 +98,7 @@ export class TopicReader {
     return {
       sessionsOffline: sessions.size - sessions.connected,
       subscriptions: sessions.subscriptions,
-      shares: shares.size,
+      sharedSubscriptions: shares.size,
       retainedMessages: retained.count,
       storedMessages,
       storedBytes,

@@ -4,11 +4,11 @@
  * retried until it is committed, so neither event needs a leader to be available.
  */
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
-import type { Login } from "../base/access/model.js";
+import type { Identity } from "../base/access/model.js";
 import type { ErrorCode } from "../base/errors.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
-import type { Broker } from "../replica/broker.js";
+import type { NodeBroker } from "../replica/broker.js";
 
 export interface PresenceRequest {
   readonly topic: string;
@@ -19,7 +19,7 @@ export interface PresenceRequest {
 
 export interface HoldRequest extends PresenceRequest {
   /** The client's identity. The protocol server has already checked its permission to write to the topic. */
-  readonly login: Login;
+  readonly identity: Identity;
   /** The MQTT client id, which is substituted for `%c` in grants, or "" for an SSE stream. */
   readonly clientId: string;
   /**
@@ -40,8 +40,8 @@ export interface Hold {
   release(): void;
 }
 
-export interface PresencesOptions {
-  readonly broker: Pick<Broker, "submit" | "state" | "listenToAccess">;
+export interface PresenceServiceOptions {
+  readonly broker: Pick<NodeBroker, "submit" | "state" | "listenToAccess">;
   readonly autoCreate: boolean;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -55,7 +55,7 @@ const RETRY_MS = 250;
 const REFUSED_RETRY_MS = 5_000;
 /** How long `Hold.refusal` waits for the result of the first attempt before resolving with `null`. */
 const FIRST_TRY_MS = 500;
-const PASSING: ReadonlySet<ErrorCode> = new Set([
+const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "no_leader",
   "not_ready",
   "outcome_unknown",
@@ -64,8 +64,8 @@ const PASSING: ReadonlySet<ErrorCode> = new Set([
 ]);
 const REVOKED: ReadonlySet<ErrorCode> = new Set(["login_failed", "login_required", "not_authorized"]);
 
-export class Presences {
-  readonly #options: PresencesOptions;
+export class PresenceService {
+  readonly #options: PresenceServiceOptions;
   readonly #log: RateLimitedLog;
   readonly #held = new Map<number, HoldRequest>();
   /**
@@ -81,12 +81,12 @@ export class Presences {
   #lastHold = 0;
   #isStopped = false;
 
-  constructor(options: PresencesOptions) {
+  constructor(options: PresenceServiceOptions) {
     this.#options = options;
     this.#log = new RateLimitedLog(options.logger, options.clock);
     options.broker.listenToAccess((isTouched) => {
       for (const [hold, request] of this.#held)
-        if (isTouched(request.login) && !this.#mayHold(request)) this.#revoke(hold);
+        if (isTouched(request.identity) && !this.#mayHold(request)) this.#revoke(hold);
     });
   }
 
@@ -123,9 +123,9 @@ export class Presences {
     for (const { cancel } of this.#retries.values()) cancel();
   }
 
-  #mayHold({ login, clientId, topic }: HoldRequest): boolean {
+  #mayHold({ identity, clientId, topic }: HoldRequest): boolean {
     const { access } = this.#options.broker.state;
-    return access.admits(login) && access.rightsOf(login, clientId).mayWrite(topic, clientId);
+    return access.admits(identity) && access.permissionsOf(identity, clientId).mayWrite(topic, clientId);
   }
 
   #release(hold: number): HoldRequest | undefined {
@@ -154,7 +154,7 @@ export class Presences {
       });
       return;
     }
-    const { topic, info, graceMs, clientId, login } = request;
+    const { topic, info, graceMs, clientId, identity } = request;
     const wasUnproposed = this.#unproposed.delete(hold);
     let isRefusedAtOnce = false;
     broker.submit(
@@ -163,14 +163,14 @@ export class Presences {
         isRefusedAtOnce = result.kind === "failed";
         told(result.kind === "failed" ? this.#failed(hold, topic, result.code) : null);
       },
-      login,
+      identity,
     );
     if (wasUnproposed && isRefusedAtOnce && this.#held.has(hold)) this.#unproposed.add(hold);
   }
 
   #failed(hold: number, topic: string, code: ErrorCode): ErrorCode | null {
     if (REVOKED.has(code)) this.#revoke(hold);
-    else if (PASSING.has(code)) {
+    else if (TRANSIENT_ERRORS.has(code)) {
       this.#retry(hold, RETRY_MS);
       return null;
     } else {

@@ -6,9 +6,9 @@
  */
 
 import type { Metrics } from "../base/runtime/metrics.js";
-import type { OverviewSection, Problem } from "./overview/report.js";
+import type { OverviewProblem, OverviewSection } from "./overview/report.js";
 
-export interface Service {
+export interface MemberService {
   /** Runs when the stores are open, before the first entry is applied. */
   open?(): Promise<void>;
   /** Starts the service. Called once the member has caught up with the Raft log. */
@@ -21,7 +21,7 @@ export interface Service {
    * Returns the problems that only this member can detect. `lost` is the number of messages that sessions
    * have lost on this member in the last hour.
    */
-  problems?(history: { readonly lost: number }): Iterable<Problem>;
+  problems?(history: { readonly lost: number }): Iterable<OverviewProblem>;
   /** Returns the service's section of the overview. Called only on the member that serves the request. */
   overview?(mayRead: (name: string) => boolean): OverviewSection;
 }

@@ -3,14 +3,14 @@
  * to the feature that applies it.
  */
 
-import type { Login } from "../base/access/model.js";
-import { LOGIN_ENDED } from "../base/errors.js";
-import type { Actor } from "./access/commands.js";
+import type { Identity } from "../base/access/model.js";
+import { AUTHENTICATION_ENDED } from "../base/errors.js";
+import type { CommandActor } from "./access/commands.js";
 import type { Command, Envelope } from "./command.js";
 import { type CommandResult, DISPLACED, type EffectList } from "./effects.js";
-import { needsOf, PUBLISH, rulesOf } from "./features.js";
+import { needsOf, PUBLISH_RULES, rulesOf } from "./features.js";
 import type { State } from "./state.js";
-import { refusalOfBudgets } from "./topics/rules/room.js";
+import { checkRetentionBudgets } from "./topics/rules/room.js";
 
 /** Applies one command to the state. A rejected command returns a `failed` result and does not throw. */
 export function applyCommand(
@@ -20,14 +20,14 @@ export function applyCommand(
   effects: EffectList,
 ): CommandResult {
   const refusal =
-    command.actor === undefined ? null : refusalOfActor(state, command, command.actor, envelope);
+    command.actor === undefined ? null : reauthorizeActor(state, command, command.actor, envelope);
   if (refusal !== null) return refusal;
   // Skip the budget check for a publish. The publish code checks the budget itself, so that other commands
   // that publish cannot bypass it.
-  if (command.kind === "publish") return PUBLISH.apply(state, command, effects, envelope);
+  if (command.kind === "publish") return PUBLISH_RULES.apply(state, command, effects, envelope);
   const needs = state.retention.mayRefuse ? needsOf(state, command) : null;
   return (
-    (needs === null || needs.hasParts ? null : refusalOfBudgets(state, needs)) ??
+    (needs === null || needs.hasParts ? null : checkRetentionBudgets(state, needs)) ??
     rulesOf(command).apply(state, command, effects, envelope)
   );
 }
@@ -36,38 +36,38 @@ export function applyCommand(
  * Checks a client's permission again when its command is applied, because the node that accepted the command
  * may have missed a revocation. Returns the failure, or `null` if the command is allowed.
  */
-function refusalOfActor(
+function reauthorizeActor(
   state: State,
   command: Command,
-  actor: Actor,
+  actor: CommandActor,
   { origin, incarnation }: Envelope,
 ): CommandResult | null {
   const { access } = state;
   if (actor.revision === access.revision) return null;
   if (command.kind !== "publish" || command.publisher === 0) {
-    if (actor.login === null) return { kind: "failed", code: "not_authorized" };
-    return mayAct(state, command, actor.login, "") ? null : refusalOfRequest(state, actor.login);
+    if (actor.identity === null) return { kind: "failed", code: "not_authorized" };
+    return mayAct(state, command, actor.identity, "") ? null : authorizationFailure(state, actor.identity);
   }
   const session = state.sessions.byNumber(command.publisher);
   // Reject the publish if its connection has closed, because the client's identity is no longer known. This
   // is safe, since the client has not received an acknowledgement.
   if (session?.owner?.node !== origin || session.owner.incarnation !== incarnation) return DISPLACED;
-  return mayAct(state, command, actor.login ?? session.login, session.clientId)
+  return mayAct(state, command, actor.identity ?? session.identity, session.clientId)
     ? null
     : { kind: "failed", code: "not_authorized" };
 }
 
-function mayAct(state: State, command: Command, login: Login, clientId: string): boolean {
-  return state.access.admits(login) && rulesOf(command).right(state, login, command, clientId);
+function mayAct(state: State, command: Command, identity: Identity, clientId: string): boolean {
+  return state.access.admits(identity) && rulesOf(command).isAuthorized(state, identity, command, clientId);
 }
 
-function refusalOfRequest({ access }: State, login: Login): CommandResult {
-  if (login.user === "") return { kind: "failed", code: "login_required" };
-  if (access.admits(login))
+function authorizationFailure({ access }: State, identity: Identity): CommandResult {
+  if (identity.user === "") return { kind: "failed", code: "login_required" };
+  if (access.admits(identity))
     return {
       kind: "failed",
       code: "not_authorized",
       detail: "the permission was revoked: an administrator can grant it",
     };
-  return { kind: "failed", code: "login_failed", detail: LOGIN_ENDED };
+  return { kind: "failed", code: "login_failed", detail: AUTHENTICATION_ENDED };
 }

@@ -33,31 +33,31 @@
 import { FatalError } from "../base/errors.js";
 
 /** The cluster version at which a new cluster starts, because its members may run any release. */
-export const FIRST_BEHAVIOUR = 1;
-export const NEWEST_BEHAVIOUR = 9;
+export const FIRST_CLUSTER_VERSION = 1;
+export const NEWEST_CLUSTER_VERSION = 9;
 export const ENDING_TOPICS_SINCE = 2;
-export const ROOM_SINCE = 2;
+export const HIGHER_LIMITS_SINCE = 2;
 export const INFLIGHT_TABLE_SINCE = 3;
 export const ACCESS_SINCE = 4;
 export const SPARSE_FILES_SINCE = 5;
 export const BRIDGE_STATES_SINCE = 6;
 export const DELAYS_SINCE = 6;
 export const REVOCATIONS_SINCE = 6;
-export const SHARE_WINDOWS_SINCE = 6;
+export const SHARED_WINDOWS_SINCE = 6;
 export const CONSUMERS_SINCE = 6;
 export const PRESENCE_SINCE = 6;
 export const TICKETS_SINCE = 6;
 export const EDGES_SINCE = 6;
 export const HOLES_SINCE = 7;
 export const RETENTION_RULES_SINCE = 7;
-export const PAST_SINCE = 7;
+export const HISTORY_SINCE = 7;
 export const TRANSACTIONS_SINCE = 7;
 export const REQUESTS_SINCE = 7;
 export const SCHEDULES_SINCE = 7;
 export const FORGOTTEN_NAMES_SINCE = 7;
-export const PACKING_SINCE = 7;
+export const COMPRESSION_SINCE = 7;
 export const DEADLINES_SINCE = 7;
-export const FAIR_SHARES_SINCE = 7;
+export const FAIR_QUOTAS_SINCE = 7;
 export const SET_ASIDE_SINCE = 7;
 export const LOGIN_SERVICES_SINCE = 7;
 export const CORRECTIONS_SINCE = 8;
@@ -76,9 +76,12 @@ export const LAST_OCCURRENCE_SINCE = 9;
 export const ALARM_TOPICS_SINCE = 9;
 export const RESTARTED_SILENCES_SINCE = 9;
 
-export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
+export function unknownClusterVersion(
+  code: "command_version" | "store_version",
+  clusterVersion: number,
+): FatalError {
   return new FatalError(
     code,
-    `the cluster was upgraded to a newer release than this node's (it uses cluster version ${behaviour}, and this node supports up to ${NEWEST_BEHAVIOUR}): start a newer release`,
+    `the cluster was upgraded to a newer release than this node's (it uses cluster version ${clusterVersion}, and this node supports up to ${NEWEST_CLUSTER_VERSION}): start a newer release`,
   );
 }

@@ -4,7 +4,7 @@
  * retry is applied only once. Each feature defines its own commands, and the rest of the node imports them
  * from here.
  */
-import type { AccessCommand, Actor } from "./access/commands.js";
+import type { AccessCommand, CommandActor } from "./access/commands.js";
 import type { AlarmCommand } from "./alarms/commands.js";
 import type { ConsumerCommand } from "./consumers/commands.js";
 import type { DelayingCommand } from "./delays/commands.js";
@@ -28,7 +28,7 @@ export * from "./stream/commands.js";
 export * from "./topics/commands.js";
 export * from "./transactions/commands.js";
 
-export type Command = { readonly actor?: Actor } & (
+export type Command = { readonly actor?: CommandActor } & (
   | StreamCommand
   | TopicCommand
   | SessionCommand
@@ -88,6 +88,6 @@ export interface Envelope {
    * Set by the leader if the disks had no space for messages that are due, which then wait for a later entry.
    * Added in cluster version 8.
    */
-  readonly lacksRoom?: true;
+  readonly lacksCapacity?: true;
   readonly commands: readonly Command[];
 }

@@ -6,11 +6,11 @@ import { rulesOf } from "./features.js";
  * Returns whether a command adds stored data. Commands that delete, close or acknowledge stay allowed on a
  * full disk, which could otherwise never be emptied.
  */
-export function needsRoom(command: Command): boolean {
+export function needsDiskSpace(command: Command): boolean {
   return rulesOf(command).growth.disk(command) === "takes";
 }
 
 /** Returns whether a command frees disk space, and may therefore use the last free bytes of a full disk. */
-export function freesRoom(command: Command): boolean {
+export function freesDiskSpace(command: Command): boolean {
   return rulesOf(command).growth.disk(command) === "frees";
 }

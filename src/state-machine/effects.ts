@@ -243,7 +243,7 @@ export function nodeOfWorker(name: string): string | null {
  * Returns the node name that users see for a process: the parent node for a worker process, and otherwise the
  * process's own name.
  */
-export function nodeOf(process: string): string {
+export function nodeOfProcess(process: string): string {
   return nodeOfWorker(process) ?? process;
 }
 
@@ -294,7 +294,7 @@ export function itemsBeyond(
  * Sorts the messages of several shared subscriptions by when they were assigned. The sort is stable, so each
  * subscription keeps its own order.
  */
-export function asGiven(items: readonly SharedItem[]): readonly SharedItem[] {
+export function sortByAssignment(items: readonly SharedItem[]): readonly SharedItem[] {
   return [...items].sort((a, b) => a.asOf - b.asOf);
 }
 
@@ -334,8 +334,8 @@ export class EffectList {
   patchedBytesByUser: Map<string, number> | null = null;
   /** The total size of the will messages published in this batch. */
   willBytes = 0;
-  /** Whether the leader reported that the disks have no space for due messages. See `Envelope.lacksRoom`. */
-  lacksRoom = false;
+  /** Whether the leader reported that the disks have no space for due messages. See `Envelope.lacksCapacity`. */
+  lacksCapacity = false;
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];
   /** The messages of shared subscriptions that this batch assigned to each connection. */

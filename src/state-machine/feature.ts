@@ -4,10 +4,10 @@
  * docs/adding-a-command.md for an example.
  */
 
-import type { Login } from "../base/access/model.js";
+import type { Identity } from "../base/access/model.js";
 import type { CommandCodec } from "../base/codec/command-codec.js";
 import type { Metrics } from "../base/runtime/metrics.js";
-import type { Actor } from "./access/commands.js";
+import type { CommandActor } from "./access/commands.js";
 import type { DelayCommand, Envelope } from "./command.js";
 import type { CommandResult, EffectList } from "./effects.js";
 import type { Needs } from "./needs.js";
@@ -31,7 +31,7 @@ export interface Feature<Commands extends { readonly kind: string }, Queries = o
    */
   readonly nextDueMs?: (state: State) => number;
   /** Whether the feature's timers store messages. If so, `runDue` is skipped while the disks are full. */
-  readonly dueNeedsRoom?: true;
+  readonly dueNeedsCapacity?: true;
   /**
    * Expires state at the start of each batch of commands, so that no feature's `runDue` sees expired state.
    */
@@ -56,10 +56,10 @@ export interface Feature<Commands extends { readonly kind: string }, Queries = o
    * Returns the feature's limits and their current usage. The cluster overview reports a problem for each
    * limit that is nearly reached.
    */
-  ceilings?(view: Queries, settings: { readonly topicsMax: number }): readonly Ceiling[];
+  ceilings?(view: Queries, settings: { readonly topicsMax: number }): readonly FeatureLimit[];
 }
 
-export type Ceiling = readonly [subject: string, used: number, max: number, remedy: string];
+export type FeatureLimit = readonly [subject: string, used: number, max: number, remedy: string];
 
 export interface CommandRules<Kind> {
   /**
@@ -73,7 +73,7 @@ export interface CommandRules<Kind> {
    * Returns whether the client is still authorized for the command after the access rules have changed.
    * `clientId` is that of the publishing MQTT session, or "".
    */
-  readonly right: (state: State, login: Login, command: Kind, clientId: string) => boolean;
+  readonly isAuthorized: (state: State, identity: Identity, command: Kind, clientId: string) => boolean;
   readonly growth: GrowthRules<Kind>;
   /**
    * Returns whether the command is applied even after its deadline. This is for commands that only record
@@ -96,7 +96,7 @@ export interface CommandRules<Kind> {
    */
   readonly apply: (
     state: State,
-    command: Kind & { readonly actor?: Actor },
+    command: Kind & { readonly actor?: CommandActor },
     effects: EffectList,
     envelope: Envelope,
   ) => CommandResult;
@@ -112,7 +112,7 @@ export interface GrowthRules<Kind> {
    * Adds to `needs` what the command would store given the current state, without changing the state.
    * test/unit/state-machine/admission.test.ts compares this estimate with what the command really stores.
    */
-  readonly check: (state: State, command: Kind & { readonly actor?: Actor }, needs: Needs) => void;
+  readonly check: (state: State, command: Kind & { readonly actor?: CommandActor }, needs: Needs) => void;
 }
 
 export const NO_GROWTH: GrowthRules<unknown> = { disk: () => "none", check: () => undefined };
@@ -123,8 +123,8 @@ export const FREES_DISK: GrowthRules<unknown> = { ...NO_GROWTH, disk: () => "fre
  * Returns whether a client is an administrator. It is the permission check for management commands, and for
  * commands that no client submits.
  */
-export function isAdmin({ access }: State, login: Login): boolean {
-  return access.rightsOf(login, "").isAdmin;
+export function isAdmin({ access }: State, identity: Identity): boolean {
+  return access.permissionsOf(identity, "").isAdmin;
 }
 
 export interface StoredPart {

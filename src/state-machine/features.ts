@@ -12,7 +12,7 @@ import { PRESENCE } from "./presence/rules/feature.js";
 import { REQUESTS } from "./requests/rules/feature.js";
 import { RETENTION } from "./retention/rules/feature.js";
 import { SESSIONS } from "./sessions/rules/feature.js";
-import { SHARES } from "./shares/rules/feature.js";
+import { SHARED_SUBSCRIPTIONS } from "./shares/rules/feature.js";
 import type { State } from "./state.js";
 import { STREAM } from "./stream/rules/feature.js";
 import type { PublishCommand } from "./topics/commands.js";
@@ -30,7 +30,7 @@ const TABLE = [
   // which assign messages in theirs.
   ALARMS,
   SESSIONS,
-  SHARES,
+  SHARED_SUBSCRIPTIONS,
   ACCESS,
   DELAYS,
   CONSUMERS,
@@ -48,7 +48,7 @@ type None<Missing extends never> = Missing;
  * A compile-time check that fails for any command, or stored field of `State`, that no feature in `TABLE`
  * declares. @public
  */
-export type Undeclared = None<
+export type UndeclaredByFeatures = None<
   Exclude<Command["kind"], KindsOf<Listed>> | Exclude<StoredName, Listed["stored"][number]>
 >;
 
@@ -65,7 +65,9 @@ export const FEATURES: readonly Omit<Feature<never>, "commands">[] = TABLE;
 export const STEPS = {
   expire: FEATURES.flatMap(({ expire }) => expire ?? []),
   runDue: FEATURES.flatMap(({ runDue }) => runDue ?? []),
-  runDueWithoutRoom: FEATURES.flatMap(({ runDue, dueNeedsRoom }) => (dueNeedsRoom ? [] : (runDue ?? []))),
+  runDueWithoutCapacity: FEATURES.flatMap(({ runDue, dueNeedsCapacity }) =>
+    dueNeedsCapacity ? [] : (runDue ?? []),
+  ),
   settle: FEATURES.flatMap(({ settle }) => settle ?? []),
 } as const;
 
@@ -88,17 +90,17 @@ export function rulesOf({ kind }: Command): CommandRules<Command> {
  * The definition of the publish command. The hot path uses it directly, which avoids a lookup and lets V8
  * inline the calls.
  */
-export const PUBLISH: CommandRules<PublishCommand> = TOPICS.commands.publish;
+export const PUBLISH_RULES: CommandRules<PublishCommand> = TOPICS.commands.publish;
 
 export function needsOf(state: State, command: Command): Needs {
   const needs = new Needs();
-  if (command.kind === "publish") PUBLISH.growth.check(state, command, needs);
+  if (command.kind === "publish") PUBLISH_RULES.growth.check(state, command, needs);
   else rulesOf(command).growth.check(state, command, needs);
   return needs;
 }
 
 /** Returns the estimated memory use of the whole state. See footprint.ts. */
-export function sizeOf(state: State): StateSize {
+export function stateSizeOf(state: State): StateSize {
   let memoryBytes = state.holdings.memoryBytes;
   let outsideBytes = 0;
   for (const feature of FEATURES) {

@@ -7,7 +7,7 @@
  * test/unit/state-machine/footprint.memory.test.ts compares them with the real heap.
  */
 import { FatalError } from "../base/errors.js";
-import { type GivenMemory, memoryFor, type StateSize, TOPIC_AT_WORK_BYTES } from "../base/limits/limits.js";
+import { ACTIVE_TOPIC_BYTES, type GivenMemory, memoryFor, type StateSize } from "../base/limits/limits.js";
 
 export const COSTS = Object.freeze({
   /** Bytes per topic: 290 in the state machine, and the rest in the message store's tables. */
@@ -88,7 +88,7 @@ export function topicCost(name: string): number {
  * active topic.
  */
 export function newTopicCost(name: string): number {
-  return topicCost(name) + TOPIC_AT_WORK_BYTES;
+  return topicCost(name) + ACTIVE_TOPIC_BYTES;
 }
 
 /** The fields of a message that determine its memory cost. */

@@ -39,7 +39,7 @@ export function leaveCluster(state: State): void {
   pausePushes(state, (consumer) => state.consumers.store(consumer));
   // Release all presences, because a new node may have the same id and incarnation as an old one. From
   // cluster version 7, the `genesis` command does this.
-  if (state.behaviour < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
+  if (state.clusterVersion < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;
   // Skip past the old cluster's revisions, because a password change invalidates only cookies with a lower

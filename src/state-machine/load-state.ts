@@ -1,10 +1,10 @@
 /** Rebuilds the state from the records of a checkpoint or snapshot. Inconsistent records stop the node. */
 import { canHold, type GivenMemory, type StateSize } from "../base/limits/limits.js";
-import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
+import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "./behaviour.js";
 import type { Loader, Loading } from "./feature.js";
-import { FEATURES, sizeOf } from "./features.js";
+import { FEATURES, stateSizeOf } from "./features.js";
 import { tooLittleMemory } from "./footprint.js";
-import { corrupt, decodeMeta, META_KEY, type Meta, type StateRecord } from "./records/records.js";
+import { corruptStateError, decodeMeta, META_KEY, type Meta, type StateRecord } from "./records/records.js";
 import { State } from "./state.js";
 
 /** The number of records loaded at a time to measure the size of a state that is too large for memory. */
@@ -48,7 +48,7 @@ class StateLoader implements Loading {
    * only before `finish`.
    */
   get size(): StateSize {
-    const { memoryBytes, outsideBytes, topicCount } = sizeOf(this.#state);
+    const { memoryBytes, outsideBytes, topicCount } = stateSizeOf(this.#state);
     return {
       memoryBytes: memoryBytes + this.#waitingBytes,
       outsideBytes: outsideBytes + this.#waitingOutsideBytes,
@@ -63,7 +63,7 @@ class StateLoader implements Loading {
 
   checkMemory(): void {
     if (this.#memory === undefined) return;
-    const size = sizeOf(this.#state);
+    const size = stateSizeOf(this.#state);
     if (!canHold(this.#memory, size)) throw tooLittleMemory(this.#memory, size);
   }
 
@@ -77,10 +77,11 @@ class StateLoader implements Loading {
   finish(): number {
     const state = this.#state;
     const meta = this.#meta;
-    if (meta === null) throw corrupt("its first record is missing");
-    if (meta.behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("store_version", meta.behaviour);
-    if (meta.nextPosition === 0) throw corrupt("positions begin at 1");
-    state.behaviour = meta.behaviour;
+    if (meta === null) throw corruptStateError("its first record is missing");
+    if (meta.clusterVersion > NEWEST_CLUSTER_VERSION)
+      throw unknownClusterVersion("store_version", meta.clusterVersion);
+    if (meta.nextPosition === 0) throw corruptStateError("positions begin at 1");
+    state.clusterVersion = meta.clusterVersion;
     state.timeMs = meta.timeMs;
     state.lagMs = meta.lagMs ?? 0;
     state.nextPosition = meta.nextPosition;

@@ -4,7 +4,7 @@
  * `takeChanges` returns.
  */
 
-import type { Login } from "../base/access/model.js";
+import type { Identity } from "../base/access/model.js";
 import { assertInvariant } from "../base/errors.js";
 import type { GivenMemory, StateSize } from "../base/limits/limits.js";
 import { applyCommand } from "./apply-command.js";
@@ -12,19 +12,19 @@ import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE, MAJORITY_TIME_SINCE } from "./
 import type { Command, Envelope } from "./command.js";
 import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.js";
 import type { StoredPart } from "./feature.js";
-import { FEATURES, needsOf, PUBLISH, type Queries, rulesOf, STEPS, sizeOf } from "./features.js";
+import { FEATURES, needsOf, PUBLISH_RULES, type Queries, rulesOf, STEPS, stateSizeOf } from "./features.js";
 import { RecordSetHash } from "./hash.js";
 import type { Holdings, MemoryParts } from "./holdings.js";
 import { leaveCluster } from "./leave-cluster.js";
 import { loadState } from "./load-state.js";
 import type { Needs } from "./needs.js";
 import { announceClients } from "./presence/rules/presence-commands.js";
-import { RecordBatch, type StateChange } from "./records/record-batch.js";
+import { RecordBatch, type RecordChange } from "./records/record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
 import { type MachineOptions, State } from "./state.js";
-import { refusalOfBudgets } from "./topics/rules/room.js";
+import { checkRetentionBudgets } from "./topics/rules/room.js";
 
-export type { StateChange } from "./records/record-batch.js";
+export type { RecordChange as StateChange } from "./records/record-batch.js";
 export type { StateRecord } from "./records/records.js";
 
 export type { MachineOptions } from "./state.js";
@@ -112,13 +112,13 @@ export class Machine {
   }
 
   /** The cluster version currently in effect. See behaviour.ts. */
-  get behaviour(): number {
-    return this.#state.behaviour;
+  get clusterVersion(): number {
+    return this.#state.clusterVersion;
   }
 
   /** The estimated memory use of the state. See footprint.ts. */
   get size(): StateSize {
-    this.#size ??= sizeOf(this.#state);
+    this.#size ??= stateSizeOf(this.#state);
     return this.#size;
   }
 
@@ -126,10 +126,10 @@ export class Machine {
    * Returns whether the current cluster version supports both the command and the kind of client identity
    * that will be attached to it.
    */
-  supports(command: Command, login: Login | null | undefined = command.actor?.login): boolean {
-    if (login?.by === "service" && this.#state.behaviour < LOGIN_SERVICES_SINCE) return false;
-    const since = command.kind === "publish" ? PUBLISH.since(command) : rulesOf(command).since(command);
-    return this.#state.behaviour >= since;
+  supports(command: Command, identity: Identity | null | undefined = command.actor?.identity): boolean {
+    if (identity?.by === "service" && this.#state.clusterVersion < LOGIN_SERVICES_SINCE) return false;
+    const since = command.kind === "publish" ? PUBLISH_RULES.since(command) : rulesOf(command).since(command);
+    return this.#state.clusterVersion >= since;
   }
 
   needsOf(command: Command): Needs {
@@ -141,8 +141,8 @@ export class Machine {
    * Retention budgets are not checked for a possible retry, because only applying it shows whether it is a
    * duplicate.
    */
-  refusalOf(needs: Needs): Failed | null {
-    return needs.contradiction ?? (needs.mayBeRepeat ? null : refusalOfBudgets(this.#state, needs));
+  predictFailure(needs: Needs): Failed | null {
+    return needs.contradiction ?? (needs.mayBeRepeat ? null : checkRetentionBudgets(this.#state, needs));
   }
 
   get memoryParts(): MemoryParts {
@@ -167,18 +167,19 @@ export class Machine {
       return { origin, incarnation, sequence, outcome, results: NOTHING, effects: NOTHING };
     }
     if (envelope.timeMs > state.timeMs) {
-      if (state.behaviour >= CORRECTIONS_SINCE) state.calendar.advance(state.timeMs, envelope.timeMs);
+      if (state.clusterVersion >= CORRECTIONS_SINCE) state.calendar.advance(state.timeMs, envelope.timeMs);
       state.timeMs = envelope.timeMs;
     }
     state.lagMs = envelope.lagMs ?? state.lagMs;
-    state.maySlew = state.behaviour < MAJORITY_TIME_SINCE;
+    state.maySlew = state.clusterVersion < MAJORITY_TIME_SINCE;
     const isLate = followsLate || (deadline !== undefined && state.timeMs > deadline.atMs);
     if (isLate) state.origins.markLate(origin);
-    state.nodes.heard(origin, incarnation);
+    state.nodes.markUp(origin, incarnation);
     const effects = new EffectList();
-    effects.lacksRoom = envelope.lacksRoom === true;
+    effects.lacksCapacity = envelope.lacksCapacity === true;
     for (const expire of STEPS.expire) expire(state);
-    for (const runDue of effects.lacksRoom ? STEPS.runDueWithoutRoom : STEPS.runDue) runDue(state, effects);
+    for (const runDue of effects.lacksCapacity ? STEPS.runDueWithoutCapacity : STEPS.runDue)
+      runDue(state, effects);
     const results: CommandResult[] = [];
     const { clientEvents } = state.presences;
     for (const command of envelope.commands) {
@@ -215,10 +216,10 @@ export class Machine {
    * Returns the log time of the earliest timer of any feature, or 0 if there is none. The timer fires with
    * the first batch of commands at or after that time.
    */
-  nextDueMs(hasRoom = true): number {
+  nextDueMs(hasCapacity = true): number {
     let dueMs = 0;
-    for (const { nextDueMs, dueNeedsRoom } of FEATURES)
-      if (hasRoom || dueNeedsRoom !== true) dueMs = earlier(dueMs, nextDueMs?.(this.#state) ?? 0);
+    for (const { nextDueMs, dueNeedsCapacity } of FEATURES)
+      if (hasCapacity || dueNeedsCapacity !== true) dueMs = earlier(dueMs, nextDueMs?.(this.#state) ?? 0);
     return dueMs;
   }
 
@@ -232,7 +233,7 @@ export class Machine {
    * change is returned only once, so a caller that fails to store it must stop or add it to the next
    * transaction.
    */
-  takeChanges(): readonly StateChange[] {
+  takeChanges(): readonly RecordChange[] {
     return this.takeSomeChanges(Number.POSITIVE_INFINITY).changes;
   }
 
@@ -249,7 +250,7 @@ export class Machine {
    * one transaction, in order; the result is the state as of that last call.
    */
   takeSomeChanges(recordsMax: number): {
-    readonly changes: readonly StateChange[];
+    readonly changes: readonly RecordChange[];
     readonly isLast: boolean;
   } {
     if (this.#takenIndex === this.#appliedIndex) return { changes: NOTHING, isLast: true };
@@ -271,7 +272,7 @@ export class Machine {
    */
   stateHash(): string {
     const hash = new RecordSetHash();
-    const addAll = (changes: readonly StateChange[]): void => {
+    const addAll = (changes: readonly RecordChange[]): void => {
       for (const { key, value } of changes) if (value !== null) hash.add(key, value);
     };
     const out = new RecordBatch(HASH_CHUNK_BYTES, addAll);
@@ -291,7 +292,7 @@ export class Machine {
       idempotency,
       sessions,
       nextSource,
-      behaviour,
+      clusterVersion,
     } = this.#state;
     encodeMeta(out.writer, {
       appliedIndex,
@@ -303,7 +304,7 @@ export class Machine {
       nextSessionNumber: sessions.nextNumber,
       nextSource,
       formerTags,
-      behaviour,
+      clusterVersion,
       lagMs: this.lagMs,
     });
     out.put(META_KEY);

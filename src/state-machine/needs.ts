@@ -17,7 +17,7 @@ export interface TopicWrite extends Pick<PublishCommand, "topic" | "autoCreate" 
    * Whether the broker publishes the messages itself, with no client waiting for a response, as for a will
    * message. The write counts against a retention budget, but is accepted even if the budget is full.
    */
-  readonly isOwed?: boolean;
+  readonly isBrokerInitiated?: boolean;
 }
 
 /** The memory that a command adds to the state, as estimated by footprint.ts. */
@@ -34,7 +34,7 @@ export interface Growth {
 }
 
 /** The limited resources that all users share. Each is also the name of a per-user counter in `Holding`. */
-export type Pool =
+export type ResourcePool =
   | "topics"
   | "systemTopics"
   | "retained"
@@ -46,7 +46,7 @@ export type Pool =
   | "willBytes";
 
 export interface Demand {
-  readonly pool: Pool;
+  readonly pool: ResourcePool;
   /**
    * The additional amount that the command needs. It is 0 or negative for a replacement that is no larger.
    */
@@ -56,7 +56,7 @@ export interface Demand {
   readonly max: number;
   /**
    * Whether the demand is routine work, such as replacing a value with one of similar size, which gets a
-   * higher quota. See `WORK_SHARE`.
+   * higher quota. See `WORK_QUOTA`.
    */
   readonly isWork?: boolean;
   /**

@@ -1,16 +1,16 @@
 /** The whole replicated state. `Machine` owns it and passes it to the functions that apply commands. */
 
 import { AccessRules } from "../base/access/rules.js";
-import { limits, TOPIC_AT_WORK_BYTES } from "../base/limits/limits.js";
+import { ACTIVE_TOPIC_BYTES, limits } from "../base/limits/limits.js";
 import { AccessRecords } from "./access/access-records.js";
 import { Alarms } from "./alarms/alarms.js";
-import { GROUPED_KEYS_SINCE, ROOM_SINCE } from "./behaviour.js";
+import { GROUPED_KEYS_SINCE, HIGHER_LIMITS_SINCE } from "./behaviour.js";
 import { SLEW } from "./command.js";
 import { Consumers } from "./consumers/consumers.js";
-import { Delays } from "./delays/delays.js";
+import { DelayedPublishes } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";
 import { Holdings, type MemoryParts } from "./holdings.js";
-import { Presences } from "./presence/presences.js";
+import { PresenceTable } from "./presence/presences.js";
 import type { FormerTag } from "./records/records.js";
 import { RetentionRules } from "./retention/retention-rules.js";
 import { EndedConnections } from "./sessions/ended-connections.js";
@@ -24,7 +24,7 @@ import { MissedDowntime } from "./stream/missed-downtime.js";
 import { ForgottenNames } from "./topics/forgotten-names.js";
 import { IdempotencyTable } from "./topics/idempotency.js";
 import { PastTopics } from "./topics/past-topics.js";
-import { type RetainedCeiling, RetainedMessages } from "./topics/retained.js";
+import { type RetainedLimits, RetainedMessages } from "./topics/retained.js";
 import { Topics } from "./topics/topics.js";
 
 /**
@@ -68,7 +68,7 @@ export class State {
   readonly forgottenNames = new ForgottenNames();
   readonly retained: RetainedMessages;
   readonly idempotency: IdempotencyTable;
-  readonly delays: Delays;
+  readonly delays: DelayedPublishes;
   readonly origins = new Origins();
   readonly sessions = new Sessions(this.holdings, this.topics);
   readonly passes = new OpenPasses(this.sessions);
@@ -78,13 +78,13 @@ export class State {
   readonly accessRecords = new AccessRecords(this.access);
   readonly shares: SharedGroups;
   readonly consumers: Consumers;
-  readonly presences = new Presences((ms) => this.stretched(ms));
+  readonly presences = new PresenceTable((ms) => this.stretched(ms));
   readonly retention = new RetentionRules();
   readonly calendar = new Calendar();
   readonly missedDowntime = new MissedDowntime();
   readonly alarms: Alarms = new Alarms(this);
   /** The cluster version currently in effect, which only increases. See behaviour.ts. */
-  behaviour = 1;
+  clusterVersion = 1;
   /** The current log time, taken from the applied entries. It never moves backwards. */
   timeMs = 0;
   /** How far the cluster's date may be behind because of uncounted downtime. See `Envelope.lagMs`. */
@@ -119,7 +119,7 @@ export class State {
     this.subscriptionsMax = options.subscriptionsMax ?? limits.subscriptionsInStateMax;
     this.willBytesMax = options.willBytesMax ?? limits.willBytesInStateMax;
     this.retained = new RetainedMessages(
-      () => retainedCeiling(this.behaviour, options),
+      () => retainedLimits(this.clusterVersion, options),
       (message) => this.passes.gone(message),
       this.holdings,
     );
@@ -127,9 +127,9 @@ export class State {
       options.idempotencyKeysMax ?? limits.idempotencyKeysMax,
       options.idempotencyAgeMs ?? limits.idempotencyAgeMs,
       this.holdings,
-      () => this.behaviour >= GROUPED_KEYS_SINCE,
+      () => this.clusterVersion >= GROUPED_KEYS_SINCE,
     );
-    this.delays = new Delays(
+    this.delays = new DelayedPublishes(
       {
         messagesMax: options.delayedMessagesMax ?? limits.delayedMessagesMax,
         bytesMax: options.delayedBytesMax ?? limits.delayedBytesMax,
@@ -140,7 +140,7 @@ export class State {
     this.consumers = new Consumers(
       options.jobsMax ?? limits.jobsInStateMax,
       (ms) => this.stretched(ms),
-      () => this.behaviour,
+      () => this.clusterVersion,
     );
     this.shares = new SharedGroups(
       {
@@ -150,7 +150,7 @@ export class State {
         waitingMax: options.sharedWaitingMax ?? limits.sharedWaitingInStateMax,
       },
       () => this.takeSource(),
-      () => this.behaviour,
+      () => this.clusterVersion,
     );
   }
 
@@ -173,7 +173,7 @@ export class State {
     return {
       topicMemory:
         this.topics.memoryBytes +
-        TOPIC_AT_WORK_BYTES * this.topics.size +
+        ACTIVE_TOPIC_BYTES * this.topics.size +
         this.retention.memoryBytes +
         this.alarms.memoryBytes,
       retainedMemory: this.retained.memoryBytes + this.presences.memoryBytes,
@@ -201,8 +201,8 @@ export class State {
   }
 }
 
-function retainedCeiling(behaviour: number, options: MachineOptions): RetainedCeiling {
-  const isFirst = behaviour < ROOM_SINCE;
+function retainedLimits(clusterVersion: number, options: MachineOptions): RetainedLimits {
+  const isFirst = clusterVersion < HIGHER_LIMITS_SINCE;
   return {
     messages:
       options.retainedMessagesMax ??

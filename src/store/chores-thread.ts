@@ -10,10 +10,16 @@ import type { Pace } from "../../common/disk.js";
 import { asError, FatalError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { systemScheduler } from "../../common/scheduler.js";
-import { type ChoreKind, type Chores, choresInLine, type Job, type Result } from "./chores.js";
-import type { Failure, Order, Report } from "./chores-worker.js";
+import {
+  inlineMaintenanceRunner,
+  type MaintenanceResult,
+  type MaintenanceRunner,
+  type MaintenanceTask,
+  type MaintenanceTaskKind,
+} from "./chores.js";
+import type { MaintenanceFailure, MaintenanceReport, MaintenanceRequest } from "./chores-worker.js";
 
-export interface ChoresThreadOptions {
+export interface MaintenanceThreadOptions {
   /** The source code that the thread runs: chores-worker.ts, bundled into one script. */
   readonly program: string;
   readonly onDied: (error: Error) => void;
@@ -33,31 +39,31 @@ const ATTEMPTS = 3;
 const YOUNG_GENERATION_MIB = 12;
 const DIED = Symbol();
 
-export class ChoresThread {
-  readonly #options: ChoresThreadOptions;
+export class MaintenanceThread {
+  readonly #options: MaintenanceThreadOptions;
   /** The callbacks that wait for each task's next report, by task id. They get `null` if the thread exits. */
-  readonly #listeners = new Map<number, (report: Report | null) => void>();
+  readonly #listeners = new Map<number, (report: MaintenanceReport | null) => void>();
   #worker: Worker | null = null;
   #idle: NodeJS.Timeout | undefined;
   #lastId = 0;
 
-  constructor(options: ChoresThreadOptions) {
+  constructor(options: MaintenanceThreadOptions) {
     this.#options = options;
   }
 
-  readonly run: Chores = async <Kind extends ChoreKind>(
+  readonly run: MaintenanceRunner = async <Kind extends MaintenanceTaskKind>(
     kind: Kind,
-    job: Job<Kind>,
+    job: MaintenanceTask<Kind>,
     pace?: Pace,
-  ): Promise<Result<Kind>> => {
+  ): Promise<MaintenanceResult<Kind>> => {
     for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
       const result = await this.#attempt({ id: ++this.#lastId, kind, job }, pace);
-      if (result !== DIED) return result as Result<Kind>;
+      if (result !== DIED) return result as MaintenanceResult<Kind>;
     }
-    return choresInLine({ disk: nodeDisk, scheduler: systemScheduler })(kind, job, pace);
+    return inlineMaintenanceRunner({ disk: nodeDisk, scheduler: systemScheduler })(kind, job, pace);
   };
 
-  async #attempt(order: Order, pace: Pace | undefined): Promise<unknown> {
+  async #attempt(order: MaintenanceRequest, pace: Pace | undefined): Promise<unknown> {
     const { id } = order;
     let worker: Worker;
     try {
@@ -68,25 +74,25 @@ export class ChoresThread {
     }
     clearTimeout(this.#idle);
     worker.ref();
-    let givenUp: Error | undefined;
+    let cancellation: Error | undefined;
     try {
-      for (let next = order; ; next = { id, goesOn: givenUp === undefined }) {
+      for (let next = order; ; next = { id, goesOn: cancellation === undefined }) {
         const report = worker === this.#worker ? await this.#exchange(worker, next) : null;
         // Report a cancellation only after the thread has responded, because the task has closed its files by
         // then.
-        if (givenUp !== undefined) throw givenUp;
+        if (cancellation !== undefined) throw cancellation;
         if (report === null) return DIED;
         if ("result" in report) return report.result;
         if ("failure" in report) throw errorOf(report.failure);
-        await pace?.(report.stepBytes).catch((error: unknown) => (givenUp = asError(error)));
+        await pace?.(report.stepBytes).catch((error: unknown) => (cancellation = asError(error)));
       }
     } finally {
       this.#listeners.delete(id);
-      if (this.#listeners.size === 0) this.#rest();
+      if (this.#listeners.size === 0) this.#scheduleIdleExit();
     }
   }
 
-  #exchange(worker: Worker, order: Order): Promise<Report | null> {
+  #exchange(worker: Worker, order: MaintenanceRequest): Promise<MaintenanceReport | null> {
     worker.postMessage(order);
     return new Promise((resolve) => this.#listeners.set(order.id, resolve));
   }
@@ -101,7 +107,7 @@ export class ChoresThread {
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MIB },
     });
     let cause = new Error("the thread was ended");
-    worker.on("message", (report: Report) => this.#listeners.get(report.id)?.(report));
+    worker.on("message", (report: MaintenanceReport) => this.#listeners.get(report.id)?.(report));
     worker.on("error", (error) => (cause = asError(error)));
     // Retry tasks only after the thread has exited. Until then it may still write to the files that a retry
     // would open.
@@ -114,7 +120,7 @@ export class ChoresThread {
     return worker;
   }
 
-  #rest(): void {
+  #scheduleIdleExit(): void {
     this.#worker?.unref();
     clearTimeout(this.#idle);
     this.#idle = setTimeout(() => {
@@ -124,7 +130,7 @@ export class ChoresThread {
   }
 }
 
-function errorOf({ isFatal, message, ...fields }: Failure): Error {
+function errorOf({ isFatal, message, ...fields }: MaintenanceFailure): Error {
   return Object.assign(
     isFatal ? new FatalError(fields.code ?? "internal", message) : new Error(message),
     fields,

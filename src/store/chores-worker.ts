@@ -11,23 +11,27 @@ import { systemScheduler } from "../../common/scheduler.js";
 import { systemClock } from "../base/runtime/clock.js";
 import { containerBytes } from "../base/runtime/given-memory.js";
 import { guardMemory } from "../base/runtime/memory-guard.js";
-import { type ChoreKind, choresInLine, type Job } from "./chores.js";
+import { inlineMaintenanceRunner, type MaintenanceTask, type MaintenanceTaskKind } from "./chores.js";
 
-export type Order =
-  | { readonly id: number; readonly kind: ChoreKind; readonly job: Job<ChoreKind> }
+export type MaintenanceRequest =
+  | {
+      readonly id: number;
+      readonly kind: MaintenanceTaskKind;
+      readonly job: MaintenanceTask<MaintenanceTaskKind>;
+    }
   | { readonly id: number; readonly goesOn: boolean };
 
 /** An error as plain fields. Posting an `Error` between threads would lose its `code` and its class. */
-export interface Failure {
+export interface MaintenanceFailure {
   readonly message: string;
   readonly isFatal: boolean;
   readonly code?: string;
 }
 
-export type Report =
+export type MaintenanceReport =
   | { readonly id: number; readonly stepBytes: number }
   | { readonly id: number; readonly result: unknown }
-  | { readonly id: number; readonly failure: Failure };
+  | { readonly id: number; readonly failure: MaintenanceFailure };
 
 /**
  * The number of bytes that a task processes before it asks the main thread whether to continue. This is a few
@@ -40,14 +44,18 @@ const STEP_BYTES = 512 * 1024;
  */
 const NICENESS = 5;
 
-const run = choresInLine({ disk: nodeDisk, scheduler: systemScheduler });
+const run = inlineMaintenanceRunner({ disk: nodeDisk, scheduler: systemScheduler });
 const paused = new Map<number, (goesOn: boolean) => void>();
-const tell = (report: Report): void => parentPort?.postMessage(report);
+const sendReport = (report: MaintenanceReport): void => parentPort?.postMessage(report);
 
-async function work(id: number, kind: ChoreKind, job: Job<ChoreKind>): Promise<void> {
+async function work(
+  id: number,
+  kind: MaintenanceTaskKind,
+  job: MaintenanceTask<MaintenanceTaskKind>,
+): Promise<void> {
   let stepBytes = 0;
   const endStep = async (): Promise<void> => {
-    tell({ id, stepBytes });
+    sendReport({ id, stepBytes });
     stepBytes = 0;
     if (!(await new Promise((resolve) => paused.set(id, resolve)))) throw new Error("the job was given up");
   };
@@ -60,12 +68,12 @@ async function work(id: number, kind: ChoreKind, job: Job<ChoreKind>): Promise<v
     // Transfer the result's typed arrays to the main thread instead of copying them.
     const arrays = Object.values(result ?? {}).filter((value) => ArrayBuffer.isView(value));
     parentPort?.postMessage(
-      { id, result } satisfies Report,
+      { id, result } satisfies MaintenanceReport,
       arrays.map(({ buffer }) => buffer as ArrayBuffer),
     );
   } catch (thrown) {
     const error = asError(thrown);
-    tell({ id, failure: { ...error, message: error.message, isFatal: error instanceof FatalError } });
+    sendReport({ id, failure: { ...error, message: error.message, isFatal: error instanceof FatalError } });
   } finally {
     paused.delete(id);
   }
@@ -79,7 +87,7 @@ try {
   // Ignore the error: a sandbox may forbid changing the priority, and the tasks work without it.
 }
 guardMemory(systemClock, containerBytes());
-parentPort?.on("message", (order: Order) => {
+parentPort?.on("message", (order: MaintenanceRequest) => {
   if ("job" in order) void work(order.id, order.kind, order.job);
   else paused.get(order.id)?.(order.goesOn);
 });

@@ -9,39 +9,43 @@
 import type { Pace } from "../../common/disk.js";
 import { checkStoreFile } from "./messages/file-check.js";
 import { indexSegment } from "./messages/index-file.js";
-import { unpackRange } from "./messages/packed-scan.js";
+import { decompressRange } from "./messages/packed-scan.js";
 import type { StorePorts } from "./messages/segment-catalog.js";
 import { scanBlocks } from "./messages/series-scan.js";
-import { isSoundSegment } from "./repair/segment-check.js";
+import { isIntactMessageSegment } from "./repair/segment-check.js";
 import { copyRun } from "./retention/copy-run.js";
 
-const JOBS = {
+const TASKS = {
   index: indexSegment,
   copy: copyRun,
   check: checkStoreFile,
-  scrub: isSoundSegment,
-  unpack: unpackRange,
+  scrub: isIntactMessageSegment,
+  unpack: decompressRange,
   scan: scanBlocks,
 };
 
-export type ChoreKind = keyof typeof JOBS;
-export type Job<Kind extends ChoreKind> = Parameters<(typeof JOBS)[Kind]>[1];
-export type Result<Kind extends ChoreKind> = Awaited<ReturnType<(typeof JOBS)[Kind]>>;
+export type MaintenanceTaskKind = keyof typeof TASKS;
+export type MaintenanceTask<Kind extends MaintenanceTaskKind> = Parameters<(typeof TASKS)[Kind]>[1];
+export type MaintenanceResult<Kind extends MaintenanceTaskKind> = Awaited<ReturnType<(typeof TASKS)[Kind]>>;
 
 /**
  * Runs a maintenance task and returns its result. If `pace` is given, the task awaits it between steps, and
  * aborts if it rejects.
  */
-export type Chores = <Kind extends ChoreKind>(
+export type MaintenanceRunner = <Kind extends MaintenanceTaskKind>(
   kind: Kind,
-  job: Job<Kind>,
+  job: MaintenanceTask<Kind>,
   pace?: Pace,
-) => Promise<Result<Kind>>;
+) => Promise<MaintenanceResult<Kind>>;
 
 /** Returns a runner that executes maintenance tasks in the caller's thread. */
-export function choresInLine(ports: StorePorts): Chores {
+export function inlineMaintenanceRunner(ports: StorePorts): MaintenanceRunner {
   const jobs: {
-    [Kind in ChoreKind]: (ports: StorePorts, job: Job<Kind>, pace: Pace) => Promise<Result<Kind>>;
-  } = JOBS;
+    [Kind in MaintenanceTaskKind]: (
+      ports: StorePorts,
+      job: MaintenanceTask<Kind>,
+      pace: Pace,
+    ) => Promise<MaintenanceResult<Kind>>;
+  } = TASKS;
   return (kind, job, pace = async () => undefined) => jobs[kind](ports, job, pace);
 }

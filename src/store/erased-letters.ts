@@ -21,7 +21,7 @@ export type DeletedNames = ReadonlyMap<string, number>;
  * The original message is marked as expired, so that a redrive skips it. The failure reason is replaced too,
  * because a worker may have quoted the payload in it.
  */
-export function unlessErased(letter: StoredMessage, deleted: DeletedNames): StoredMessage {
+export function eraseDeadLetterIfDeleted(letter: StoredMessage, deleted: DeletedNames): StoredMessage {
   if (!letter.topic.name.startsWith(DEAD_PREFIX)) return letter;
   const all = readMessageProperties(letter.properties).userProperties;
   for (let at = all.length - ORIGIN.length; at >= 0; at -= ORIGIN.length) {

@@ -8,7 +8,7 @@ import type { RetentionRule } from "../state-machine/command.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import type { DeletedNames } from "./erased-letters.js";
 import type { Repairs } from "./repairs.js";
-import type { ScanPlan, Summed } from "./series/scan.js";
+import type { AggregatedPage, ScanPlan } from "./series/scan.js";
 
 /**
  * A point in the message store up to which all appended messages are durable. After a restart, the store is
@@ -81,7 +81,7 @@ export interface ReadPage {
  * A history query for the newest `last` stored messages that have a position up to `through` and a timestamp
  * of `sinceMs` or later.
  */
-export interface PastQuery {
+export interface HistoryStartQuery {
   readonly topics: TopicSelection;
   readonly through: number;
   /** The number of most recent messages to find. May be Infinity. */
@@ -148,7 +148,7 @@ export interface EarlyRemoval {
 }
 
 /** Statistics on the messages stored under one retention rule, excluding those kept only for sessions. */
-export interface RuleFigures {
+export interface RetentionRuleStats {
   topics: number;
   messages: number;
   diskBytes: number;
@@ -161,11 +161,11 @@ export interface RuleFigures {
 }
 
 /** The result of a retention dry run: what a round would keep and remove. */
-export interface Survey {
+export interface RetentionSurvey {
   /**
    * The statistics of each retention rule, by topic filter. A rule that has had no messages may be missing.
    */
-  readonly rules: ReadonlyMap<string, Readonly<RuleFigures>>;
+  readonly rules: ReadonlyMap<string, Readonly<RetentionRuleStats>>;
   /** The number of messages and payload bytes that would be removed, by topic id. */
   readonly trims: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }>;
 }
@@ -194,7 +194,7 @@ export interface RetentionLimits {
    * Whether segments may be compressed, as in `RewritePolicy`. Only a rewrite that compresses can remove QoS
    * 0 messages from among the messages that sessions still need.
    */
-  readonly mayPack?: boolean;
+  readonly mayCompress?: boolean;
   /**
    * Ranks the messages kept for sessions and consumers when they exceed their byte limit. Called after
    * `holds`.
@@ -226,7 +226,7 @@ export interface RetentionPolicy extends RetentionLimits {
    * Receives the statistics of each retention rule at the end of a round. Not called if `isByTopicOnly` is
    * set.
    */
-  readonly onMeasured?: (rules: Survey["rules"]) => void;
+  readonly onMeasured?: (rules: RetentionSurvey["rules"]) => void;
   /**
    * Receives the counts of messages that `bytesMax` or a rule's disk budget evicted although they were within
    * their topics' own limits. Called at most once per round.
@@ -237,7 +237,7 @@ export interface RetentionPolicy extends RetentionLimits {
    * most once per round, with the position up to which each topic id would be trimmed. The round never trims
    * beyond those positions.
    */
-  readonly holds?: (wouldGo: ReadonlyMap<number, number>) => Promise<HoldAbove>;
+  readonly holds?: (proposedFloors: ReadonlyMap<number, number>) => Promise<HoldAbove>;
 }
 
 /** The messages that a retention round had to drop although sessions or consumers still needed them. */
@@ -254,7 +254,7 @@ export interface RewritePolicy {
    * The free disk space that the round may use, as an approximate limit on the bytes written. Replaced files
    * free no space while a snapshot has hard links to them.
    */
-  readonly roomBytes: number;
+  readonly freeSpaceBytes: number;
   /**
    * While the files exceed this size, a segment is rewritten even if that frees less space than is normally
    * required. It is usually the node's byte limit, or 0 to free space urgently.
@@ -269,7 +269,7 @@ export interface RewritePolicy {
    * Whether segments may be compressed. All members must support the format, because a snapshot may send them
    * these files.
    */
-  readonly mayPack?: boolean;
+  readonly mayCompress?: boolean;
   /** Returns false to cancel the compression in progress. */
   readonly isWanted?: () => boolean;
   /**
@@ -320,9 +320,9 @@ export interface HeldBytes {
   readonly dead: number;
 }
 
-export interface StoreFigures {
+export interface MessageStoreStats {
   /** The bytes on disk of compressed segments and their indexes. */
-  readonly packedBytes: number;
+  readonly compressedBytes: number;
   /** The memory used by the indexes and decompressed messages that are cached for history reads. */
   readonly cacheBytes: number;
 }
@@ -368,13 +368,13 @@ export interface MessageStore {
    * Aggregates the topic's next pages for a time series, in a maintenance task. Returns an empty array if
    * there is little data or it cannot be scanned. The caller then reads a page with `read`.
    */
-  scan?(query: ScanQuery, plan: ScanPlan): Promise<readonly Summed[]>;
+  scan?(query: ScanQuery, plan: ScanPlan): Promise<readonly AggregatedPage[]>;
 
   /**
    * Returns the position at which the requested history starts, at most `through`. Reading from there returns
    * exactly the requested messages, plus any expired messages among them.
    */
-  startOfPast(query: PastQuery): Promise<number>;
+  startOfHistory(query: HistoryStartQuery): Promise<number>;
 
   /** Estimates, without reading, the most bytes that `read` would return, apart from one message. */
   pageBytes(query: ReadQuery): number;
@@ -416,7 +416,10 @@ export interface MessageStore {
    * currently in force must come last. Without `holds`, no message counts as needed by a session. Returns an
    * empty array if the dry run cannot be completed.
    */
-  survey(limits: readonly RetentionLimits[], holds?: RetentionPolicy["holds"]): Promise<readonly Survey[]>;
+  survey(
+    limits: readonly RetentionLimits[],
+    holds?: RetentionPolicy["holds"],
+  ): Promise<readonly RetentionSurvey[]>;
 
   /**
    * Compresses segments, and compacts those that mix removed and live messages. Calls must not overlap. The
@@ -452,7 +455,7 @@ export interface MessageStore {
   bytes(): number;
 
   /** Statistics on compression and caches. Absent in a store without files. */
-  readonly figures?: StoreFigures;
+  readonly figures?: MessageStoreStats;
 
   /**
    * Lists the files that a snapshot needs for all messages up to `mark`. The files are append-only, and

@@ -64,10 +64,10 @@ export type Shortfall = "unanswered" | "damaged" | "removed";
 export interface RepairPolicy {
   /**
    * Whether a lost segment may be rebuilt in compressed form. `RewritePolicy` describes this field,
-   * `roomBytes` and `atCheckpoint`.
+   * `freeSpaceBytes` and `atCheckpoint`.
    */
-  readonly mayPack?: boolean;
-  readonly roomBytes: number;
+  readonly mayCompress?: boolean;
+  readonly freeSpaceBytes: number;
   readonly atCheckpoint: <T>(work: (mark: { readonly segment: number }) => Promise<T>) => Promise<T>;
   readonly sources: readonly BlockSource[];
   /** The failure reasons for which the repair discards unrecoverable messages instead of waiting. */
@@ -86,7 +86,7 @@ export interface Repairs {
   /** The files in which `examine` has found damage. */
   readonly damaged: readonly DamagedFile[];
   /** Whether no file is damaged or waiting for `examine`. */
-  readonly isSound: boolean;
+  readonly isIntact: boolean;
   /**
    * Reads every file once to verify its checksums. A corrupt file is queued for `examine`, as after any other
    * failed read.

@@ -15,26 +15,26 @@ import { assertInvariant, FatalError } from "../base/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
-import { type Chores, choresInLine } from "./chores.js";
-import { type DeletedNames, unlessErased } from "./erased-letters.js";
+import { inlineMaintenanceRunner, type MaintenanceRunner } from "./chores.js";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-letters.js";
 import type {
   DamageListener,
   Erasure,
   ErasureStep,
   HeldBytes,
+  HistoryStartQuery,
   MessageStore,
-  PastQuery,
+  MessageStoreStats,
   ReadPage,
   ReadQuery,
   RetentionLimits,
   RetentionOutcome,
   RetentionPolicy,
+  RetentionSurvey,
   RewriteOutcome,
   RewritePolicy,
   ScanQuery,
-  StoreFigures,
   StoreMark,
-  Survey,
   TopicSelection,
   TopicStats,
 } from "./message-store.js";
@@ -42,24 +42,24 @@ import { messagesDamaged } from "./message-store.js";
 import { BLOCK_HEADER_BYTES, ROW_BYTES } from "./messages/block.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
 import { holesFor, holesIn, withGaps } from "./messages/holes.js";
-import { PackedScan, unpackRange } from "./messages/packed-scan.js";
-import { PastSearch } from "./messages/past-search.js";
+import { CompressedScan, decompressRange } from "./messages/packed-scan.js";
+import { HistorySearch } from "./messages/past-search.js";
 import { withSkipped } from "./messages/qos0-runs.js";
 import { RecentMessages } from "./messages/recent-messages.js";
-import { Recovery } from "./messages/recovery.js";
+import { SegmentRecovery } from "./messages/recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./messages/replacement.js";
 import { diskBytes, SegmentCatalog } from "./messages/segment-catalog.js";
 import { diskError, parseStoreFileName, storeFileName } from "./messages/segment-format.js";
 import { SegmentReader } from "./messages/segment-reader.js";
 import { SegmentWriter } from "./messages/segment-writer.js";
 import { nextBlocks } from "./messages/series-scan.js";
-import { Suspects, TRIMS } from "./messages/suspects.js";
+import { SuspectSegments, TRIMS } from "./messages/suspects.js";
 import { TopicTable } from "./messages/topic-table.js";
 import { SegmentRepairs } from "./repair/segment-repairs.js";
 import type { Repairs } from "./repairs.js";
-import { PACK_SIZES, type PackSizes } from "./retention/packer.js";
-import { NO_BYTES, Reclaimer } from "./retention/reclaimer.js";
-import type { ScanPlan, Summed } from "./series/scan.js";
+import { COMPRESSION_SIZES, type CompressionSizes } from "./retention/packer.js";
+import { NO_HELD_BYTES, Reclaimer } from "./retention/reclaimer.js";
+import type { AggregatedPage, ScanPlan } from "./series/scan.js";
 
 export interface SegmentStoreOptions {
   /**
@@ -74,11 +74,11 @@ export interface SegmentStoreOptions {
    * `MemoryBounds.readCacheBytes`.
    */
   readonly cacheBytesMax?: number;
-  readonly packSizes?: PackSizes;
+  readonly compressionSizes?: CompressionSizes;
   readonly disk?: Disk;
   readonly scheduler?: Scheduler;
   /** The runner for maintenance tasks. By default they run in the calling thread. */
-  readonly chores?: Chores;
+  readonly runMaintenance?: MaintenanceRunner;
 }
 
 /** The upper bound on a segment's size, because its byte offsets are stored in 32 bits. */
@@ -92,7 +92,7 @@ const GROUPS_IN_CACHE = 4;
  * The minimum size of data that is indexed, verified or decompressed in the maintenance thread. Smaller tasks
  * take no longer than starting the thread.
  */
-const CHORE_BYTES_MIN = 1024 * 1024;
+const THREAD_TASK_BYTES_MIN = 1024 * 1024;
 
 /**
  * The minimum size of a time series scan that runs in the maintenance thread, as a multiple of `pieceBytes`.
@@ -105,8 +105,8 @@ interface Opened {
   readonly recent: RecentMessages;
   readonly writer: SegmentWriter;
   readonly reader: SegmentReader;
-  readonly scan: PackedScan;
-  readonly past: PastSearch;
+  readonly scan: CompressedScan;
+  readonly history: HistorySearch;
   readonly reclaimer: Reclaimer;
   readonly repairs: Repairs;
 }
@@ -136,10 +136,10 @@ export class SegmentStore implements MessageStore {
       segmentBytes: limits.messageSegmentBytes,
       recentBytesMax: bounds.recentMessageBytes,
       cacheBytesMax: bounds.readCacheBytes,
-      packSizes: PACK_SIZES,
+      compressionSizes: COMPRESSION_SIZES,
       disk,
       scheduler,
-      chores: choresInLine({ disk, scheduler }),
+      runMaintenance: inlineMaintenanceRunner({ disk, scheduler }),
       ...options,
     };
     this.#directory = `${options.dir}/${CURRENT}`;
@@ -161,9 +161,10 @@ export class SegmentStore implements MessageStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, recentBytesMax, segmentBytes, packSizes, chores, dir, cacheBytesMax } = this.#options;
+    const { disk, recentBytesMax, segmentBytes, compressionSizes, runMaintenance, dir, cacheBytesMax } =
+      this.#options;
     await this.#closeOpened();
-    const suspects = new Suspects(this.#listener && (() => this.#listener?.onSuspect()));
+    const suspects = new SuspectSegments(this.#listener && (() => this.#listener?.onSuspect()));
     const catalog = new SegmentCatalog(
       this.#directory,
       disk,
@@ -179,19 +180,20 @@ export class SegmentStore implements MessageStore {
       // After a process crash, directory entries may exist only in the OS cache. Sync them before recovery
       // deletes the files that they supersede.
       await disk.syncDirectory(this.#directory);
-      const recovery = new Recovery(catalog, mark);
-      const kept = await recovery.segments();
+      const recovery = new SegmentRecovery(catalog, mark);
+      const trimsFile = await recovery.segments();
       const table = new TopicTable(resolve, mark.position);
-      table.restoreFloors(kept.trims.floors, mark.position);
+      table.restoreFloors(trimsFile.trims.floors, mark.position);
       await recovery.count(table);
       const recent = new RecentMessages(recentBytesMax, mark.position);
       const writer = new SegmentWriter({
         ...{ catalog, table, recent, segmentBytes, mark },
-        indexAsChore: async (job) => (job.blocks * ROW_BYTES < CHORE_BYTES_MIN ? null : chores("index", job)),
+        indexInBackground: async (job) =>
+          job.blocks * ROW_BYTES < THREAD_TASK_BYTES_MIN ? null : runMaintenance("index", job),
       });
-      const scanBytes = Math.min(1.5 * cacheBytesMax, GROUPS_IN_CACHE * packSizes.groupBytesMax);
-      const scan = new PackedScan(table, scanBytes, catalog.scheduler, (job) =>
-        job.bytes < CHORE_BYTES_MIN ? unpackRange(catalog, job) : chores("unpack", job),
+      const scanBytes = Math.min(1.5 * cacheBytesMax, GROUPS_IN_CACHE * compressionSizes.groupBytesMax);
+      const scan = new CompressedScan(table, scanBytes, catalog.scheduler, (job) =>
+        job.bytes < THREAD_TASK_BYTES_MIN ? decompressRange(catalog, job) : runMaintenance("unpack", job),
       );
       const reader = new SegmentReader(catalog, table, recent, scan);
       const isHeld = (): boolean => this.#holds > 0;
@@ -199,27 +201,27 @@ export class SegmentStore implements MessageStore {
         this.#removals = this.#removals.concat(paths);
         this.#removeFiles();
       };
-      const parts = { catalog, table, recent, writer, packSizes };
+      const parts = { catalog, table, recent, writer, compressionSizes };
       const reclaimer = new Reclaimer(
-        { ...parts, segmentBytes, isHeld, remove, copy: (job, pace) => chores("copy", job, pace) },
-        kept,
+        { ...parts, segmentBytes, isHeld, remove, copy: (job, pace) => runMaintenance("copy", job, pace) },
+        trimsFile,
       );
       const repairs = new SegmentRepairs({
         ...parts,
         reclaimer,
         isHeld,
         alone: (work) => this.#alone(work),
-        scrubSealed: (files, pace) => chores("scrub", files, pace),
+        scrubSealed: (files, pace) => runMaintenance("scrub", files, pace),
       });
       this.#opened = {
         ...parts,
         reader,
         scan,
-        past: new PastSearch({ ...parts, reader }),
+        history: new HistorySearch({ ...parts, reader }),
         reclaimer,
         repairs,
       };
-      if (!repairs.isSound) this.#listener?.onSuspect();
+      if (!repairs.isIntact) this.#listener?.onSuspect();
     } catch (error) {
       await catalog.close();
       throw diskError(error, `opening ${this.#directory}`);
@@ -280,18 +282,18 @@ export class SegmentStore implements MessageStore {
     });
   }
 
-  async scan(query: ScanQuery, plan: ScanPlan): Promise<readonly Summed[]> {
+  async scan(query: ScanQuery, plan: ScanPlan): Promise<readonly AggregatedPage[]> {
     const { catalog, table } = this.#counted();
-    const { packSizes, chores } = this.#options;
+    const { compressionSizes, runMaintenance } = this.#options;
     const state = table.get(query.topicId);
-    const bytesMin = SCAN_PIECES_MIN * packSizes.pieceBytes;
+    const bytesMin = SCAN_PIECES_MIN * compressionSizes.pieceBytes;
     if (state === undefined || state.bytes + state.messages * BLOCK_HEADER_BYTES < bytesMin) return [];
     const range = { ...query, after: Math.max(query.after, state.floor) };
     const mayHideLetters = this.#deleted.size > 0 && state.ref.name.startsWith(DEAD_PREFIX);
     if (mayHideLetters || catalog.suspects.unlistedIn(range.after, range.through) !== undefined) return [];
     try {
       const found = await nextBlocks(catalog, range, bytesMin);
-      return found === null ? [] : await chores("scan", { ...range, ...found, plan });
+      return found === null ? [] : await runMaintenance("scan", { ...range, ...found, plan });
     } catch {
       // Let the caller fall back to `read`, which can distinguish a replaced file from a damaged one.
       return [];
@@ -303,13 +305,16 @@ export class SegmentStore implements MessageStore {
   }
 
   #shown({ reclaimer }: Opened, read: ReadPage, query: ReadQuery): ReadPage {
-    const page = withGaps(read, query, reclaimer.kept.trims.lost);
+    const page = withGaps(read, query, reclaimer.trimsFile.trims.lost);
     if (this.#deleted.size === 0) return page;
-    return { ...page, messages: page.messages.map((message) => unlessErased(message, this.#deleted)) };
+    return {
+      ...page,
+      messages: page.messages.map((message) => eraseDeadLetterIfDeleted(message, this.#deleted)),
+    };
   }
 
-  startOfPast(query: PastQuery): Promise<number> {
-    return this.#reading(({ past }) => past.start(query));
+  startOfHistory(query: HistoryStartQuery): Promise<number> {
+    return this.#reading(({ history }) => history.start(query));
   }
 
   async #reading<T>(work: (opened: Opened) => Promise<T>, mayWait = true): Promise<T> {
@@ -357,7 +362,7 @@ export class SegmentStore implements MessageStore {
     isBacklog = false,
   ): number {
     const { table, reclaimer } = this.#state;
-    const { lost } = reclaimer.kept.trims;
+    const { lost } = reclaimer.trimsFile.trims;
     const floor = table.trimmedThrough(topics, after, isBacklog);
     if (!lost?.length || through <= after) return floor;
     const holes = holesFor(holesIn(lost, topics, after, through), isBacklog);
@@ -372,7 +377,10 @@ export class SegmentStore implements MessageStore {
     return this.#round((reclaimer) => reclaimer.retain(policy));
   }
 
-  survey(limits: readonly RetentionLimits[], holds?: RetentionPolicy["holds"]): Promise<readonly Survey[]> {
+  survey(
+    limits: readonly RetentionLimits[],
+    holds?: RetentionPolicy["holds"],
+  ): Promise<readonly RetentionSurvey[]> {
     return this.#round((reclaimer) => reclaimer.survey(limits, holds));
   }
 
@@ -430,7 +438,7 @@ export class SegmentStore implements MessageStore {
   }
 
   get held(): HeldBytes {
-    return this.#opened?.reclaimer.held ?? NO_BYTES;
+    return this.#opened?.reclaimer.held ?? NO_HELD_BYTES;
   }
 
   forget(topicId: number): void {
@@ -441,18 +449,21 @@ export class SegmentStore implements MessageStore {
     return this.#state.catalog.bytes();
   }
 
-  get figures(): StoreFigures {
-    if (this.#opened === null) return { packedBytes: 0, cacheBytes: 0 };
+  get figures(): MessageStoreStats {
+    if (this.#opened === null) return { compressedBytes: 0, cacheBytes: 0 };
     const { catalog, scan } = this.#opened;
-    const packedBytes = catalog.sealed.reduce((sum, it) => sum + (it.isPacked ? diskBytes(it) : 0), 0);
-    return { packedBytes, cacheBytes: catalog.cacheBytes + scan.cache.bytes };
+    const compressedBytes = catalog.sealed.reduce(
+      (sum, it) => sum + (it.isCompressed ? diskBytes(it) : 0),
+      0,
+    );
+    return { compressedBytes, cacheBytes: catalog.cacheBytes + scan.cache.bytes };
   }
 
   files(
     mark: StoreMark,
   ): readonly { readonly name: string; readonly path: string; readonly bytes: number }[] {
     const { catalog, reclaimer } = this.#state;
-    const { kept } = reclaimer;
+    const { trimsFile } = reclaimer;
     const files: { name: string; path: string; bytes: number }[] = [];
     const add = (number: number, kind: "seg" | "idx" | "trims", bytes: number): void => {
       files.push({ name: storeFileName(number, kind), path: catalog.path(number, kind), bytes });
@@ -463,7 +474,7 @@ export class SegmentStore implements MessageStore {
       if (number < mark.segment) add(number, "idx", indexBytes);
     }
     if (catalog.active?.number === mark.segment) add(mark.segment, "seg", mark.bytes);
-    if (kept.number > 0) add(kept.number, "trims", kept.bytes);
+    if (trimsFile.number > 0) add(trimsFile.number, "trims", trimsFile.bytes);
     return files;
   }
 
@@ -474,10 +485,10 @@ export class SegmentStore implements MessageStore {
       // Reject the placeholder of a lost file. Its checksums are valid, so a snapshot would replace a peer's
       // messages with it.
       this.#opened?.catalog.suspects.assertWhole(number);
-      const { disk, chores } = this.#options;
-      await (file.bytes - file.from < CHORE_BYTES_MIN
+      const { disk, runMaintenance } = this.#options;
+      await (file.bytes - file.from < THREAD_TASK_BYTES_MIN
         ? checkStoreFile({ disk }, file)
-        : chores("check", file));
+        : runMaintenance("check", file));
     } catch (error) {
       const failure = diskError(error, `checking ${file.path}`);
       throw this.#opened?.catalog.suspects.note(number, error) ? messagesDamaged(failure) : failure;

@@ -5,13 +5,13 @@
 
 import type { Clock } from "../base/runtime/clock.js";
 import { FlushTimer } from "./flush-timer.js";
-import { type Page, PageReader, type PageSource } from "./page-reader.js";
+import { type CatchUpPage, PageReader, type PageSource } from "./page-reader.js";
 import { RecentBatches } from "./recent-batches.js";
 import type { Flusher, TopicBroker } from "./topic-broker.js";
 import type { PresentTopics } from "./topic-selection.js";
 
 /** A subscriber that is behind the live stream and has to catch up. */
-export interface Straggler {
+export interface LaggingSubscriber {
   /**
    * Delivers a few batches. Returns "more" if it needs another turn, "full" if it must wait for a free read
    * slot, or "done" if it will call `wake` itself when it has more to do.
@@ -23,7 +23,7 @@ export interface Straggler {
  * The size of the cache for pages read from the store, as a fraction of `recentBatchBytesMax`. It is a
  * separate cache, so that replays do not evict live batches.
  */
-const PAGES_SHARE = 1 / 4;
+const PAGES_RATIO = 1 / 4;
 
 /**
  * Limits on the concurrent store reads of all topic brokers, by memory (in full pages) and by count. The
@@ -44,7 +44,7 @@ export interface CatchUpOptions {
   >;
 }
 
-export class CatchUp implements PageSource {
+export class SubscriberCatchUp implements PageSource {
   readonly store: CatchUpOptions["store"];
   readonly topics: PresentTopics;
   readonly limits: CatchUpOptions["limits"];
@@ -55,9 +55,9 @@ export class CatchUp implements PageSource {
    */
   readonly timer: FlushTimer;
   readonly #clock: Clock;
-  readonly #runnable = new Set<Straggler>();
+  readonly #runnable = new Set<LaggingSubscriber>();
   /** The subscribers that are waiting because too many reads are in flight. */
-  readonly #blocked = new Set<Straggler>();
+  readonly #blocked = new Set<LaggingSubscriber>();
   /** Whether a catch-up turn is already queued in the scheduler. */
   #isQueued = false;
   #readsInFlight = 0;
@@ -68,7 +68,7 @@ export class CatchUp implements PageSource {
     this.topics = topics;
     this.limits = limits;
     this.#clock = clock;
-    this.budget = new RecentBatches(limits.recentBatchBytesMax * PAGES_SHARE);
+    this.budget = new RecentBatches(limits.recentBatchBytesMax * PAGES_RATIO);
     const turn = (): void => {
       this.#isQueued = false;
       flusher.run(() => this.turn());
@@ -87,14 +87,14 @@ export class CatchUp implements PageSource {
     });
   }
 
-  wake(straggler: Straggler): void {
-    this.#runnable.add(straggler);
+  wake(subscriber: LaggingSubscriber): void {
+    this.#runnable.add(subscriber);
     this.timer.request();
   }
 
-  remove(straggler: Straggler): void {
-    this.#runnable.delete(straggler);
-    this.#blocked.delete(straggler);
+  remove(subscriber: LaggingSubscriber): void {
+    this.#runnable.delete(subscriber);
+    this.#blocked.delete(subscriber);
   }
 
   /**
@@ -102,16 +102,16 @@ export class CatchUp implements PageSource {
    * topic is evicted. A session backlog page may lack QoS 0 messages, so a reader that needs all messages
    * evicts it too, and can cache its own page instead.
    */
-  keptAfter(broker: TopicBroker, cursor: number, isBacklog: boolean): Page | null {
-    const kept = broker.kept.find(cursor);
-    if (kept === null) return null;
-    if ((isBacklog || kept.batch.skipped === null) && this.topics.holdAllOf(kept)) return kept;
-    broker.kept.remove(kept);
+  cachedAfter(broker: TopicBroker, cursor: number, isBacklog: boolean): CatchUpPage | null {
+    const cached = broker.cache.find(cursor);
+    if (cached === null) return null;
+    if ((isBacklog || cached.batch.skipped === null) && this.topics.hasAllTopicsOf(cached)) return cached;
+    broker.cache.remove(cached);
     return null;
   }
 
   readerOf(broker: TopicBroker): PageReader {
-    broker.pages ??= new PageReader(this, broker.filters, broker.kept);
+    broker.pages ??= new PageReader(this, broker.filters, broker.cache);
     return broker.pages;
   }
 
@@ -140,19 +140,19 @@ export class CatchUp implements PageSource {
   /** Serves subscribers round-robin until the turn's time is up. */
   turn(): void {
     const isOver = (): boolean => this.#clock.scheduler.isDue();
-    const wanting: Straggler[] = [];
+    const wanting: LaggingSubscriber[] = [];
     this.#serve(this.#runnable, isOver, wanting);
     if (this.canRead) this.#serve(this.#blocked, () => !this.canRead || isOver(), wanting);
-    for (const straggler of wanting) this.#runnable.add(straggler);
+    for (const subscriber of wanting) this.#runnable.add(subscriber);
     if (this.#runnable.size > 0 || (this.canRead && this.#blocked.size > 0)) this.timer.request();
   }
 
-  #serve(queue: Set<Straggler>, isOver: () => boolean, wanting: Straggler[]): void {
-    for (const straggler of queue) {
-      queue.delete(straggler);
-      const outcome = straggler.pump();
-      if (outcome === "more") wanting.push(straggler);
-      else if (outcome === "full") this.#blocked.add(straggler);
+  #serve(queue: Set<LaggingSubscriber>, isOver: () => boolean, wanting: LaggingSubscriber[]): void {
+    for (const subscriber of queue) {
+      queue.delete(subscriber);
+      const outcome = subscriber.pump();
+      if (outcome === "more") wanting.push(subscriber);
+      else if (outcome === "full") this.#blocked.add(subscriber);
       if (isOver()) return;
     }
   }

@@ -46,7 +46,7 @@ export interface Match {
 }
 
 /** The cache of matches by topic is cleared at this size. */
-const MATCHES_KEPT_MAX = 1_024;
+const CACHED_MATCHES_MAX = 1_024;
 
 /** The number of filters from which an indexed lookup is faster than testing each filter. */
 const SEARCHED_MIN = 16;
@@ -153,7 +153,7 @@ export class FilterSet {
     let match = this.#byTopic.get(key);
     if (match === undefined) {
       match = combined(this.#matching(topic).filter(({ noLocal }) => !(isOwn && noLocal === true)));
-      if (this.#byTopic.size === MATCHES_KEPT_MAX) this.#byTopic.clear();
+      if (this.#byTopic.size === CACHED_MATCHES_MAX) this.#byTopic.clear();
       this.#byTopic.set(key, match);
     }
     return match;

@@ -6,10 +6,16 @@
  * slow subscriber therefore needs only a cursor, not a queue.
  */
 import { extraBytesOf } from "../base/limits/limits.js";
-import type { CatchUp, Straggler } from "./catch-up.js";
+import type { LaggingSubscriber, SubscriberCatchUp } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
-import type { Page, PageReader, PageWaiter } from "./page-reader.js";
-import type { DeliveryBatch, FilterChange, FilterWay, SubscriberSink, Subscription } from "./subscriber.js";
+import type { CatchUpPage, PageReader, PageWaiter } from "./page-reader.js";
+import type {
+  DeliveryBatch,
+  FilterChange,
+  FilterTimeline,
+  SubscriberSink,
+  Subscription,
+} from "./subscriber.js";
 import type { BrokerMember, Flusher, TopicBroker } from "./topic-broker.js";
 
 /**
@@ -26,7 +32,7 @@ const CHANGES_MAX = 64;
 /** The delivery components that all subscriptions of a node share. */
 export interface Fanout {
   readonly flusher: Flusher;
-  readonly catchUp: CatchUp;
+  readonly catchUp: SubscriberCatchUp;
   readonly slices: Slices;
   /** The extra memory used by long or complex filters: the sum of `extraBytesOf` over all subscriptions. */
   filterBytes: number;
@@ -37,13 +43,13 @@ export interface Fanout {
   onError(error: unknown): void;
 }
 
-export class LiveSubscription implements Subscription, BrokerMember, Straggler, PageWaiter {
+export class LiveSubscription implements Subscription, BrokerMember, LaggingSubscriber, PageWaiter {
   readonly #fanout: Fanout;
   readonly #sink: SubscriberSink;
   #broker: TopicBroker;
   #cursor: number;
   /** Gaps up to this position were reported to the sink. */
-  #gapToldThrough = 0;
+  #gapReportedThrough = 0;
   #state: "live" | "behind" | "closed" = "behind";
   /** Whether delivery is paused by backpressure until the sink calls `resume`. */
   #isStalled = false;
@@ -52,7 +58,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
   /** The reader whose store read this subscription is waiting for, or `null` if it is not waiting. */
   #waitingFor: PageReader | null = null;
   /** The page from a completed store read, kept until the next catch-up step uses it. */
-  #landed: Page | null = null;
+  #landed: CatchUpPage | null = null;
   /**
    * The filter changes that the cursor has not reached yet, in position order. The subscription cannot be
    * live while there are any.
@@ -110,7 +116,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     else if (this.#isOpen()) this.#switchLater({ at: head, filters });
   }
 
-  follow({ after, filters, changes }: FilterWay): void {
+  follow({ after, filters, changes }: FilterTimeline): void {
     if (this.#state === "closed") return;
     this.#changesAsked += 1;
     this.fallBehind();
@@ -191,7 +197,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     return this.#state === "behind" && !this.#isStalled ? "more" : "done";
   }
 
-  landed(reader: PageReader, page: Page): void {
+  landed(reader: PageReader, page: CatchUpPage): void {
     if (this.#waitingFor !== reader) return;
     this.#waitingFor = null;
     this.#landed = page;
@@ -267,12 +273,12 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
    * Returns the next page to catch up with, from the cache or the store. Returns `null` if a read is in
    * flight or has failed, and "full" if no read can start yet.
    */
-  #nextPage(): Page | "full" | null {
+  #nextPage(): CatchUpPage | "full" | null {
     const broker = this.#broker;
     const limit = this.#changes[0]?.at ?? Number.POSITIVE_INFINITY;
     const { backlogThrough = 0 } = this.#sink;
     const isBacklog = this.#cursor < backlogThrough;
-    const fits = (page: Page | null): page is Page =>
+    const fits = (page: CatchUpPage | null): page is CatchUpPage =>
       page !== null &&
       (isBacklog || page.batch.skipped === null) &&
       page.batch.after <= this.#cursor &&
@@ -282,8 +288,8 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     this.#landed = null;
     if (fits(landed)) return landed;
     const { catchUp } = this.#fanout;
-    const kept = catchUp.keptAfter(broker, this.#cursor, isBacklog);
-    if (fits(kept)) return kept;
+    const cached = catchUp.cachedAfter(broker, this.#cursor, isBacklog);
+    if (fits(cached)) return cached;
     const reader = catchUp.readerOf(broker);
     const through = Math.min(broker.flushedThrough, limit, isBacklog ? backlogThrough : limit);
     const page = this.#guard(() => reader.read(this.#cursor, through, this, isBacklog));
@@ -291,10 +297,10 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     return page === "reading" || page === undefined ? null : page;
   }
 
-  #takePage({ batch, trimmedThrough }: Page): void {
-    if (trimmedThrough > Math.max(this.#cursor, this.#gapToldThrough)) {
-      const after = Math.max(this.#cursor, this.#gapToldThrough);
-      this.#gapToldThrough = trimmedThrough;
+  #takePage({ batch, trimmedThrough }: CatchUpPage): void {
+    if (trimmedThrough > Math.max(this.#cursor, this.#gapReportedThrough)) {
+      const after = Math.max(this.#cursor, this.#gapReportedThrough);
+      this.#gapReportedThrough = trimmedThrough;
       this.#guard(() => this.#sink.gap(after, trimmedThrough));
     }
     // Use a backlog page only up to the end of this session's backlog. It may have been read for another
@@ -307,7 +313,7 @@ export class LiveSubscription implements Subscription, BrokerMember, Straggler, 
     if (part.messages.length === 0) this.#cursor = through;
     else {
       this.#handOver(part);
-      this.#broker.kept.reweigh(batch);
+      this.#broker.cache.reweigh(batch);
     }
     if (!batch.skipped || !this.#isOpen()) return;
     const skipped = Math.round((batch.skipped * (this.#cursor - from)) / (batch.through - batch.after));

@@ -3,7 +3,7 @@
 import { assertInvariant } from "../base/errors.js";
 import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
 import { FilterSet } from "./filter-set.js";
-import type { KeptBatches, RecentBatches } from "./recent-batches.js";
+import type { BatchCache, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 import { type PresentTopics, selectTopics } from "./topic-selection.js";
 
@@ -24,14 +24,14 @@ export interface PageSource {
  * A batch for a subscriber that is catching up. `trimmedThrough` is the highest position that retention
  * removed, or 0, as in `ReadPage`.
  */
-export interface Page {
+export interface CatchUpPage {
   readonly batch: DeliveryBatch;
   readonly trimmedThrough: number;
 }
 
 /** A subscriber that waits for a read of the store. */
 export interface PageWaiter {
-  landed(reader: PageReader, page: Page): void;
+  landed(reader: PageReader, page: CatchUpPage): void;
   readFailed(reader: PageReader, error: unknown): void;
 }
 
@@ -42,7 +42,7 @@ export interface PageWaiter {
 export class PageReader {
   readonly #source: PageSource;
   readonly #filters: FilterSet;
-  readonly #kept: KeptBatches;
+  readonly #cache: BatchCache;
   /** The subscribers waiting for each read in flight, keyed by the cursor at which the read starts. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
   /**
@@ -60,10 +60,10 @@ export class PageReader {
   #endedThrough = 0;
   #endedAt = -1;
 
-  constructor(source: PageSource, filters: FilterSet, kept: KeptBatches) {
+  constructor(source: PageSource, filters: FilterSet, cache: BatchCache) {
     this.#source = source;
     this.#filters = filters;
-    this.#kept = kept;
+    this.#cache = cache;
   }
 
   /**
@@ -71,7 +71,12 @@ export class PageReader {
    * `waiter` will be called, or "full" if the caller must retry because too many reads are in flight or the
    * topic names are still being sorted. Store errors are passed on. See `ReadQuery` for `isBacklog`.
    */
-  read(cursor: number, through: number, waiter: PageWaiter, isBacklog = false): Page | "reading" | "full" {
+  read(
+    cursor: number,
+    through: number,
+    waiter: PageWaiter,
+    isBacklog = false,
+  ): CatchUpPage | "reading" | "full" {
     const waiters = this.#reads.get(cursor);
     if (waiters !== undefined) {
       waiters.add(waiter);
@@ -83,7 +88,7 @@ export class PageReader {
     const query: ReadQuery = {
       topics,
       after: cursor,
-      through: Math.min(through, this.#kept.nextStart(cursor)),
+      through: Math.min(through, this.#cache.nextStart(cursor)),
       messagesMax: limits.catchUpPageMessagesMax,
       bytesMax: limits.catchUpPageBytesMax,
       isBacklog,
@@ -99,8 +104,8 @@ export class PageReader {
     return "reading";
   }
 
-  dropKept(): void {
-    this.#kept.removeAllOf(this.#source.budget);
+  dropCached(): void {
+    this.#cache.removeAllOf(this.#source.budget);
   }
 
   /** Returns the topics that the filters match, or `null` while the topic names are still being sorted. */
@@ -150,7 +155,7 @@ export class PageReader {
     this.#source.readEnded(bytes);
   }
 
-  #keep(query: ReadQuery, page: ReadPage): Page {
+  #keep(query: ReadQuery, page: ReadPage): CatchUpPage {
     const { after, through } = query;
     assertInvariant(page.next > after, "the store must give pages that go on");
     const batch = new DeliveryBatch(this.#filters, page.messages, after, Math.min(page.next, through));
@@ -159,7 +164,7 @@ export class PageReader {
       if (page.next < through) this.#backlogFilters ??= withoutQos0(this.#filters);
     }
     const trimmedThrough = this.#trimmedThrough(query, page.trimmedThrough);
-    this.#kept.add(batch, trimmedThrough, this.#source.budget);
+    this.#cache.add(batch, trimmedThrough, this.#source.budget);
     return { batch, trimmedThrough };
   }
 }

@@ -8,20 +8,20 @@ import { bodyBytes } from "../state-machine/effects.js";
 import type { DeliveryBatch } from "./subscriber.js";
 
 /** The empty array shared by all topic brokers without cached batches, which saves an allocation each. */
-const NONE: Kept[] = [];
+const NONE: CachedBatch[] = [];
 
 /**
  * The cached batches of one topic broker, from flushes or store reads. Their position ranges are sorted and
  * do not overlap.
  */
-export class KeptBatches {
+export class BatchCache {
   #ranges = NONE;
   #isClosed = false;
 
   /** Returns the cached batch that continues after `cursor`, or `null` if there is none. */
-  find(cursor: number): Kept | null {
-    const kept = this.#ranges[this.#indexAfter(cursor) - 1];
-    return kept !== undefined && cursor < kept.batch.through ? kept : null;
+  find(cursor: number): CachedBatch | null {
+    const cached = this.#ranges[this.#indexAfter(cursor) - 1];
+    return cached !== undefined && cursor < cached.batch.through ? cached : null;
   }
 
   /**
@@ -43,10 +43,10 @@ export class KeptBatches {
     const next = this.#ranges[index]?.batch;
     if (before !== undefined && before.through > batch.after) return;
     if (next !== undefined && next.after < batch.through) return;
-    const kept = budget.add(this, batch, trimmedThrough);
-    if (this.#ranges.length === 0) this.#ranges = [kept];
-    else this.#ranges.splice(index, 0, kept);
-    budget.reweigh(kept);
+    const cached = budget.add(this, batch, trimmedThrough);
+    if (this.#ranges.length === 0) this.#ranges = [cached];
+    else this.#ranges.splice(index, 0, cached);
+    budget.reweigh(cached);
   }
 
   /**
@@ -54,18 +54,18 @@ export class KeptBatches {
    * was added.
    */
   reweigh(batch: DeliveryBatch): void {
-    const kept = this.#ranges[this.#indexAfter(batch.after) - 1];
-    if (kept?.batch === batch) kept.budget.reweigh(kept);
+    const cached = this.#ranges[this.#indexAfter(batch.after) - 1];
+    if (cached?.batch === batch) cached.budget.reweigh(cached);
   }
 
-  remove(kept: Kept): void {
+  remove(cached: CachedBatch): void {
     if (this.#ranges.length === 1) this.#ranges = NONE;
-    else this.#ranges.splice(this.#indexAfter(kept.batch.after) - 1, 1);
-    kept.budget.remove(kept);
+    else this.#ranges.splice(this.#indexAfter(cached.batch.after) - 1, 1);
+    cached.budget.remove(cached);
   }
 
   removeAllOf(budget: RecentBatches): void {
-    for (const kept of this.#ranges.filter((it) => it.budget === budget)) this.remove(kept);
+    for (const cached of this.#ranges.filter((it) => it.budget === budget)) this.remove(cached);
   }
 
   /** Drops all batches and accepts no more. */
@@ -77,7 +77,7 @@ export class KeptBatches {
   clear(): void {
     const ranges = this.#ranges;
     this.#ranges = NONE;
-    for (const kept of ranges) kept.budget.remove(kept);
+    for (const cached of ranges) cached.budget.remove(cached);
   }
 
   /** Returns the number of cached batches that start at or below the position. */
@@ -109,16 +109,16 @@ const BATCH_OVERHEAD_BYTES = 1_024;
 const AGE_MS_MAX = 10_000;
 
 /** A cached batch, in a doubly linked list from oldest to newest. */
-export interface Kept {
+export interface CachedBatch {
   readonly batch: DeliveryBatch;
   /**
    * The highest position that retention removed from the batch's topics, or 0 if there is no gap. See
    * `ReadPage`.
    */
   readonly trimmedThrough: number;
-  readonly home: KeptBatches;
+  readonly home: BatchCache;
   readonly budget: RecentBatches;
-  readonly keptAtMs: number;
+  readonly cachedAtMs: number;
   /** The underlying buffers that the batch's payloads point into, and so keep in memory. */
   readonly buffers: readonly ArrayBufferLike[];
   /** The estimated size of the batch when it is encoded in one wire format. */
@@ -130,8 +130,8 @@ export interface Kept {
    * before the first check.
    */
   topicsVersion: number;
-  older: Kept | null;
-  newer: Kept | null;
+  older: CachedBatch | null;
+  newer: CachedBatch | null;
 }
 
 /** Limits the total memory of all topic brokers' cached batches, by evicting the oldest first. */
@@ -139,8 +139,8 @@ export class RecentBatches {
   readonly #bytesMax: number;
   readonly #monotonicMs: () => number;
   #bytes = 0;
-  #oldest: Kept | null = null;
-  #newest: Kept | null = null;
+  #oldest: CachedBatch | null = null;
+  #newest: CachedBatch | null = null;
   /**
    * The reference count of each payload buffer. A small payload is a view of a whole log entry and keeps all
    * of it in memory, so each buffer counts in full, but only once however many batches use it.
@@ -164,13 +164,13 @@ export class RecentBatches {
    * Adds a batch as the newest cache entry. Its owner `home` must call `reweigh` after storing the returned
    * entry.
    */
-  add(home: KeptBatches, batch: DeliveryBatch, trimmedThrough: number): Kept {
-    const kept: Kept = {
+  add(home: BatchCache, batch: DeliveryBatch, trimmedThrough: number): CachedBatch {
+    const cached: CachedBatch = {
       batch,
       trimmedThrough,
       home,
       budget: this,
-      keptAtMs: this.#monotonicMs(),
+      cachedAtMs: this.#monotonicMs(),
       buffers: buffersOf(batch),
       encodingBytes: encodingBytesOf(batch),
       bytes: 0,
@@ -178,40 +178,40 @@ export class RecentBatches {
       older: this.#newest,
       newer: null,
     };
-    if (this.#newest === null) this.#oldest = kept;
-    else this.#newest.newer = kept;
-    this.#newest = kept;
-    for (const buffer of kept.buffers) this.#hold(buffer);
-    return kept;
+    if (this.#newest === null) this.#oldest = cached;
+    else this.#newest.newer = cached;
+    this.#newest = cached;
+    for (const buffer of cached.buffers) this.#hold(buffer);
+    return cached;
   }
 
   /**
    * Recomputes a batch's memory with its current encodings, then evicts the oldest batches while the cache is
    * over its limit or they are too old.
    */
-  reweigh(kept: Kept): void {
+  reweigh(cached: CachedBatch): void {
     const bytes =
       BATCH_OVERHEAD_BYTES +
-      kept.batch.messages.length * MESSAGE_OVERHEAD_BYTES +
-      kept.encodingBytes * kept.batch.encodings;
-    this.#bytes += bytes - kept.bytes;
-    kept.bytes = bytes;
-    const oldMs = kept.keptAtMs - AGE_MS_MAX;
-    while (this.#oldest !== null && (this.#bytes > this.#bytesMax || this.#oldest.keptAtMs < oldMs))
+      cached.batch.messages.length * MESSAGE_OVERHEAD_BYTES +
+      cached.encodingBytes * cached.batch.encodings;
+    this.#bytes += bytes - cached.bytes;
+    cached.bytes = bytes;
+    const oldMs = cached.cachedAtMs - AGE_MS_MAX;
+    while (this.#oldest !== null && (this.#bytes > this.#bytesMax || this.#oldest.cachedAtMs < oldMs))
       this.#oldest.home.remove(this.#oldest);
   }
 
   /**
-   * Removes a batch from the memory accounting. Only `KeptBatches` may call this, because it has to drop its
+   * Removes a batch from the memory accounting. Only `BatchCache` may call this, because it has to drop its
    * own reference too.
    */
-  remove(kept: Kept): void {
-    if (kept.older === null) this.#oldest = kept.newer;
-    else kept.older.newer = kept.newer;
-    if (kept.newer === null) this.#newest = kept.older;
-    else kept.newer.older = kept.older;
-    this.#bytes -= kept.bytes;
-    for (const buffer of kept.buffers) this.#letGo(buffer);
+  remove(cached: CachedBatch): void {
+    if (cached.older === null) this.#oldest = cached.newer;
+    else cached.older.newer = cached.newer;
+    if (cached.newer === null) this.#newest = cached.older;
+    else cached.newer.older = cached.older;
+    this.#bytes -= cached.bytes;
+    for (const buffer of cached.buffers) this.#letGo(buffer);
   }
 
   #hold(buffer: ArrayBufferLike): void {

@@ -5,12 +5,12 @@
  */
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
-import type { Timing } from "../base/runtime/metrics.js";
+import type { DurationHistogram } from "../base/runtime/metrics.js";
 import { isWildcard } from "../base/topic-names/topic-name.js";
 import { TopicTrie } from "../base/topic-names/topic-trie.js";
 import type { Effect, StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { MessageStore, TopicSelection } from "../store/message-store.js";
-import { CatchUp, type CatchUpOptions } from "./catch-up.js";
+import { type CatchUpOptions, SubscriberCatchUp } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
 import { type Fanout, LiveSubscription, Slices } from "./live-subscription.js";
 import type { SubscribeRequest, Subscription } from "./subscriber.js";
@@ -27,7 +27,7 @@ export interface TopicBrokersOptions {
   readonly clock: Clock;
   /** Position of the newest message in the store. */
   readonly head: () => number;
-  readonly metrics: { readonly deliverySeconds: Timing };
+  readonly metrics: { readonly deliverySeconds: DurationHistogram };
   /** Called when a subscription failed and was closed, or when an invariant of fan-out was violated. */
   readonly onError: (error: unknown) => void;
   /** The limits on flushing and catching up. Defaults to the node's limits. */
@@ -54,7 +54,7 @@ export class TopicBrokers {
   onPublish: ((messages: readonly StoredMessage[]) => void) | null = null;
   readonly #topics: PresentTopics;
   readonly #flusher: Flusher;
-  readonly #catchUp: CatchUp;
+  readonly #catchUp: SubscriberCatchUp;
   readonly #fanout: Fanout;
   readonly #byKey = new Map<string, TopicBroker>();
   readonly #trie = new TopicTrie<TopicBroker>();
@@ -79,7 +79,7 @@ export class TopicBrokers {
       onSkipped: (position) => this.#skipTo(position),
       onTurnEnded: () => slices.clear(),
     });
-    this.#catchUp = new CatchUp({ ...common, topics: this.#topics }, this.#flusher);
+    this.#catchUp = new SubscriberCatchUp({ ...common, topics: this.#topics }, this.#flusher);
     this.#fanout = {
       flusher: this.#flusher,
       catchUp: this.#catchUp,
@@ -173,8 +173,8 @@ export class TopicBrokers {
   }
 
   /** Drops all cached batches. Call it when the store would now return their messages differently. */
-  dropKept(): void {
-    for (const broker of this.#byKey.values()) broker.kept.clear();
+  dropCached(): void {
+    for (const broker of this.#byKey.values()) broker.cache.clear();
   }
 
   /** Yields the topic names of single-topic subscriptions, which are the names that `restored` looks up. */

@@ -201,7 +201,7 @@ export interface Subscription {
    * Replaces the cursor, the filters and all pending filter changes. Unlike `change`, it never merges
    * changes. Must not be called from `deliver`.
    */
-  follow(way: FilterWay): void;
+  follow(timeline: FilterTimeline): void;
   /**
    * Closes the subscription, after which the sink is not called again. May be called from any method of the
    * sink.
@@ -220,7 +220,7 @@ export interface FilterChange {
  * A subscription's filters over time. `filters` applies above the position `after`, until the first of
  * `changes`. The changes must be ascending, above `after`, and not above the newest position.
  */
-export interface FilterWay {
+export interface FilterTimeline {
   readonly after: number;
   readonly filters: FilterSet;
   readonly changes: readonly FilterChange[];
@@ -235,7 +235,7 @@ export interface SubscribeRequest {
    */
   readonly after: number | null;
   /**
-   * The filter changes to apply during replay, as in `FilterWay`. Used for a session whose cursor lies before
+   * The filter changes to apply during replay, as in `FilterTimeline`. Used for a session whose cursor lies before
    * its latest subscription changes.
    */
   readonly changes?: readonly FilterChange[];

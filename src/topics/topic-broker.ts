@@ -9,13 +9,13 @@
 
 import { beginPiece, notePiece } from "../../common/job-notes.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
-import type { Timing } from "../base/runtime/metrics.js";
+import type { DurationHistogram } from "../base/runtime/metrics.js";
 import { SmallSet } from "../base/topic-names/small-set.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import type { FilterSet } from "./filter-set.js";
 import { FlushTimer } from "./flush-timer.js";
 import type { PageReader } from "./page-reader.js";
-import { KeptBatches, RecentBatches } from "./recent-batches.js";
+import { BatchCache, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 
 /**
@@ -50,7 +50,7 @@ export interface BrokerMember {
 
 export class TopicBroker {
   readonly filters: FilterSet;
-  readonly kept = new KeptBatches();
+  readonly cache = new BatchCache();
   /** All subscriptions of this broker. `live` is the subset that is not catching up. */
   readonly members = new SmallSet<BrokerMember>();
   readonly live = new SmallSet<BrokerMember>();
@@ -86,7 +86,7 @@ export class TopicBroker {
     if (this.live.size < this.members.size) return;
     // Drop the cached pages of a sole subscriber. Its filters are usually unique, so no other subscriber will
     // read them.
-    if (this.members.size === 1) this.pages?.dropKept();
+    if (this.members.size === 1) this.pages?.dropCached();
     this.pages = null;
   }
 
@@ -195,7 +195,7 @@ export class TopicBroker {
   close(): void {
     this.#queue = NOTHING;
     this.#queueBytes = 0;
-    this.kept.close();
+    this.cache.close();
   }
 
   get #isFull(): boolean {
@@ -250,10 +250,10 @@ export class TopicBroker {
     // Cache the batch before delivering it, because a subscriber that is behind may need it while the flush
     // is paused.
     const isShared = this.members.size > FEW_READERS;
-    if (isShared) this.kept.add(batch, 0, this.#flusher.recent);
+    if (isShared) this.cache.add(batch, 0, this.#flusher.recent);
     for (const subscription of this.live) yield subscription.take(batch);
-    if (isShared) this.kept.reweigh(batch);
-    else if (this.members.size > this.live.size) this.kept.add(batch, 0, this.#flusher.recent);
+    if (isShared) this.cache.reweigh(batch);
+    else if (this.members.size > this.live.size) this.cache.add(batch, 0, this.#flusher.recent);
   }
 }
 
@@ -265,7 +265,7 @@ export interface FlusherOptions {
       number
     >
   >;
-  readonly metrics: { readonly deliverySeconds: Timing };
+  readonly metrics: { readonly deliverySeconds: DurationHistogram };
   /** Position of the newest message in the store. */
   readonly head: () => number;
   /**

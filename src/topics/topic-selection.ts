@@ -4,7 +4,7 @@ import { isWildcard } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { TopicSelection } from "../store/message-store.js";
 import type { FilterSet } from "./filter-set.js";
-import type { Kept } from "./recent-batches.js";
+import type { CachedBatch } from "./recent-batches.js";
 import { TopicOrder } from "./topic-order.js";
 
 /** Read access to the topics in the state machine. */
@@ -142,10 +142,10 @@ export class PresentTopics {
    * Returns whether all topics of a cached batch still exist. A positive result is cached until the next
    * topic is removed.
    */
-  holdAllOf(kept: Kept): boolean {
-    if (kept.topicsVersion === this.#departures) return true;
-    if (!kept.batch.messages.every((message) => this.#isThere(message))) return false;
-    kept.topicsVersion = this.#departures;
+  hasAllTopicsOf(cached: CachedBatch): boolean {
+    if (cached.topicsVersion === this.#departures) return true;
+    if (!cached.batch.messages.every((message) => this.#isThere(message))) return false;
+    cached.topicsVersion = this.#departures;
     return true;
   }
 

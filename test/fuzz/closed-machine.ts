@@ -1,5 +1,10 @@
 /** A state with every kind of access rule and a narrowed session, and commands that change it: where the fuzzers begin. */
-import { type AccessChange, type Login, NO_LIMITS, NO_LOGIN } from "../../src/base/access/model.js";
+import {
+  type AccessChange,
+  ANONYMOUS_IDENTITY,
+  type Identity,
+  NO_LIMITS,
+} from "../../src/base/access/model.js";
 import { ACCESS_SINCE } from "../../src/state-machine/behaviour.js";
 import type { Command } from "../../src/state-machine/command.js";
 import { Machine } from "../../src/state-machine/machine.js";
@@ -18,7 +23,7 @@ export const ACCESS_WORDS: readonly string[] = [
 
 const change = (...changes: AccessChange[]): Command => ({ kind: "change-access", changes });
 
-function open(clientId: string, login: Partial<Login>): Command {
+function open(clientId: string, identity: Partial<Identity>): Command {
   const none = new Uint8Array(0);
   const message = { topic: "b/ann", payload: none, contentType: "", properties: none };
   const will = { ...message, qos: 1, retain: false, expirySeconds: 0, delaySeconds: 0 } as const;
@@ -28,7 +33,7 @@ function open(clientId: string, login: Partial<Login>): Command {
     cleanStart: false,
     expirySeconds: 60,
     will,
-    login: { ...NO_LOGIN, revision: 1, ...login },
+    identity: { ...ANONYMOUS_IDENTITY, revision: 1, ...identity },
   };
 }
 
@@ -81,7 +86,7 @@ export function closedMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [
     { kind: "genesis", streamTag: "k3x9" },
-    { kind: "adopt-behaviour", behaviour: ACCESS_SINCE },
+    { kind: "adopt-behaviour", clusterVersion: ACCESS_SINCE },
     ...SETUP,
   ];
   const { results } = machine.apply({ origin: "1", incarnation: 1, sequence: 1, timeMs: 1_000, commands }, 1);

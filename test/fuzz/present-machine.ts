@@ -57,7 +57,7 @@ export function presentMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [
     { kind: "genesis", streamTag: "k3x9" },
-    { kind: "adopt-behaviour", behaviour: PRESENCE_SINCE },
+    { kind: "adopt-behaviour", clusterVersion: PRESENCE_SINCE },
     { kind: "node-up", mqtt: "" },
     ...SETUP,
   ];

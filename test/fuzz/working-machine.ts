@@ -1,6 +1,6 @@
 /** A state with consumers, jobs in every state and delayed publishes, and commands that change it: where the fuzzers begin. */
 
-import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/behaviour.js";
 import {
   ACK_OUTCOMES,
   type Command,
@@ -129,7 +129,7 @@ export function workingMachine(): Machine {
   const machine = new Machine();
   const commands: Command[] = [
     { kind: "genesis", streamTag: "k3x9" },
-    { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR },
+    { kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION },
     { kind: "node-up", mqtt: "" },
     ...SETUP,
   ];

@@ -1,17 +1,17 @@
 /** A script that has waited until a new node is ready can use every feature at once. */
 import { expect, it, vi } from "vitest";
 import { limits } from "../../src/base/limits/limits.js";
-import { BehaviourKeeper } from "../../src/replica/behaviour-keeper.js";
+import { ClusterVersionUpgrader } from "../../src/replica/behaviour-keeper.js";
 import { autoClose } from "../support/cleanup.js";
 import { startTestNode } from "../support/test-node.js";
 import { Api } from "./consumers/api.js";
 
 it("a new node is ready only with the newest behaviour, also when that comes with the leader's second look", async () => {
-  const { start } = BehaviourKeeper.prototype;
-  const late = vi.spyOn(BehaviourKeeper.prototype, "start").mockImplementation(function (
-    this: BehaviourKeeper,
+  const { start } = ClusterVersionUpgrader.prototype;
+  const late = vi.spyOn(ClusterVersionUpgrader.prototype, "start").mockImplementation(function (
+    this: ClusterVersionUpgrader,
   ) {
-    setTimeout(() => start.call(this), limits.behaviourLookPeriodMs);
+    setTimeout(() => start.call(this), limits.clusterVersionCheckPeriodMs);
   });
   const node = await autoClose(startTestNode().finally(() => late.mockRestore()));
   expect((await new Api(node.url).ask("PUT /consumers/jobs", { filters: ["jobs"] })).outcome).toBe(201);

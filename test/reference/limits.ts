@@ -1,13 +1,13 @@
 /** Fills in limits.md. `{name}` is a key of a table of limits, and `{path NAME}` is a constant that a module of src/ keeps to itself. */
 import { MQTT_ERRORS, REQUEST_ERRORS, TRANSPORT_ERRORS } from "../../src/base/errors.js";
-import { loginLimits, memoryBounds, limits as nodeLimits } from "../../src/base/limits/limits.js";
-import { formatBytes } from "../../src/config/units.js";
+import { authenticationLimits, memoryBounds, limits as nodeLimits } from "../../src/base/limits/limits.js";
+import { formatExactBytes } from "../../src/config/units.js";
 import { readText } from "../tidy/source.js";
 
 const TABLES: Record<string, unknown> = {
   ...memoryBounds(Number.POSITIVE_INFINITY),
   ...nodeLimits,
-  ...loginLimits,
+  ...authenticationLimits,
 };
 const CODES = { ...REQUEST_ERRORS, ...MQTT_ERRORS, ...TRANSPORT_ERRORS };
 const TIMES = Object.entries({
@@ -37,7 +37,7 @@ function filled(_all: string, path: string | undefined, name: string): string {
   if (!/bytes|Kib/i.test(name)) return value.toLocaleString("en");
   const bytes = name.includes("Kib") ? 1024 * value : value;
   return bytes % 1024 === 0
-    ? formatBytes(bytes).replace(/\d+/, "$& ")
+    ? formatExactBytes(bytes).replace(/\d+/, "$& ")
     : `${bytes.toLocaleString("en")} bytes`;
 }
 

@@ -59,7 +59,7 @@ export class FileMessages extends SegmentStore {
       dir: GROUP_DIRECTORY,
       segmentBytes,
       // So that a packed segment has several groups, and a group several pieces.
-      packSizes: { groupBytesMax: segmentBytes / 4, pieceBytes: segmentBytes / 20 },
+      compressionSizes: { groupBytesMax: segmentBytes / 4, pieceBytes: segmentBytes / 20 },
       scheduler: new Scheduler({ monotonicMs: () => 0, soon: (task) => mount.sleep(1).then(task) }),
       recentBytesMax: sizes.recentBytesMax,
       disk: new MountedDisk(mount),
@@ -102,9 +102,9 @@ export class FileMessages extends SegmentStore {
   }
 
   override async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
-    const before = this.figures.packedBytes;
+    const before = this.figures.compressedBytes;
     const outcome = await super.rewrite(policy);
-    if (outcome.writtenBytes > 0 && this.figures.packedBytes > before) this.#base.onPacked?.();
+    if (outcome.writtenBytes > 0 && this.figures.compressedBytes > before) this.#base.onPacked?.();
     return outcome;
   }
 }

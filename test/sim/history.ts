@@ -66,7 +66,7 @@ export class History {
     this.#world = world;
     this.voters = new Set(voters);
     this.proposals = new Proposals(world);
-    this.order = new OrderBook(world, profile.submit.submitPatienceMs);
+    this.order = new OrderBook(world, profile.submit.submitTimeoutMs);
     this.time = new TimeBook(world, this.machine.calendar, () => this.voters);
     this.book = new SessionBook(world, this.time, this.order);
     this.consumers = new ConsumerBook(world, this.time, this.machine, this.book.access, mayTrim(profile));
@@ -127,9 +127,10 @@ export class History {
       this.alarms.leaderChanged();
     } else {
       const envelope = decodeEnvelope(data.slice());
-      const { behaviour } = this.machine;
+      const { clusterVersion } = this.machine;
       const applied = this.machine.apply(envelope, index);
-      if (applied.outcome === "applied") this.room.applied(envelope, this.proposals.of(envelope), behaviour);
+      if (applied.outcome === "applied")
+        this.room.applied(envelope, this.proposals.of(envelope), clusterVersion);
       if (applied.outcome === "applied")
         this.#book(...this.#transactions.applied(...withoutLate(envelope, applied)), index);
       if (applied.isLate) this.#world.counts["late batches"] += 1;

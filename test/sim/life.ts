@@ -1,13 +1,13 @@
 /** One life of a member, an edge or a worker, as its clients see it. Nothing that a life does after its end is observed. */
 import type { Duplex } from "node:stream";
-import type { Login } from "../../src/base/access/model.js";
+import type { Identity } from "../../src/base/access/model.js";
 import type { Serving } from "../../src/node/serving.js";
 import type { ClusterControl } from "../../src/replica/cluster-control.js";
 import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { Done } from "../../src/replica/submitter.js";
 import type { ConsumerPort } from "../../src/services/consumers/consumers.js";
-import type { Presences } from "../../src/services/presences.js";
+import type { PresenceService } from "../../src/services/presences.js";
 import type { Requests } from "../../src/services/requests/requests.js";
 import type { Command } from "../../src/state-machine/command.js";
 import type { MessageStore } from "../../src/store/message-store.js";
@@ -23,7 +23,7 @@ export interface Life {
   readonly cluster: Pick<ClusterControl, "readBarrier">;
   readonly broker: LocalBroker;
   readonly consumers: ConsumerPort;
-  readonly presences: Presences;
+  readonly presences: PresenceService;
   readonly requests: Requests;
   /** Its clients may use it. */
   readonly isServing: boolean;
@@ -33,7 +33,7 @@ export interface Life {
   explains(error: unknown): boolean;
   /** A client of MQTT connects. */
   attach(stream: Duplex): void;
-  submit(command: Command, done: Done, login?: Login): void;
+  submit(command: Command, done: Done, identity?: Identity): void;
 }
 
 /** Every message and every end of a topic goes into the ledger before a subscriber can get it. */

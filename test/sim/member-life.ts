@@ -6,7 +6,7 @@
 import type { Duplex } from "node:stream";
 import { ClusterError } from "../../cluster/base/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
-import type { Login } from "../../src/base/access/model.js";
+import type { Identity } from "../../src/base/access/model.js";
 import { PAUSED } from "../../src/base/errors.js";
 import { type Core, createCore, startCore, stopCore } from "../../src/node/core.js";
 import type { MqttServer } from "../../src/protocols/mqtt/server.js";
@@ -17,7 +17,7 @@ import type { Replica } from "../../src/replica/replica.js";
 import type { StorageSpace } from "../../src/replica/storage.js";
 import type { Done } from "../../src/replica/submitter.js";
 import type { ConsumerPort } from "../../src/services/consumers/consumers.js";
-import type { Presences } from "../../src/services/presences.js";
+import type { PresenceService } from "../../src/services/presences.js";
 import type { Requests } from "../../src/services/requests/requests.js";
 import type { RetentionControl } from "../../src/services/retention/control.js";
 import type { Command } from "../../src/state-machine/command.js";
@@ -44,7 +44,7 @@ export class MemberLife implements Life {
   readonly cluster: ClusterControl;
   readonly broker: LocalBroker;
   readonly consumers: ConsumerPort;
-  readonly presences: Presences;
+  readonly presences: PresenceService;
   readonly requests: Requests;
   readonly feeds: Feeds;
   readonly removals: RemovalObserver;
@@ -78,7 +78,7 @@ export class MemberLife implements Life {
     if (ports.config.sessionBacklogBytes < PLENTY) ports.metrics.sessionMessagesLost.inc = () => undefined;
     this.#core = createCore(ports);
     const { member, serving } = this.#core;
-    this.retention = member.upkeep.retention.rules;
+    this.retention = member.maintenance.retention.rules;
     this.replica = member.replica;
     this.store = ports.storage.store;
     this.raft = member.raft;
@@ -148,8 +148,8 @@ export class MemberLife implements Life {
     this.#mqtt.attach(stream, "client");
   }
 
-  submit(command: Command, done: Done, login?: Login): void {
-    this.broker.submit(command, (result) => this.scope.alive && done(result), login);
+  submit(command: Command, done: Done, identity?: Identity): void {
+    this.broker.submit(command, (result) => this.scope.alive && done(result), identity);
   }
 
   #failed(error: Error): void {
@@ -184,7 +184,7 @@ export class MemberLife implements Life {
       for (const entry of entries)
         history.applied(id, entry, entry.data.byteLength > 0 ? null : changeAt(log, entry.index));
       apply(entries);
-      const adopted = this.replica.machine.behaviour;
+      const adopted = this.replica.machine.clusterVersion;
       world.check(
         adopted <= behaviour,
         () => `node ${id} knows behaviour ${behaviour}, the group works by ${adopted}`,

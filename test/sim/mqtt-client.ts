@@ -40,7 +40,7 @@ export class MqttConnection {
   ) {
     this.life = life;
     this.level = level;
-    this.isPromised = life.broker.state.behaviour >= DEADLINES_SINCE;
+    this.isPromised = life.broker.state.clusterVersion >= DEADLINES_SINCE;
     this.#parser = parser({ protocolVersion: level });
     this.#parser.on("packet", (packet: Packet) => {
       if (this.#isOpen) listener.packet(packet);

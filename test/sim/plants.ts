@@ -2,7 +2,7 @@
 import type { SnapshotMeta } from "../../cluster/base/types.js";
 import type { LogAppend } from "../../cluster/log/log-store.js";
 import type { StoreMark } from "../../src/store/message-store.js";
-import type { StateChange } from "../../src/store/state/state-store.js";
+import type { StateStoreChange } from "../../src/store/state/state-store.js";
 import { MemoryLog } from "../support/memory-log.js";
 import type { Size } from "./profile.js";
 import { type Seams, SOUND } from "./seams.js";
@@ -82,7 +82,7 @@ class PartialCheckpoints extends SimStateStore {
     this.#without = without;
   }
 
-  override commit(changes: Iterable<StateChange>): Promise<void> {
+  override commit(changes: Iterable<StateStoreChange>): Promise<void> {
     return super.commit([...changes].filter(({ key }) => !key.startsWith(this.#without)));
   }
 }

@@ -106,7 +106,7 @@ export interface Profile {
     readonly proposalsInFlightMax: number;
     readonly submitBytesMax: number;
     readonly submitCommandsMax: number;
-    readonly submitPatienceMs: number;
+    readonly submitTimeoutMs: number;
   };
   readonly fanout: FanoutLimits;
   /** Whether peers' messages go through their codec. */
@@ -391,7 +391,7 @@ export function profileOf(
       proposalsInFlightMax: chance.whole(1, 4),
       submitBytesMax: chance.pick([1_000, 1 << 25]),
       submitCommandsMax: chance.pick([5, 100_000]),
-      submitPatienceMs: chance.pick([1_000, 8_000]),
+      submitTimeoutMs: chance.pick([1_000, 8_000]),
     },
     fanout: fanoutOf(chance),
     encodeFrames: chance.of(0.25),

@@ -164,9 +164,9 @@ export class Roamer {
     history.order.connects(will, connection);
     const isOld = this.#level === 4;
     const cleanStart = !this.isCalm && chance.of(0.12);
-    const isKept = isOld ? !cleanStart : this.isCalm || !chance.of(0.1);
+    const isPersistent = isOld ? !cleanStart : this.isCalm || !chance.of(0.1);
     const lasting = isOld ? SESSION_NEVER_EXPIRES : this.#expirySeconds;
-    const expirySeconds = isKept ? lasting : 0;
+    const expirySeconds = isPersistent ? lasting : 0;
     const delaySeconds = isOld ? 0 : chance.pick([0, 1, 1, 2]);
     history.book.asks({ clientId: this.name, will, cleanStart, expirySeconds, delaySeconds });
     this.#tell(`connects to n${life.id} with ${will}${cleanStart ? ", clean" : ""}, for ${expirySeconds} s`);
@@ -296,10 +296,10 @@ export class Roamer {
   }
 
   /** Another session: nothing of the one before is left. */
-  #begin({ session, isKept }: Stay): void {
+  #begin({ session, isPersistent }: Stay): void {
     this.#session = session;
     this.#inbox.begin();
-    if (!isKept && mayTrim(this.#setting.profile)) this.#inbox.interest.isOnItsOwn();
+    if (!isPersistent && mayTrim(this.#setting.profile)) this.#inbox.interest.isOnItsOwn();
     this.#outbox.forget();
     this.#request = null;
     this.#isSubscribed = false;
@@ -325,7 +325,7 @@ export class Roamer {
     const rh = this.#level === 4 ? 0 : this.#chance.pick([0, 1, 1, 2] as const);
     this.#tell(`subscribes ${topic}, retain handling ${rh}`);
     // A session that is not kept has its subscriptions where it is connected, as of what that node knows.
-    const low = this.#stay?.isKept === true ? ledger.head : (this.#stay?.openedAt ?? 0);
+    const low = this.#stay?.isPersistent === true ? ledger.head : (this.#stay?.openedAt ?? 0);
     this.#inbox.interest.asks(this.#share === "" ? rh : 2, low);
     const terms = this.#level === 5 ? { rh, nl: false, rap: false } : {};
     connection.send({ cmd: "subscribe", messageId, subscriptions: [{ topic, qos: this.qos, ...terms }] });

@@ -31,7 +31,7 @@ export interface Stay {
   /** Session Present, as it has to be. */
   readonly isPresent: boolean;
   /** The session outlives its connection, or did when it began. */
-  readonly isKept: boolean;
+  readonly isPersistent: boolean;
   /** How long the stream was at least when it began. */
   readonly openedAt: number;
   /** The log says that it is over. */
@@ -41,7 +41,7 @@ export interface Stay {
 interface Session {
   readonly number: number;
   readonly clientId: string;
-  readonly isKept: boolean;
+  readonly isPersistent: boolean;
   stay: Stay;
   /** Where it is connected. */
   owner: string | null;
@@ -129,7 +129,7 @@ export class SessionBook {
   applied(envelope: Envelope, { results, effects }: Applied): void {
     this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#willsDue = [];
-    this.#lacksRoom = envelope.lacksRoom === true;
+    this.#lacksRoom = envelope.lacksCapacity === true;
     this.#mayWait = this.#lacksRoom || this.#willsWaiting.size > 0;
     this.shares.begins();
     this.#letHappen();
@@ -251,12 +251,12 @@ export class SessionBook {
       isSame,
       () => `${clientId} gets session ${opened.session} instead of ${before?.number}`,
     );
-    const isKept = before?.isKept ?? expirySeconds > 0;
+    const isPersistent = before?.isPersistent ?? expirySeconds > 0;
     const stay: Stay = {
       session: opened.session,
       epoch: opened.epoch,
       isPresent,
-      isKept,
+      isPersistent,
       openedAt: this.#head,
       isOver: false,
     };
@@ -265,7 +265,7 @@ export class SessionBook {
     this.#sessions.push({
       number: opened.session,
       clientId,
-      isKept,
+      isPersistent,
       stay,
       owner: node,
       expirySeconds,

@@ -50,9 +50,9 @@ class Shrinking {
   async strokes(): Promise<void> {
     for (let size = Math.ceil(this.#result.strokes.length / 2); size >= 1; size = Math.floor(size / 2)) {
       for (let from = 0; from < this.#result.strokes.length; ) {
-        const { leftOut = [] } = this.#options;
+        const { skipped = [] } = this.#options;
         const without = this.#result.strokes.slice(from, from + size);
-        if (!(await this.#try({ ...this.#options, leftOut: [...leftOut, ...without] }))) from += size;
+        if (!(await this.#try({ ...this.#options, skipped: [...skipped, ...without] }))) from += size;
       }
     }
   }

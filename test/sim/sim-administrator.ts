@@ -1,5 +1,5 @@
 /** Closes the cluster, then grants, revokes and blocks at any node while there are faults. Publishes follow each change at once. */
-import type { AccessChange, AccessGrant, Login } from "../../src/base/access/model.js";
+import type { AccessChange, AccessGrant, Identity } from "../../src/base/access/model.js";
 import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
 import type { Life } from "./life.js";
@@ -100,14 +100,14 @@ export class SimAdministrator {
   /** The node has not applied the change yet, so it lets a publish pass whose right may be gone. By chance alone that is rare. */
   #publishBehindChange(life: Life, user: string): void {
     const { access } = life.broker.state;
-    const login = simLogin(user, "", access.revision);
-    if (access.rightsOf(login, "").mayWrite(PASSING)) this.#publish(life, PASSING, login);
+    const identity = simLogin(user, "", access.revision);
+    if (access.permissionsOf(identity, "").mayWrite(PASSING)) this.#publish(life, PASSING, identity);
   }
 
-  #publish(life: Life, topic: string, login?: Login): void {
+  #publish(life: Life, topic: string, identity?: Identity): void {
     this.#published += 1;
     // The leading zero keeps these names apart from those that the user gives.
-    const id = login === undefined ? `a-${this.#published}` : `${login.user}-u0${this.#published}`;
+    const id = identity === undefined ? `a-${this.#published}` : `${identity.user}-u0${this.#published}`;
     const message = {
       payload: payloadOf(id, id.length + 1),
       contentType: contentTypeOf(id),
@@ -127,7 +127,7 @@ export class SimAdministrator {
         receipt: null,
       },
       () => undefined,
-      login,
+      identity,
     );
   }
 }

@@ -1,7 +1,7 @@
 /** The MQTT edge of a life: the production code without a listener, serving the streams that clients of the simulation make. */
 
 import assert from "node:assert";
-import type { Login } from "../../src/base/access/model.js";
+import type { Identity } from "../../src/base/access/model.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../src/base/runtime/metrics.js";
@@ -9,8 +9,8 @@ import type { Random } from "../../src/base/runtime/random.js";
 import { BufferBudget } from "../../src/protocols/buffer-budget.js";
 import { createMqttServer, type MqttServer } from "../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../src/protocols/socket-budget.js";
-import type { Broker } from "../../src/replica/broker.js";
-import type { Presences } from "../../src/services/presences.js";
+import type { NodeBroker } from "../../src/replica/broker.js";
+import type { PresenceService } from "../../src/services/presences.js";
 import type { Authenticator } from "../../src/services/security/credentials.js";
 import { Gate } from "../../src/services/security/gate.js";
 import { SESSION_NEVER_EXPIRES } from "../../src/state-machine/command.js";
@@ -30,11 +30,11 @@ const SILENT_EDGE: ProtocolMetrics = {
 };
 
 export interface SimEdgeOptions {
-  readonly broker: Broker;
+  readonly broker: NodeBroker;
   /** Not needed where the node stays open. */
   readonly authenticator?: Authenticator;
   /** Not needed where no client asks for a presence. */
-  readonly presences?: Pick<Presences, "hold">;
+  readonly presences?: Pick<PresenceService, "hold">;
   readonly clock: Clock;
   readonly random: Random;
   readonly packetIds?: number;
@@ -87,15 +87,17 @@ const NO_LOGINS: Authenticator = { verify: unused, hash: unused, cookieOf: unuse
 /** Takes any password, at once or after a while as a slow hash does. The gate has to notice a block that came meanwhile. */
 export function createSimAuthenticator(
   { id, incarnation, clock, setting }: Pick<Host, "id" | "incarnation" | "clock" | "setting">,
-  broker: Broker,
+  broker: NodeBroker,
 ): Authenticator {
   const chance = setting.world.chance.stream(`logins ${id} ${incarnation}`);
   return {
     ...NO_LOGINS,
-    verify(credentials): Login | Promise<Login> {
+    verify(credentials): Identity | Promise<Identity> {
       const { user, password } = credentials.kind === "password" ? credentials : unused();
-      const login = simLogin(user, Buffer.from(password).toString(), broker.state.access.revision);
-      return chance.of(0.7) ? login : clock.sleep(chance.around(setting.profile.whimMs)).then(() => login);
+      const identity = simLogin(user, Buffer.from(password).toString(), broker.state.access.revision);
+      return chance.of(0.7)
+        ? identity
+        : clock.sleep(chance.around(setting.profile.whimMs)).then(() => identity);
     },
   };
 }

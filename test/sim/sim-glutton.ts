@@ -1,5 +1,5 @@
 /** A user that submits a flood of one kind of command in one turn. A modest user comes right behind it, and must not be refused for that. */
-import { type Login, NO_LOGIN } from "../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../src/base/access/model.js";
 import { type Command, immediateWrite } from "../../src/state-machine/command.js";
 import type { Chance } from "./chance.js";
 import { DELAYED } from "./delays/delay-book.js";
@@ -34,9 +34,9 @@ export class SimGlutton {
     if (!profile.hasTransactions || !access.usesLoginService || !this.#chance.of(FLOOD_CHANCE)) return;
     const [name, make] = this.#chance.pick(Object.entries(this.#floods()));
     world.tell(GLUTTON, `floods n${life.id} with ${name}`);
-    const loginOf = (user: string): Login => {
+    const loginOf = (user: string): Identity => {
       const grants = { read: ["#"], write: ["#"] };
-      return { ...NO_LOGIN, by: "service", user, revision: access.revision, grants };
+      return { ...ANONYMOUS_IDENTITY, by: "service", user, revision: access.revision, grants };
     };
     for (let left = FLOOD; left > 0; left -= 1)
       life.submit(make(this.#id()), () => undefined, loginOf(GLUTTON));

@@ -1,5 +1,5 @@
 /** The logins of the simulator's users. A guest's comes from a login service, whose answer differs from one connection to the next. */
-import { type Login, NO_LOGIN } from "../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../src/base/access/model.js";
 
 /** No stored grant gives it to a guest by name. */
 const ANSWERED_TOPIC = "keep/b";
@@ -17,8 +17,8 @@ export function guestWrites(user: string): readonly string[] {
   return isGuest(user) ? [ANSWERED_TOPIC] : [];
 }
 
-export function simLogin(user: string, password: string, revision: number): Login {
-  if (!isGuest(user)) return { ...NO_LOGIN, by: "password", user, revision };
+export function simLogin(user: string, password: string, revision: number): Identity {
+  if (!isGuest(user)) return { ...ANONYMOUS_IDENTITY, by: "password", user, revision };
   const grants = { read: guestReads(user, password), write: guestWrites(user) };
-  return { ...NO_LOGIN, by: "service", user, revision, grants };
+  return { ...ANONYMOUS_IDENTITY, by: "service", user, revision, grants };
 }

@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from "../../cluster/base/types.js";
-import { decodeMessage, encodeMessage } from "../../cluster/transport/message-codec.js";
+import { decodeRaftMessage, encodeRaftMessage } from "../../cluster/transport/message-codec.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
 import type { Chance } from "./chance.js";
 import type { Scope } from "./event-queue.js";
@@ -146,6 +146,6 @@ export class SimNetwork {
 
   #onWire(frame: PeerFrame): PeerFrame {
     if (!this.#encode || frame.kind !== "raft") return frame;
-    return { ...frame, message: decodeMessage(encodeMessage(frame.message)) };
+    return { ...frame, message: decodeRaftMessage(encodeRaftMessage(frame.message)) };
   }
 }

@@ -3,7 +3,7 @@
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cluster-control.js";
-import { FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from "../../src/state-machine/behaviour.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Chance } from "./chance.js";
 import { type Damage, damageSomewhere, isPacked } from "./damage.js";
@@ -87,7 +87,11 @@ export class SimNode {
     const hasFeatures = hasDelays || hasEdges || workers + tabs > 0;
     const isFirst = !hasUsers && this.#builds.of(hasFeatures ? 0.25 : 0.6);
     const isNew = !hasOldBuilds || options.arrival !== "founds" || this.#builds.of(0.7);
-    this.#behaviour = isNew ? NEWEST_BEHAVIOUR : isFirst ? FIRST_BEHAVIOUR : NEWEST_BEHAVIOUR - 1;
+    this.#behaviour = isNew
+      ? NEWEST_CLUSTER_VERSION
+      : isFirst
+        ? FIRST_CLUSTER_VERSION
+        : NEWEST_CLUSTER_VERSION - 1;
   }
 
   /** Neither running nor on its way up or down. */
@@ -124,8 +128,8 @@ export class SimNode {
 
   /** An old build is stopped, and comes back as the newest. */
   upgrade(): void {
-    if (this.#behaviour === NEWEST_BEHAVIOUR) return;
-    this.#behaviour = NEWEST_BEHAVIOUR;
+    if (this.#behaviour === NEWEST_CLUSTER_VERSION) return;
+    this.#behaviour = NEWEST_CLUSTER_VERSION;
     void this.stop();
   }
 
@@ -332,7 +336,7 @@ export class SimNode {
     const disk = new SimDisk(this.#images, wait, base);
     this.#lastDisk = disk;
     this.#lives += 1;
-    if (this.#lives > 1 && this.#builds.of(0.5)) this.#behaviour = NEWEST_BEHAVIOUR;
+    if (this.#lives > 1 && this.#builds.of(0.5)) this.#behaviour = NEWEST_CLUSTER_VERSION;
     const host: Host = {
       id: this.id,
       setting,

@@ -51,7 +51,7 @@ export function simPorts(
     storage: storageOf(host, space),
     network: (gate) => networkOf(host, gate),
     incarnation: host.incarnation,
-    behaviour: host.behaviour,
+    clusterVersion: host.behaviour,
     ...outward,
     random: host.random,
     metrics: {
@@ -119,13 +119,13 @@ function limitsOf(profile: Profile): CorePorts["limits"] {
       memberSilenceBeats: 6,
       edgeSilenceBeats: 10,
       queueBytesMax: edges.queueBytesMax,
-      patienceMs: profile.submit.submitPatienceMs,
+      timeoutMs: profile.submit.submitTimeoutMs,
       recentBytesMax: edges.recentBytesMax,
     },
-    behaviourLookPeriodMs: topicEmptyMs,
+    clusterVersionCheckPeriodMs: topicEmptyMs,
     topicLookPeriodMs: topicEmptyMs,
     topicEmptyMs,
-    stopPatienceMs: 100,
+    stopTimeoutMs: 100,
     stopDeadlineMs: 500,
   };
 }

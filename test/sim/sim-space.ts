@@ -2,9 +2,9 @@
  * The room on a node's disk, as its core is told of it. Where the profile says so the disk fills up, so that the member pauses. Then
  * room either returns, or suffices only for a snapshot in place of the member's own messages.
  */
-import type { Floor } from "../../cluster/disk-pressure.js";
+import type { FreeSpaceThreshold } from "../../cluster/disk-pressure.js";
 import type { StorageSpace } from "../../src/replica/storage.js";
-import { needsRoom } from "../../src/state-machine/disk-space.js";
+import { needsDiskSpace } from "../../src/state-machine/disk-space.js";
 import type { Chance } from "./chance.js";
 import type { MemberLife } from "./member-life.js";
 import type { Setting } from "./setting.js";
@@ -40,7 +40,7 @@ export class SimSpace {
     const { world } = this.#setting;
     const isFull = (): boolean => this.#isFull;
     const isCramped = (): boolean => this.#phase === "cramped";
-    const hasRoom = (floor: Floor): boolean =>
+    const hasRoom = (floor: FreeSpaceThreshold): boolean =>
       !isFull() || floor === "last" || (isCramped() && life.replica.needsSnapshot);
     // On a tight disk every snapshot that frees anything is taken, and a checkpoint comes every period.
     const isTight = this.#chance.of(TIGHT_CHANCE);
@@ -60,9 +60,9 @@ export class SimSpace {
       snapshotBytes: () => life.store.bytes(),
       sheddableBytes: () => (isCramped() && !hasServed && !life.isServing ? PLENTY : 0),
       freeBytes: () => PLENTY,
-      room: () => ({ spareBytes: PLENTY, sharedBytes: 0 }),
+      freeSpace: () => ({ spareBytes: PLENTY, sharedBytes: 0 }),
       leftBytes: () => (isTight || isFull() ? PLENTY : null),
-      refuses: (command) => isFull() && needsRoom(command),
+      refuses: (command) => isFull() && needsDiskSpace(command),
       start: async () => undefined,
       stop: async () => undefined,
     };

@@ -5,7 +5,7 @@ import type { LogAppend } from "../../cluster/log/log-store.js";
 import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import type { RetentionOutcome, RetentionPolicy, StoreMark } from "../../src/store/message-store.js";
-import type { StateChange } from "../../src/store/state/state-store.js";
+import type { StateStoreChange } from "../../src/store/state/state-store.js";
 import { MemoryLog } from "../support/memory-log.js";
 import { MemorySnapshotStore } from "../support/memory-snapshot-store.js";
 import { MemoryStateStore } from "../support/memory-state-store.js";
@@ -44,7 +44,7 @@ export class SimStateStore extends MemoryStateStore {
     this.#disk = disk;
   }
 
-  override commit(changes: Iterable<StateChange>): Promise<void> {
+  override commit(changes: Iterable<StateStoreChange>): Promise<void> {
     const all = [...changes];
     return this.#disk.write(() => super.commit(all));
   }

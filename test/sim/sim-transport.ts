@@ -4,7 +4,7 @@
  */
 
 import type { NodeId } from "../../cluster/base/types.js";
-import type { PeerIdentity, RefusalCode } from "../../cluster/transport/handshake.js";
+import type { HandshakeRefusalCode, PeerIdentity } from "../../cluster/transport/handshake.js";
 import type { PeerFrame, PeerView, Transport } from "../../cluster/transport/transport.js";
 import type { Scope } from "./event-queue.js";
 import type { SimNetwork } from "./sim-network.js";
@@ -13,10 +13,10 @@ import { Crashed } from "./world.js";
 /** What the membership decides about peers. */
 export interface Door {
   readonly identity: () => PeerIdentity;
-  readonly admit: (peer: PeerIdentity) => RefusalCode | null;
+  readonly admit: (peer: PeerIdentity) => HandshakeRefusalCode | null;
   readonly met: (peer: PeerIdentity) => void;
   /** A peer turned this node away. */
-  readonly refused: (by: NodeId, code: RefusalCode) => void;
+  readonly refused: (by: NodeId, code: HandshakeRefusalCode) => void;
 }
 
 /** The times of production, in ticks of the group. */
@@ -193,7 +193,7 @@ export class SimTransport implements Transport {
   #judge(
     dialler: SimTransport,
     hello: PeerIdentity,
-  ): { readonly verdict: RefusalCode | null; readonly identity: PeerIdentity } {
+  ): { readonly verdict: HandshakeRefusalCode | null; readonly identity: PeerIdentity } {
     const identity = this.#door.identity();
     const verdict = this.#door.admit(hello);
     if (verdict === null) {
@@ -209,7 +209,7 @@ export class SimTransport implements Transport {
     readonly attempt: number;
     readonly acceptor: SimTransport;
     readonly identity: PeerIdentity;
-    readonly verdict: RefusalCode | null;
+    readonly verdict: HandshakeRefusalCode | null;
   }): void {
     const { peer, attempt, acceptor, identity, verdict } = answer;
     const link = this.#links.get(peer);

@@ -22,7 +22,7 @@ const SHARE = `$share/users/${PASSING}`;
 
 interface Role {
   readonly name: string;
-  readonly isKept: boolean;
+  readonly isPersistent: boolean;
   readonly filters: readonly string[];
   readonly qos: 1 | 2;
   /** Never leaves by itself, so it is still there when its node returns from a partition. */
@@ -30,15 +30,15 @@ interface Role {
 }
 
 export const ROLES: readonly Role[] = [
-  { name: "clean", isKept: false, filters: ["#"], qos: 1 },
-  { name: "screen1", isKept: false, filters: ["#"], qos: 1, stays: true },
-  { name: "screen2", isKept: false, filters: ["keep/+"], qos: 1, stays: true },
-  { name: "wide", isKept: true, filters: ["#"], qos: 2 },
-  { name: "exact", isKept: true, filters: [ALWAYS, PASSING], qos: 2 },
-  { name: "sharer", isKept: true, filters: [SHARE], qos: 1 },
-  { name: "steady", isKept: true, filters: [SHARE], qos: 1 },
-  { name: "guest", isKept: true, filters: ["#"], qos: 2 },
-  { name: "guestsharer", isKept: true, filters: [SHARE], qos: 1 },
+  { name: "clean", isPersistent: false, filters: ["#"], qos: 1 },
+  { name: "screen1", isPersistent: false, filters: ["#"], qos: 1, stays: true },
+  { name: "screen2", isPersistent: false, filters: ["keep/+"], qos: 1, stays: true },
+  { name: "wide", isPersistent: true, filters: ["#"], qos: 2 },
+  { name: "exact", isPersistent: true, filters: [ALWAYS, PASSING], qos: 2 },
+  { name: "sharer", isPersistent: true, filters: [SHARE], qos: 1 },
+  { name: "steady", isPersistent: true, filters: [SHARE], qos: 1 },
+  { name: "guest", isPersistent: true, filters: ["#"], qos: 2 },
+  { name: "guestsharer", isPersistent: true, filters: [SHARE], qos: 1 },
 ];
 
 const PATIENCE_MS = 3_000;
@@ -77,7 +77,7 @@ export class SimUser {
   get lacks(): string | null {
     const { ledger, history } = this.#setting;
     // A group with an old build in it has no login service.
-    const isOld = this.#nodes().every(({ broker }) => broker.state.behaviour < LOGIN_SERVICES_SINCE);
+    const isOld = this.#nodes().every(({ broker }) => broker.state.clusterVersion < LOGIN_SERVICES_SINCE);
     if (isGuest(this.name) && isOld) return null;
     if (!this.#isReady) return "a connection";
     for (const id of this.#incoming.values()) return `PUBREL for ${id}`;
@@ -123,8 +123,8 @@ export class SimUser {
       return;
     }
     const { access } = connection.life.broker.state;
-    const login = simLogin(this.name, this.#will, access.revision);
-    if (!access.rightsOf(login, "").mayWrite(PASSING)) return;
+    const identity = simLogin(this.name, this.#will, access.revision);
+    if (!access.permissionsOf(identity, "").mayWrite(PASSING)) return;
     const message = {
       payload,
       contentType,
@@ -137,7 +137,7 @@ export class SimUser {
     connection.life.submit(
       { kind: "publish", ...publish, publisher: 0, receipt: null },
       () => undefined,
-      login,
+      identity,
     );
   }
 
@@ -161,10 +161,10 @@ export class SimUser {
       clientId: this.name,
       username: this.name,
       password: Buffer.from(this.#will),
-      clean: !this.#role.isKept,
+      clean: !this.#role.isPersistent,
       keepalive: 0,
       properties: {
-        sessionExpiryInterval: this.#role.isKept ? NEVER_EXPIRES : 0,
+        sessionExpiryInterval: this.#role.isPersistent ? NEVER_EXPIRES : 0,
         receiveMaximum: chance.pick([2, 20]),
       },
       will: {
@@ -207,8 +207,8 @@ export class SimUser {
       return;
     }
     const { world, ledger } = this.#setting;
-    const { isKept, filters, qos } = this.#role;
-    const isSubscribed = isKept && this.#handler.dueAbove !== null;
+    const { isPersistent, filters, qos } = this.#role;
+    const isSubscribed = isPersistent && this.#handler.dueAbove !== null;
     world.tell(this.name, "is connected");
     world.counts.connects += 1;
     world.check(sessionPresent || !isSubscribed, () => `${this.name} finds its session gone`);

@@ -59,7 +59,7 @@ export interface RunOptions {
   /** `both` by default. */
   readonly mode?: Mode;
   /** Strokes to leave out, by name. */
-  readonly leftOut?: readonly string[];
+  readonly skipped?: readonly string[];
   /** Parts of the profile that are not the seed's own: of a schedule that was made smaller, or what a hunt sets. */
   readonly profile?: Partial<Profile>;
   /** A bug to plant; none by default. */
@@ -133,7 +133,7 @@ class Simulation {
   readonly #lulls: Lulls;
   readonly #fleet: Fleet | null;
 
-  constructor({ mode = "both", leftOut = [], seams = SOUND, ...options }: RunOptions) {
+  constructor({ mode = "both", skipped = [], seams = SOUND, ...options }: RunOptions) {
     const { seed, nodes, length, profile: given, print } = options;
     const world = new World(seed, print ?? null);
     const drawn = profileOf(world.chance.stream("profile"), nodes, length, seams.stores);
@@ -143,7 +143,7 @@ class Simulation {
       hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode],
       ...given,
     };
-    const setting = createSetting(world, profile, seams, leftOut);
+    const setting = createSetting(world, profile, seams, skipped);
     this.#mode = mode;
     this.#world = world;
     this.#profile = profile;

@@ -1,16 +1,16 @@
 /** Admission control over a real machine. Every resource is ample unless a test says otherwise. */
 import { limits } from "../../src/base/limits/limits.js";
 import { silentLogger } from "../../src/base/runtime/logger.js";
-import { Admission } from "../../src/replica/admission/admission.js";
+import { AdmissionControl } from "../../src/replica/admission/admission.js";
 import type { Resources } from "../../src/replica/admission/check.js";
 import { Ledger } from "../../src/replica/admission/ledger.js";
 import { MemoryWatch, type MemoryWatchOptions } from "../../src/replica/admission/memory-watch.js";
-import { DiskShares } from "../../src/replica/disk-shares.js";
+import { DiskQuotas } from "../../src/replica/disk-shares.js";
 
 export interface TestAdmission extends Resources {
-  readonly admission: Admission;
+  readonly admission: AdmissionControl;
   /** Reserves, and keeps an admitted command in flight as the submitter would. */
-  readonly admit: Admission["reserve"];
+  readonly admit: AdmissionControl["reserve"];
 }
 
 export function admissionOf(
@@ -22,7 +22,7 @@ export function admissionOf(
     machine,
     ledger: new Ledger(),
     memory: new MemoryWatch({ ...memory, ...options, machine }),
-    diskShares: new DiskShares({ machine, room: () => undefined }),
+    diskQuotas: new DiskQuotas({ machine, freeSpace: () => undefined }),
     disk: () => ({ refuses: "nothing", isPaused: false, spareBytes: 1e15 }),
     unavailability: () => null,
     unreadMs: () => 0,
@@ -31,7 +31,7 @@ export function admissionOf(
     queueLimits: limits,
     ...options,
   };
-  const admission = new Admission(resources);
+  const admission = new AdmissionControl(resources);
   return {
     ...resources,
     admission,

@@ -25,9 +25,9 @@ interface Parts {
 
 export type SessionEffect = Extract<Effect, { readonly session: number }>;
 
-export function adoptBehaviour(machine: Machine, behaviour: number): void {
+export function adoptBehaviour(machine: Machine, clusterVersion: number): void {
   const index = machine.appliedIndex + 1;
-  const commands = [{ kind: "adopt-behaviour" as const, behaviour }];
+  const commands = [{ kind: "adopt-behaviour" as const, clusterVersion }];
   machine.apply({ origin: "leader", incarnation: index, sequence: 1, timeMs: 0, commands }, index);
 }
 

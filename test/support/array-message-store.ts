@@ -4,8 +4,8 @@
  */
 import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type {
+  HistoryStartQuery,
   MessageStore,
-  PastQuery,
   ReadPage,
   ReadQuery,
   TopicSelection,
@@ -63,7 +63,7 @@ export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecen
     return { messages: kept.length, bytes, firstPosition: kept[0]?.position ?? 0 };
   }
 
-  async startOfPast(query: PastQuery): Promise<number> {
+  async startOfHistory(query: HistoryStartQuery): Promise<number> {
     return naiveStartOfPast(this.#page(everythingOf(query)).messages, query);
   }
 

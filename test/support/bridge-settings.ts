@@ -1,5 +1,8 @@
 /** The settings of a bridge with nothing but an address. */
-import { type BridgeSettings, LATER_UNSET } from "../../src/services/consumers/bridge/bridge-settings.js";
+import {
+  type BridgeSettings,
+  VERSION_7_DEFAULTS,
+} from "../../src/services/consumers/bridge/bridge-settings.js";
 
 export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettings {
   return {
@@ -20,7 +23,7 @@ export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettin
     alpn: "",
     protocol: "auto",
     keepAliveSeconds: 30,
-    ...LATER_UNSET,
+    ...VERSION_7_DEFAULTS,
     ...more,
   };
 }

@@ -3,7 +3,7 @@
  * is missing: what is proposed is applied at the end of the turn, or when the test says so.
  */
 
-import type { Login } from "../../src/base/access/model.js";
+import type { Identity } from "../../src/base/access/model.js";
 import type { ErrorCode } from "../../src/base/errors.js";
 import { limits } from "../../src/base/limits/limits.js";
 import { type Clock, systemClock } from "../../src/base/runtime/clock.js";
@@ -12,7 +12,7 @@ import type { SessionListener } from "../../src/replica/broker.js";
 import { SessionEvents } from "../../src/replica/client-events.js";
 import { withActor } from "../../src/replica/local-broker.js";
 import { Submitter } from "../../src/replica/submitter.js";
-import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/behaviour.js";
 import type { Command, PublishCommand } from "../../src/state-machine/command.js";
 import type { CommandResult } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
@@ -39,13 +39,13 @@ export class FakeBroker extends ArrayBroker {
   readonly #records = new Map<string, Uint8Array>();
   #drained: (() => void)[] = [];
 
-  constructor(clock: Clock = systemClock, behaviour = NEWEST_BEHAVIOUR) {
+  constructor(clock: Clock = systemClock, behaviour = NEWEST_CLUSTER_VERSION) {
     super({ machine: new Machine(), store: new ArrayMessageStore(), clock });
     this.#submitter = new Submitter({
       origin: "1",
       incarnation: () => 1,
       propose: (payload) => this.#propose(payload),
-      leads: () => true,
+      isLeader: () => true,
       ...admissionOf(() => this.machine, { unavailability: () => this.refusal }),
       clock: { ...clock, nowMs: () => this.timeMs },
       publishSeconds: { observe: () => undefined },
@@ -103,9 +103,9 @@ export class FakeBroker extends ArrayBroker {
     this.#sessions.restored(before, this.machine);
   }
 
-  submit(asked: Command, done: (result: CommandResult) => void, login?: Login): void {
+  submit(asked: Command, done: (result: CommandResult) => void, identity?: Identity): void {
     this.commands.push(asked);
-    const command = withActor(this.machine, asked, login);
+    const command = withActor(this.machine, asked, identity);
     if (command.kind !== this.#lost) {
       this.#submitter.submit(command, done);
       return;

@@ -1,7 +1,7 @@
 /** The group in a test's hand: remembers what was asked of it, lags behind and refuses when told to. */
 
 import { type ErrorCode, JangadaError } from "../../src/base/errors.js";
-import type { Broker, NodeStatus } from "../../src/replica/broker.js";
+import type { NodeBroker, NodeStatus } from "../../src/replica/broker.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cluster-control.js";
 
 export class FakeCluster implements ClusterControl {
@@ -12,9 +12,9 @@ export class FakeCluster implements ClusterControl {
   /** Runs while somebody waits for the barrier: what arrives meanwhile. */
   onBarrier: () => void | Promise<void> = () => undefined;
   leaderId = "1";
-  readonly #broker: Pick<Broker, "status">;
+  readonly #broker: Pick<NodeBroker, "status">;
 
-  constructor(broker: Pick<Broker, "status">) {
+  constructor(broker: Pick<NodeBroker, "status">) {
     this.#broker = broker;
   }
 

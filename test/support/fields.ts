@@ -1,7 +1,7 @@
 /** Scans a payload for a single field. */
 import { meets } from "../../src/base/fields/field-value.js";
 import { FieldScanner } from "../../src/base/fields/scanner.js";
-import type { Condition, FieldPath } from "../../src/base/fields/syntax.js";
+import type { FieldCondition, FieldPath } from "../../src/base/fields/syntax.js";
 
 const valueAt = (payload: Uint8Array, path: FieldPath) => new FieldScanner([path]).scan(payload)(path);
 
@@ -9,6 +9,6 @@ export function numberAt(payload: Uint8Array, path: FieldPath): number | null {
   return valueAt(payload, path)?.number ?? null;
 }
 
-export function holds(payload: Uint8Array, condition: Condition): boolean | null {
+export function holds(payload: Uint8Array, condition: FieldCondition): boolean | null {
   return meets(valueAt(payload, condition.path), condition);
 }

@@ -1,5 +1,5 @@
 /** A gate for protocol servers in tests: the stored "hash" of a password is the password itself. */
-import { NO_LOGIN } from "../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY } from "../../src/base/access/model.js";
 import { JangadaError } from "../../src/base/errors.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import type { Authenticator } from "../../src/services/security/credentials.js";
@@ -13,7 +13,7 @@ export function plainGate(broker: GateOptions["broker"], clock: Clock): Gate {
       const { user, password } = credentials;
       if (access.user(user)?.password !== Buffer.from(password).toString())
         throw new JangadaError("login_failed");
-      return { ...NO_LOGIN, by: "password", user, revision: access.revision };
+      return { ...ANONYMOUS_IDENTITY, by: "password", user, revision: access.revision };
     },
     hash: async (password) => Buffer.from(password).toString(),
     cookieOf: () => ({ value: "", expiresAtMs: 0 }),

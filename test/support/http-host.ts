@@ -19,7 +19,7 @@ import { ClientFinder } from "../../src/services/overview/clients/finder.js";
 import { NodeClients } from "../../src/services/overview/clients/node-clients.js";
 import { Meters } from "../../src/services/overview/meters.js";
 import { Overview } from "../../src/services/overview/overview.js";
-import { Presences } from "../../src/services/presences.js";
+import { PresenceService } from "../../src/services/presences.js";
 import { Requests } from "../../src/services/requests/requests.js";
 import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
@@ -93,7 +93,7 @@ export async function startHttpHost(
     clientEvents,
     meters,
     consumers: NO_CONSUMERS,
-    presences: new Presences({ broker, autoCreate: true, clock, logger }),
+    presences: new PresenceService({ broker, autoCreate: true, clock, logger }),
     requests: new Requests(broker, clock),
     waitingRequestsMax: 100,
     checkDestination: async () => undefined,

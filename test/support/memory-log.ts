@@ -5,9 +5,9 @@
 import { toDiskError } from "../../cluster/base/errors.js";
 import {
   EMPTY_HARD_STATE,
-  type Entry,
   type HardState,
   type LogIndex,
+  type RaftEntry,
   type SnapshotMeta,
   type Term,
 } from "../../cluster/base/types.js";
@@ -19,7 +19,7 @@ import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-st
 export interface MemoryLogImage {
   hardState: HardState;
   snapshot: SnapshotMeta | null;
-  readonly entries: Entry[];
+  readonly entries: RaftEntry[];
 }
 
 /** The image of a log that holds nothing yet. */
@@ -30,7 +30,7 @@ export function emptyLogImage(): MemoryLogImage {
 /** Framing of an entry, about what the disk's is. */
 const ENTRY_BYTES = 16;
 
-function bytesOf(entries: readonly Entry[]): number {
+function bytesOf(entries: readonly RaftEntry[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += ENTRY_BYTES + entry.data.byteLength;
   return bytes;
@@ -75,7 +75,7 @@ export class MemoryLog implements LogStore {
     return this.#image.entries[index - first]?.term ?? this.#image.snapshot?.term ?? 0;
   }
 
-  entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly Entry[] {
+  entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly RaftEntry[] {
     const first = this.firstIndex();
     checkRange(lo, hi, first, this.lastIndex());
     const budget = new ByteBudget(bytesMax);
@@ -88,7 +88,7 @@ export class MemoryLog implements LogStore {
     return true;
   }
 
-  async load(lo: LogIndex, bytes: number): Promise<readonly Entry[]> {
+  async load(lo: LogIndex, bytes: number): Promise<readonly RaftEntry[]> {
     return this.entries(lo, Math.max(lo, this.lastIndex()) + 1, bytes);
   }
 

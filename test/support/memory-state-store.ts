@@ -4,10 +4,10 @@
  */
 import { assertInvariant } from "../../src/base/errors.js";
 import {
-  checkKey,
+  assertStateKey,
   firstChunk,
-  type StateChange,
   type StateStore,
+  type StateStoreChange,
   type StateView,
 } from "../../src/store/state/state-store.js";
 
@@ -41,9 +41,9 @@ export class MemoryStateStore implements StateStore {
     return sorted(this.#image.entries);
   }
 
-  commit(given: Iterable<StateChange>): Promise<void> {
+  commit(given: Iterable<StateStoreChange>): Promise<void> {
     const changes = [...given];
-    for (const { key } of changes) checkKey(key);
+    for (const { key } of changes) assertStateKey(key);
     return this.#transaction(async () => {
       const entries = new Map(this.#image.entries);
       for (const { key, value } of changes) {
@@ -73,7 +73,7 @@ export class MemoryStateStore implements StateStore {
     return this.#transaction(async () => {
       const entries = new Map<string, Uint8Array>();
       for await (const chunk of chunks) {
-        for (const { key } of chunk) checkKey(key);
+        for (const { key } of chunk) assertStateKey(key);
         for (const { key, value } of chunk) entries.set(key, value.slice());
       }
       return entries;

@@ -5,26 +5,26 @@
 
 import { assertInvariant } from "../../src/base/errors.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
-import { type DeletedNames, unlessErased } from "../../src/store/erased-letters.js";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "../../src/store/erased-letters.js";
 import {
   type HeldBytes,
+  type HistoryStartQuery,
   type HoldAbove,
   type MessageStore,
   PageBuilder,
-  type PastQuery,
   type ReadPage,
   type ReadQuery,
   type RetentionLimits,
   type RetentionOutcome,
   type RetentionPolicy,
+  type RetentionRuleStats,
+  type RetentionSurvey,
   type RewriteOutcome,
-  type RuleFigures,
   type StoreMark,
-  type Survey,
   type TopicSelection,
   type TopicStats,
 } from "../../src/store/message-store.js";
-import { corrupt } from "../../src/store/messages/segment-format.js";
+import { storeCorrupt } from "../../src/store/messages/segment-format.js";
 import { everythingOf, naiveStartOfPast } from "./naive-past.js";
 
 /** What is there after a crash: the messages up to what was synced, and the floors of topics. */
@@ -66,7 +66,10 @@ export class MemoryMessageStore implements MessageStore {
     this.#staged = null;
     const { messages, floors, syncedThrough } = this.#image;
     if (mark.position > syncedThrough) {
-      throw corrupt(NOWHERE, `it ends at position ${syncedThrough} where ${mark.position} was made durable`);
+      throw storeCorrupt(
+        NOWHERE,
+        `it ends at position ${syncedThrough} where ${mark.position} was made durable`,
+      );
     }
     this.#floors = new Map(floors);
     this.#forgotten = new Set();
@@ -109,7 +112,8 @@ export class MemoryMessageStore implements MessageStore {
     for (const message of this.#messages) {
       if (message.position <= after || message.position > through) continue;
       if (!selects(topics, message.topic.id) || this.#forgotten.has(message.topic.id)) continue;
-      if (!page.add(unlessErased(message, this.#deleted))) return page.finish(message.position, gap);
+      if (!page.add(eraseDeadLetterIfDeleted(message, this.#deleted)))
+        return page.finish(message.position, gap);
     }
     return page.finish(through, gap);
   }
@@ -122,7 +126,7 @@ export class MemoryMessageStore implements MessageStore {
     return this.readRecent(query);
   }
 
-  async startOfPast(query: PastQuery): Promise<number> {
+  async startOfHistory(query: HistoryStartQuery): Promise<number> {
     const through = Math.min(query.through, this.#lastPosition);
     return naiveStartOfPast(this.readRecent(everythingOf(query)).messages, { ...query, through });
   }
@@ -164,7 +168,7 @@ export class MemoryMessageStore implements MessageStore {
   async survey(
     limits: readonly RetentionLimits[],
     holds?: RetentionPolicy["holds"],
-  ): Promise<readonly Survey[]> {
+  ): Promise<readonly RetentionSurvey[]> {
     const through = new Map<number, number>();
     for (const [id, floor] of holds ? limits.flatMap((it) => [...this.#plan(it, null).floors]) : [])
       through.set(id, Math.max(floor, through.get(id) ?? 0));
@@ -172,9 +176,9 @@ export class MemoryMessageStore implements MessageStore {
     return limits.map((it) => this.#survey(it, consent));
   }
 
-  #survey(limits: RetentionLimits, consent: Consent | null = null): Survey {
+  #survey(limits: RetentionLimits, consent: Consent | null = null): RetentionSurvey {
     const { floors } = this.#plan(limits, consent);
-    const rules = new Map<string, RuleFigures>();
+    const rules = new Map<string, RetentionRuleStats>();
     const trims = new Map<number, { messages: number; bytes: number }>();
     for (const all of groupedByTopic(this.#messages)) {
       const id = all[0]?.topic.id ?? 0;
@@ -283,7 +287,7 @@ export class MemoryMessageStore implements MessageStore {
     read: (name: string, offset: number, length: number) => Promise<Uint8Array>,
   ): Promise<void> {
     const file = files.find(({ name }) => name === FILE);
-    if (file === undefined) throw corrupt(FILE, "the snapshot does not have it");
+    if (file === undefined) throw storeCorrupt(FILE, "the snapshot does not have it");
     this.#staged = Buffer.from(await read(FILE, 0, file.bytes)).toString("utf8");
   }
 

@@ -3,17 +3,17 @@
 import type { ClusterError } from "../../cluster/base/errors.js";
 import {
   EMPTY_CONF_STATE,
-  type Member,
   type MembershipChange,
   type Roster,
+  type RosterMember,
 } from "../../cluster/base/types.js";
 import { MemberChanges, type MetPeer } from "../../cluster/member-changes.js";
-import { Membership } from "../../cluster/membership.js";
+import { RaftMembership } from "../../cluster/membership.js";
 import type { CoreStatus, MemberProgress } from "../../cluster/raft-core.js";
 import type { CallingPeers } from "./calling-peers.js";
 import { type HandTicker, turnOfLoop } from "./memory-group.js";
 
-export const member = (id: string, tag = `t${id}`, wantsVote = true): Member => ({
+export const member = (id: string, tag = `t${id}`, wantsVote = true): RosterMember => ({
   peer: `h${id}:1`,
   tag,
   wantsVote,
@@ -25,7 +25,7 @@ export const rosterOf = (...ids: string[]): Roster => ({
 });
 
 export class PlayedMember {
-  readonly membership = new Membership();
+  readonly membership = new RaftMembership();
   readonly met = new Map<string, MetPeer>();
   /** Where others say that members are. */
   readonly told = new Map<string, string>();

@@ -1,8 +1,8 @@
-/** What a `RuleKeeper` and a `Housekeeping` need of a member that postpones nothing. */
-import type { HousekeepingOptions } from "../../src/services/retention/housekeeping.js";
+/** What a `RuleKeeper` and a `ReplicaMaintenance` need of a member that postpones nothing. */
+import type { ReplicaMaintenanceOptions } from "../../src/services/retention/housekeeping.js";
 import type { RuleKeeperOptions } from "../../src/services/retention/rule-keeper.js";
 
-export const NOT_POSTPONED: HousekeepingOptions["postponement"] = {
+export const NOT_POSTPONED: ReplicaMaintenanceOptions["gracePeriod"] = {
   review: async () => undefined,
   wantsRound: false,
   notice: null,

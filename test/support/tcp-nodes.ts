@@ -1,5 +1,5 @@
 /** TCP transports as tests want them: on free ports of 127.0.0.1, with everything that they tell written down. */
-import type { PeerIdentity, RefusalCode } from "../../cluster/transport/handshake.js";
+import type { HandshakeRefusalCode, PeerIdentity } from "../../cluster/transport/handshake.js";
 import type { TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
 import { TcpTransport } from "../../cluster/transport/tcp-transport.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
@@ -14,7 +14,7 @@ export interface TestPeer {
   readonly unreachable: string[];
   readonly hungUp: string[];
   readonly met: PeerIdentity[];
-  readonly refused: { readonly peer: string; readonly code: RefusalCode; readonly text: string }[];
+  readonly refused: { readonly peer: string; readonly code: HandshakeRefusalCode; readonly text: string }[];
   readonly warnings: string[];
 }
 

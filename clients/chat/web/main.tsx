@@ -4,9 +4,9 @@
  */
 import { render, type VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Account, Admitted } from "../../dashboard/src/login.js";
+import { Account, LoginGate } from "../../dashboard/src/login.js";
 import { Notice } from "../../dashboard/src/notice.js";
-import { useLogin } from "../../dashboard/src/use-login.js";
+import { useAuthentication } from "../../dashboard/src/use-login.js";
 import { messageOf } from "../../dashboard/src/use-polled.js";
 import { useRoom } from "./use-room.js";
 
@@ -18,7 +18,7 @@ const ONE_LEVEL = "[^\\/+#]{1,64}";
  * Returns the saved display name, or `null` if there is none. If the browser blocks site storage, the page
  * asks for the name on each visit.
  */
-function remembered(): string | null {
+function savedName(): string | null {
   try {
     return localStorage.getItem(NAME_KEY);
   } catch {
@@ -26,7 +26,7 @@ function remembered(): string | null {
   }
 }
 
-function remember(name: string): void {
+function saveName(name: string): void {
   try {
     localStorage.setItem(NAME_KEY, name);
   } catch {
@@ -46,17 +46,17 @@ function roomInAddress(): string {
 
 function Chat(): VNode {
   const [room, setRoom] = useState(roomInAddress);
-  const [chosen, setName] = useState(remembered);
+  const [chosen, setName] = useState(savedName);
   useEffect(() => {
     const follow = (): void => setRoom(roomInAddress());
     addEventListener("hashchange", follow);
     return () => removeEventListener("hashchange", follow);
   }, []);
   const introduce = (given: string): void => {
-    remember(given);
+    saveName(given);
     setName(given);
   };
-  const login = useLogin(30_000);
+  const login = useAuthentication(30_000);
   const user = login.identity?.user ?? null;
   const name = user !== null && new RegExp(`^${ONE_LEVEL}$`).test(user) ? user : chosen;
   return (
@@ -64,24 +64,24 @@ function Chat(): VNode {
       <header>
         <h1>{room}</h1>
         {name === null || name === user || login.showsForm ? null : <p>as {name}</p>}
-        <Account login={login} />
+        <Account auth={login} />
       </header>
       <main>
-        <Admitted login={login}>
+        <LoginGate auth={login}>
           {({ read, write }) =>
             name === null ? (
-              <Introduction onName={introduce} />
+              <NameForm onName={introduce} />
             ) : (
-              <Talk rights={JSON.stringify([read, write])} room={room} name={name} />
+              <ChatRoom rights={JSON.stringify([read, write])} room={room} name={name} />
             )
           }
-        </Admitted>
+        </LoginGate>
       </main>
     </Notice>
   );
 }
 
-function Introduction({ onName }: { readonly onName: (name: string) => void }): VNode {
+function NameForm({ onName }: { readonly onName: (name: string) => void }): VNode {
   const [name, setName] = useState("");
   const submit = (event: Event): void => {
     event.preventDefault();
@@ -105,7 +105,7 @@ function Introduction({ onName }: { readonly onName: (name: string) => void }): 
   );
 }
 
-function Talk({ room, name, rights }: Readonly<Record<"room" | "name" | "rights", string>>): VNode {
+function ChatRoom({ room, name, rights }: Readonly<Record<"room" | "name" | "rights", string>>): VNode {
   const { words, here, trouble, say } = useRoom(room, name, rights);
   const [text, setText] = useState("");
   const [failure, setFailure] = useState<string | null>(null);

@@ -3,23 +3,23 @@
 import { JangadaError, type Presence } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
 import { jangada } from "../../dashboard/src/api.js";
-import { lookAtLogin } from "../../dashboard/src/use-login.js";
+import { refreshIdentity } from "../../dashboard/src/use-login.js";
 import { messageOf } from "../../dashboard/src/use-polled.js";
 import {
+  type ChatMessage,
+  DuplicateFilter,
   GRACE_SECONDS,
   hereTopic,
   LAST_MESSAGES,
   People,
-  type Said,
-  Seen,
-  saidIn,
+  parseChatMessage,
   saidTopic,
 } from "../words.js";
 
-const WORDS_MAX = 500;
+const MESSAGES_MAX = 500;
 
 export interface Room {
-  readonly words: readonly Said[];
+  readonly words: readonly ChatMessage[];
   /** The names of the users in the room. Empty if the current user has no permission to read the list. */
   readonly here: readonly string[];
   /** The connection status or error to display, or `null` while the stream is open. */
@@ -28,17 +28,17 @@ export interface Room {
 }
 
 /**
- * Subscribes to a chat room and returns its current state. Resubscribes when `rights` changes, because a
+ * Subscribes to a chat room and returns its current state. Resubscribes when `permissions` changes, because a
  * permission error closes a subscription permanently.
  */
-export function useRoom(room: string, name: string, rights: string): Room {
-  const [words, setWords] = useState<readonly Said[]>([]);
+export function useRoom(room: string, name: string, permissions: string): Room {
+  const [words, setWords] = useState<readonly ChatMessage[]>([]);
   const [here, setHere] = useState<readonly string[]>([]);
   const [trouble, setTrouble] = useState<string | null>("connecting");
   useEffect(() => {
     const ending = new AbortController();
     const { signal } = ending;
-    const seen = new Seen();
+    const seen = new DuplicateFilter();
     const people = new People(() => setHere(people.names));
     const onConnection = ({ state }: { readonly state: string }): void =>
       setTrouble(state === "open" ? null : "reconnecting");
@@ -48,24 +48,24 @@ export function useRoom(room: string, name: string, rights: string): Room {
       while (!signal.aborted) {
         const options = { last: LAST_MESSAGES.page, signal, onConnection };
         for await (const message of jangada.subscribe(saidTopic(room), options)) {
-          const said = saidIn(message.text());
-          if (said !== null && seen.isNew(said)) setWords((before) => [...before, said].slice(-WORDS_MAX));
+          const said = parseChatMessage(message.text());
+          if (said !== null && seen.isNew(said)) setWords((before) => [...before, said].slice(-MESSAGES_MAX));
         }
       }
     };
     setWords([]);
     setHere([]);
-    for (const following of [listen(), meet(room, name, people, signal)]) {
+    for (const following of [listen(), trackPresence(room, name, people, signal)]) {
       following.catch((error: unknown) => {
         setTrouble(messageOf(error));
-        lookAtLogin();
+        refreshIdentity();
       });
     }
     return () => {
       ending.abort();
       people.close();
     };
-  }, [room, name, rights]);
+  }, [room, name, permissions]);
   const say = (text: string): Promise<unknown> =>
     jangada.publish(saidTopic(room), {
       id: crypto.getRandomValues(new Uint32Array(3)).join("-"),
@@ -79,7 +79,7 @@ export function useRoom(room: string, name: string, rights: string): Room {
  * Keeps `people` up to date and announces the user's own presence. Without write permission, it only reads
  * the presence list. Without read permission, it leaves the list empty.
  */
-async function meet(room: string, name: string, people: People, signal: AbortSignal): Promise<void> {
+async function trackPresence(room: string, name: string, people: People, signal: AbortSignal): Promise<void> {
   const nameOf = ({ topic }: Presence): string => topic.slice(hereTopic(room, "").length);
   for (const own of [{ presence: hereTopic(room, name), grace: GRACE_SECONDS }, {}]) {
     try {

@@ -2,7 +2,7 @@
 
 import { Jangada, JangadaError } from "@jangada/client";
 import type * as Api from "../../js/src/wire.js";
-import type { MqttPlace } from "./command-lines.js";
+import type { MqttEndpoint } from "./command-lines.js";
 
 /** The node's base URL. It is derived from the page's URL, because a reverse proxy may add a path prefix. */
 export const HOME = new URL(".", document.baseURI);
@@ -12,24 +12,26 @@ export const jangada = new Jangada(HOME);
 export type Rates = Api.Client["rates"];
 export type Lagging = Pick<Api.Client, "lag" | "lagTrend"> & Partial<Pick<Api.Client, "lagExact">>;
 export type Client = Pick<Api.Client, "id" | "user" | "edge" | "address" | "rates"> & Lagging;
-export type RatedTopic = Later<Api.Topic, "retentionInForce">;
+export type RatedTopic = WithOptional<Api.Topic, "retentionInForce">;
 
 /**
  * Makes the given response fields optional. A load balancer may route a request to a node of an older
  * release, which omits them.
  */
-type Later<Answer, Field extends keyof Answer> = Omit<Answer, Field> & Partial<Pick<Answer, Field>>;
+type WithOptional<Result, Field extends keyof Result> = Omit<Result, Field> & Partial<Pick<Result, Field>>;
 
-export type Member = Later<Api.Member, "workers">;
+export type Member = WithOptional<Api.Member, "workers">;
 export type Edge = Api.Edge;
 export type CatchUp = NonNullable<Api.Member["catchUp"]>;
-export type Cluster = Later<Omit<Api.Cluster, "members">, "edges"> & { readonly members: readonly Member[] };
+export type Cluster = WithOptional<Omit<Api.Cluster, "members">, "edges"> & {
+  readonly members: readonly Member[];
+};
 
 /**
  * The cluster's status. `knowsAll` is whether it includes each member's replication progress, which only the
  * leader tracks.
  */
-export interface ClusterView extends Cluster {
+export interface ClusterStatus extends Cluster {
   readonly knowsAll: boolean;
 }
 
@@ -40,50 +42,50 @@ export const ROWS_MAX = 1_000;
  * The default request timeout. It exceeds the node's own deadlines: 10 s for a request, and 14 s for a
  * leadership transfer.
  */
-const SILENCE_MS_MAX = 15_000;
+const REQUEST_TIMEOUT_MS = 15_000;
 
-export async function ask(
+export async function request(
   method: string,
   path: string,
   body?: object,
-  signal: AbortSignal = AbortSignal.timeout(SILENCE_MS_MAX),
+  signal: AbortSignal = AbortSignal.timeout(REQUEST_TIMEOUT_MS),
 ): Promise<Response> {
   const json =
     body === undefined ? {} : { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
-  const answer = await fetch(new URL(path, HOME), { method, signal, ...json }).catch((cause: unknown) => {
+  const response = await fetch(new URL(path, HOME), { method, signal, ...json }).catch((cause: unknown) => {
     throw new JangadaError("unreachable", "the node does not respond", { cause });
   });
-  if (answer.ok) return answer;
-  const problem: Partial<Api.Problem> = await answer.json().catch(() => ({}));
+  if (response.ok) return response;
+  const problem: Partial<Api.Problem> = await response.json().catch(() => ({}));
   throw new JangadaError(
     problem.code ?? "bad_answer",
-    problem.detail ?? `the node responded with ${answer.status}`,
+    problem.detail ?? `the node responded with ${response.status}`,
     {
-      status: answer.status,
+      status: response.status,
     },
   );
 }
 
-export async function read<Answer>(path: string, signal?: AbortSignal): Promise<Answer> {
-  return (await ask("GET", path, undefined, signal)).json();
+export async function read<Result>(path: string, signal?: AbortSignal): Promise<Result> {
+  return (await request("GET", path, undefined, signal)).json();
 }
 
 /**
  * A `catch` handler that returns `null` if a feature is unavailable because this node or another member runs
  * an older release. Rethrows any other error.
  */
-export function unlessOlder(error: unknown): null {
+export function nullIfUnsupported(error: unknown): null {
   if (error instanceof JangadaError && ["not_found", "upgrade_pending"].includes(error.code)) return null;
   throw error;
 }
 
 export const node = {
-  mqttPlace: (): Promise<MqttPlace> => read("node"),
+  mqttEndpoint: (): Promise<MqttEndpoint> => read("node"),
   /**
    * Fetches the cluster's status. Falls back to this node's local view if that fails, as it does without a
    * leader.
    */
-  cluster: async (): Promise<ClusterView> => {
+  cluster: async (): Promise<ClusterStatus> => {
     try {
       return { ...(await read<Cluster>("cluster")), knowsAll: true };
     } catch {
@@ -93,5 +95,5 @@ export const node = {
   },
   topics: async (sort: string, prefix: string): Promise<readonly RatedTopic[]> =>
     (await read<Api.TopicPage>(`topics?limit=${ROWS_MAX}&${new URLSearchParams({ sort, prefix })}`)).topics,
-  lead: (id: string): Promise<unknown> => ask("POST", "cluster/leader", { id }),
+  lead: (id: string): Promise<unknown> => request("POST", "cluster/leader", { id }),
 };

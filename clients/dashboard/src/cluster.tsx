@@ -4,7 +4,7 @@
  */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
-import { type CatchUp, type ClusterView, type Edge, type Member, node } from "./api.js";
+import { type CatchUp, type ClusterStatus, type Edge, type Member, node } from "./api.js";
 import { ageOf, formatRate } from "./columns.js";
 import { type Column, columnsFor, Grid } from "./grid.js";
 import { Name } from "./name.js";
@@ -13,35 +13,35 @@ import type { Point, Report } from "./overview/use-report.js";
 import { usePolled } from "./use-polled.js";
 
 /** The statistics of each member and edge. `now` is `null` for a node that did not respond. */
-type Figures = readonly Pick<Report["nodes"][number], "id" | "now" | "build">[];
+type NodeStatistics = readonly Pick<Report["nodes"][number], "id" | "now" | "build">[];
 
 interface MembersProps {
-  readonly nodes: Figures;
+  readonly nodes: NodeStatistics;
   readonly mayAct: boolean;
 }
 
 export function Members({ nodes, mayAct }: MembersProps): VNode {
   const runAction = useRunAction();
-  const { answer, failure, refresh } = usePolled(node.cluster, 1_000);
+  const { result, failure, refresh } = usePolled(node.cluster, 1_000);
   const lead = async (id: string): Promise<void> => {
     if (await runAction(() => node.lead(id), `node ${id} leads`)) refresh();
   };
-  const edges = answer?.edges ?? [];
+  const edges = result?.edges ?? [];
   return (
     <>
       <section class="card" aria-labelledby="members">
         <div class="bar">
           <h2 id="members">Members</h2>
-          {answer !== null && <small>{positionOf(answer)}</small>}
+          {result !== null && <small>{positionOf(result)}</small>}
         </div>
         {failure === null ? null : <p class="failure">{failure}</p>}
-        {answer === null ? null : (
+        {result === null ? null : (
           <>
-            {answer.members.map(({ id, catchUp }) => catchUp && <Progress key={id} id={id} {...catchUp} />)}
+            {result.members.map(({ id, catchUp }) => catchUp && <Progress key={id} id={id} {...catchUp} />)}
             <Grid
               caption="Members"
-              columns={columnsFor(mayAct, columnsOf(answer, nodes, lead))}
-              rows={answer.members}
+              columns={columnsFor(mayAct, columnsOf(result, nodes, lead))}
+              rows={result.members}
               keyOf={({ id }) => id}
               empty="This node knows of no member."
             />
@@ -66,9 +66,9 @@ export function Members({ nodes, mayAct }: MembersProps): VNode {
   );
 }
 
-function edgeColumns(nodes: Figures): readonly Column<Edge>[] {
+function edgeColumns(nodes: NodeStatistics): readonly Column<Edge>[] {
   const isSilent = ({ name }: Edge): boolean => nodes.some(({ id, now }) => id === name && now === null);
-  const figures = FIGURES.filter(([, figure]) => figure !== "clients" && figure !== "diskP99Ms");
+  const figures = STATISTICS.filter(([, figure]) => figure !== "clients" && figure !== "diskP99Ms");
   return [
     { name: "Edge", cell: ({ name }) => <Name text={name} /> },
     { name: "Member", cell: ({ member }) => member },
@@ -79,7 +79,7 @@ function edgeColumns(nodes: Figures): readonly Column<Edge>[] {
     },
     { name: "Lag", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
     { name: "Clients", isNumber: true, cell: ({ clients }) => formatNumber(clients) },
-    ...figureColumns(figures, nodes, ({ name }: Edge) => name),
+    ...statisticsColumns(figures, nodes, ({ name }: Edge) => name),
     { name: "Version", cell: ({ version }) => version },
     { name: "MQTT", cell: ({ mqtt }) => <Name text={mqtt || "-"} /> },
     { name: "HTTP", cell: ({ http }) => <Name text={http || "-"} /> },
@@ -87,23 +87,24 @@ function edgeColumns(nodes: Figures): readonly Column<Edge>[] {
   ];
 }
 
-function positionOf({ leaderId, term, commitIndex, appliedIndex }: ClusterView): string {
+function positionOf({ leaderId, term, commitIndex, appliedIndex }: ClusterStatus): string {
   const leader = leaderId === "" ? "No leader" : `Node ${leaderId} leads`;
   return `${leader} · term ${formatNumber(term)} · committed ${formatNumber(commitIndex)} · applied ${formatNumber(appliedIndex)}`;
 }
 
-const FIGURES: readonly (readonly [name: string, figure: keyof Point, show: (value: number) => string])[] = [
-  ["Clients", "clients", formatNumber],
-  ["In/s", "messagesIn", formatRate],
-  ["Out/s", "messagesOut", formatRate],
-  ["Commit p99", "publishP99Ms", formatSpan],
-  ["Disk p99", "diskP99Ms", formatSpan],
-  ["Memory", "memoryBytes", formatBytes],
-];
+const STATISTICS: readonly (readonly [name: string, figure: keyof Point, show: (value: number) => string])[] =
+  [
+    ["Clients", "clients", formatNumber],
+    ["In/s", "messagesIn", formatRate],
+    ["Out/s", "messagesOut", formatRate],
+    ["Commit p99", "publishP99Ms", formatSpan],
+    ["Disk p99", "diskP99Ms", formatSpan],
+    ["Memory", "memoryBytes", formatBytes],
+  ];
 
-function figureColumns<Row>(
-  figures: typeof FIGURES,
-  nodes: Figures,
+function statisticsColumns<Row>(
+  figures: typeof STATISTICS,
+  nodes: NodeStatistics,
   idOf: (row: Row) => string,
 ): readonly Column<Row>[] {
   return figures.map(([name, figure, show]) => ({
@@ -143,8 +144,8 @@ const WORKERS: Column<Member> = {
 };
 
 function columnsOf(
-  { commitIndex, knowsAll, members, nodeId }: ClusterView,
-  nodes: Figures,
+  { commitIndex, knowsAll, members, nodeId }: ClusterStatus,
+  nodes: NodeStatistics,
   lead: (id: string) => unknown,
 ): readonly Column<Member>[] {
   // Show a dash if a member's progress is unknown. A new leader does not know the progress of a member that
@@ -178,7 +179,7 @@ function columnsOf(
       cell: (member) => known(member, Math.max(0, commitIndex - member.matchIndex)),
     },
     ...(members.some(({ workers = 0 }) => workers > 0) ? [WORKERS] : []),
-    ...figureColumns(FIGURES, nodes, ({ id }: Member) => id),
+    ...statisticsColumns(STATISTICS, nodes, ({ id }: Member) => id),
     { name: "Version", cell: (member) => nodes.find(({ id }) => id === member.id)?.build?.version ?? "-" },
     { name: "Address", cell: ({ peer }) => <Name text={peer ?? "-"} /> },
     {

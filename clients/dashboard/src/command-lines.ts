@@ -15,9 +15,9 @@ export interface CommandLine {
  * The node's MQTT ports and advertised address, from `GET /node`. If `mqttsPort` is set, `mqttPort` listens
  * only on loopback, and `mqttAdvertise` is a TLS address.
  */
-export type MqttPlace = Pick<Node, "mqttPort" | "mqttsPort" | "mqttAdvertise">;
+export type MqttEndpoint = Pick<Node, "mqttPort" | "mqttsPort" | "mqttAdvertise">;
 
-function isOverTls({ protocol, hostname }: URL, { mqttsPort }: MqttPlace): boolean {
+function isOverTls({ protocol, hostname }: URL, { mqttsPort }: MqttEndpoint): boolean {
   const isLocal = ["127.0.0.1", "localhost", "[::1]"].includes(hostname);
   return mqttsPort !== undefined && (protocol === "https:" || !isLocal);
 }
@@ -29,22 +29,22 @@ function isOverTls({ protocol, hostname }: URL, { mqttsPort }: MqttPlace): boole
 function mosquitto(
   program: string,
   home: URL,
-  place: MqttPlace | null,
+  endpoint: MqttEndpoint | null,
   user: string | null,
   flags: string,
 ): readonly CommandLine[] {
-  if (place === null) return [];
-  const isTls = isOverTls(home, place);
-  const advertised = isTls || place.mqttsPort === undefined ? place.mqttAdvertise : null;
-  const address = advertised ?? `${home.hostname}:${isTls ? place.mqttsPort : place.mqttPort}`;
+  if (endpoint === null) return [];
+  const isTls = isOverTls(home, endpoint);
+  const advertised = isTls || endpoint.mqttsPort === undefined ? endpoint.mqttAdvertise : null;
+  const address = advertised ?? `${home.hostname}:${isTls ? endpoint.mqttsPort : endpoint.mqttPort}`;
   const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
   // Omit `-h` for the default host, `localhost`. With TLS, keep 127.0.0.1, because the host is checked
   // against the certificate.
   const hostFlag = (host === "127.0.0.1" && !isTls) || host === "localhost" ? "" : ` -h ${quoted(host)}`;
   const portFlag = port === "1883" ? "" : ` -p ${port}`;
-  const login = user === null ? "" : ` -u ${quoted(user)} -P "$JANGADA_PASSWORD"`;
+  const credentials = user === null ? "" : ` -u ${quoted(user)} -P "$JANGADA_PASSWORD"`;
   const trust = isTls ? " --tls-use-os-certs" : "";
-  return [{ what: "MQTT", line: `${program}${hostFlag}${portFlag}${login} ${flags}${trust}` }];
+  return [{ what: "MQTT", line: `${program}${hostFlag}${portFlag}${credentials} ${flags}${trust}` }];
 }
 
 /** Returns the start of a curl command for `user`. The password is omitted, so curl prompts for it. */
@@ -69,10 +69,10 @@ export function followLines(
   home: URL,
   topic: string,
   from: string,
-  place: MqttPlace | null,
+  endpoint: MqttEndpoint | null,
   user: string | null = null,
 ): readonly CommandLine[] {
-  const mqtt = mosquitto("mosquitto_sub", home, place, user, `-t ${quoted(topic)} -v`);
+  const mqtt = mosquitto("mosquitto_sub", home, endpoint, user, `-t ${quoted(topic)} -v`);
   // `$SYS` topics are available only over MQTT, so omit the SSE commands.
   if (topic.startsWith("$SYS/")) return mqtt;
   const start = from === "retained" ? "&retained=true" : `&from=${encodeURIComponent(from)}`;
@@ -99,7 +99,7 @@ export interface Draft {
 export function publishLines(
   home: URL,
   { topic, payload, retain, qos }: Draft,
-  place: MqttPlace | null,
+  endpoint: MqttEndpoint | null,
   user: string | null = null,
 ): readonly CommandLine[] {
   const options = `${retain ? "&retain=true" : ""}${qos === 1 ? "" : `&qos=${qos}`}`;
@@ -110,7 +110,7 @@ export function publishLines(
       what: "curl",
       line: `${curl(user)} -H 'Content-Type: text/plain' --data-raw ${quoted(payload)} ${quoted(url.href)}`,
     },
-    ...mosquitto("mosquitto_pub", home, place, user, `-t ${quoted(topic)} -m ${quoted(payload)} ${flags}`),
+    ...mosquitto("mosquitto_pub", home, endpoint, user, `-t ${quoted(topic)} -m ${quoted(payload)} ${flags}`),
   ];
 }
 
@@ -119,6 +119,6 @@ const USUAL_HOME = /^http:\/\/(?:127\.0\.0\.1|localhost):8080\/$/;
 
 export function jangadaLine(home: URL, words: string, user: string | null): string {
   const url = USUAL_HOME.test(home.href) ? "" : ` --url ${quoted(home.href.replace(/\/$/, ""))}`;
-  const login = user === null ? "" : ` --user${user.startsWith("-") ? "=" : " "}${quoted(user)}`;
-  return `npx jangada ${words}${url}${login}`;
+  const credentials = user === null ? "" : ` --user${user.startsWith("-") ? "=" : " "}${quoted(user)}`;
+  return `npx jangada ${words}${url}${credentials}`;
 }

@@ -7,22 +7,22 @@ import { Prose } from "./prose.js";
 interface ConfirmButtonProps {
   readonly label: string;
   /**
-   * The labels of the confirm button (`sure`) and the dismiss button (`keep`). Override them if the action
+   * The labels of the confirm button (`confirmLabel`) and the dismiss button (`dismissLabel`). Override them if the action
    * itself is called "Cancel".
    */
-  readonly sure?: string;
-  readonly keep?: string;
+  readonly confirmLabel?: string;
+  readonly dismissLabel?: string;
   /** The confirmation prompt, which should say what data will be lost. */
   readonly question: string;
-  readonly onSure: () => unknown;
+  readonly onConfirm: () => unknown;
 }
 
 export function ConfirmButton({
   label,
-  sure = label,
-  keep = "Cancel",
+  confirmLabel = label,
+  dismissLabel = "Cancel",
   question,
-  onSure,
+  onConfirm,
 }: ConfirmButtonProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
   return (
@@ -31,7 +31,7 @@ export function ConfirmButton({
         {label}
       </button>
       {isOpen && (
-        <Dialog title={sure} onClose={() => setIsOpen(false)}>
+        <Dialog title={confirmLabel} onClose={() => setIsOpen(false)}>
           {(close) => (
             <>
               <p>
@@ -39,17 +39,17 @@ export function ConfirmButton({
               </p>
               <div class="row">
                 <button type="button" onClick={close}>
-                  {keep}
+                  {dismissLabel}
                 </button>
                 <button
                   type="button"
                   class="danger"
                   onClick={() => {
                     close();
-                    onSure();
+                    onConfirm();
                   }}
                 >
-                  {sure}
+                  {confirmLabel}
                 </button>
               </div>
             </>

@@ -5,13 +5,13 @@ import { jangada } from "./api.js";
 import { Field, Form } from "./form.js";
 import { useRunAction } from "./notice.js";
 import { needsLogin } from "./rights.js";
-import type { Login } from "./use-login.js";
+import type { AuthenticationState } from "./use-login.js";
 
 interface AccountProps {
-  readonly login: Login;
+  readonly auth: AuthenticationState;
 }
 
-export function Account({ login: { identity, showsForm, setForm } }: AccountProps): VNode | null {
+export function Account({ auth: { identity, showsForm, setForm } }: AccountProps): VNode | null {
   const runAction = useRunAction();
   if (identity === null || identity.open || showsForm) return null;
   const logOut = (): Promise<void> => jangada.logOut();
@@ -32,7 +32,7 @@ export function Account({ login: { identity, showsForm, setForm } }: AccountProp
 }
 
 interface AdmittedProps {
-  readonly login: Login;
+  readonly auth: AuthenticationState;
   readonly children: (identity: Identity) => VNode;
 }
 
@@ -40,8 +40,8 @@ interface AdmittedProps {
  * Renders either the login form or the page's content. The content is remounted when the user changes, so
  * that none of the previous user's data stays on screen.
  */
-export function Admitted({ login, children }: AdmittedProps): VNode {
-  const { identity, failure, showsForm, form, setForm } = login;
+export function LoginGate({ auth, children }: AdmittedProps): VNode {
+  const { identity, failure, showsForm, form, setForm } = auth;
   if (identity === null) return <p class={failure === null ? undefined : "failure"}>{failure ?? "…"}</p>;
   if (!showsForm) return <Fragment key={`user ${identity.user ?? ""}`}>{children(identity)}</Fragment>;
   return (

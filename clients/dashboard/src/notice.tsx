@@ -4,7 +4,7 @@ import { useCallback, useContext, useLayoutEffect, useState } from "preact/hooks
 import { Prose } from "./prose.js";
 import { messageOf } from "./use-polled.js";
 
-interface Word {
+interface StatusMessage {
   readonly text: string;
   readonly isFailure: boolean;
 }
@@ -23,7 +23,7 @@ interface NoticeProps {
 }
 
 export function Notice({ user, children }: NoticeProps): VNode {
-  const [word, setWord] = useState<Word | null>(null);
+  const [word, setWord] = useState<StatusMessage | null>(null);
   useLayoutEffect(() => (typeof user === "string" ? () => setWord(null) : undefined), [user]);
   const runAction = useCallback<RunAction>(async (task, done) => {
     try {

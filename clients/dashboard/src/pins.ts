@@ -15,7 +15,7 @@ export type Kind = (typeof KINDS)[number];
 export const kindOf = (name: string | null): Kind => KINDS.find((kind) => kind === name) ?? "reading";
 
 /** The data that a chart plots: a topic, a payload field, the kind of value and its unit. */
-export interface Subject {
+export interface ChartSpec {
   /** A topic, or a filter with `+` wildcards. For a filter, the chart has one line per matching topic. */
   readonly topic: string;
   readonly field: string;
@@ -36,13 +36,13 @@ const OPTIONS = /#\?([\w%&=+.*-]*)$/;
 export function pinOf(
   topic: string,
   field: string,
-  { kind = "reading", unit = "" }: Partial<Subject> = {},
+  { kind = "reading", unit = "" }: Partial<ChartSpec> = {},
 ): string {
   const options = new URLSearchParams({ ...(kind !== "reading" && { kind }), ...(unit !== "" && { unit }) });
   return topic + (field === WHOLE ? "" : `#${field}`) + (options.size === 0 ? "" : `#?${options}`);
 }
 
-export function partsOf(pin: string): Subject {
+export function parsePin(pin: string): ChartSpec {
   const options = new URLSearchParams(OPTIONS.exec(pin)?.[1]);
   const [topic = "", ...rest] = pin.replace(OPTIONS, "").split("#");
   return {
@@ -57,7 +57,7 @@ export function partsOf(pin: string): Subject {
  * Returns the chart's explicit unit, or infers one from the field name's suffix, such as `_kWh` or `_C`. A
  * plain `temperature` gets no unit, because it could be Celsius or Fahrenheit.
  */
-export function unitOf({ unit, field }: Subject): string {
+export function unitOf({ unit, field }: ChartSpec): string {
   const named = /(?:^|[._])(k?Wh?|hPa|ppm|lux)$|_([CF])$/.exec(field);
   return unit || (named?.[2] === undefined ? (named?.[1] ?? "") : `°${named[2]}`);
 }

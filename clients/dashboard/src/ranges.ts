@@ -23,7 +23,7 @@ export const isRange = (name: string): name is Range => Object.hasOwn(RANGES, na
  * Returns the default time range for a topic with the given number of messages. Larger topics get a shorter
  * range, because the node reads every message in it.
  */
-export function openingRange(messages: number): Range {
+export function defaultRange(messages: number): Range {
   if (messages <= 100_000) return "all";
   return messages <= 3_000_000 ? "24h" : "1h";
 }
@@ -32,7 +32,7 @@ export function openingRange(messages: number): Range {
  * The default time range for a chart of a topic filter. It is fixed, because the number of matching messages
  * is unknown.
  */
-export const LINES_OPENING: Range = "24h";
+export const FILTER_DEFAULT_RANGE: Range = "24h";
 
 /** The maximum number of points per chart line, which is about one per pixel. */
 export const POINTS_MAX = 720;
@@ -73,7 +73,7 @@ export interface Span {
 }
 
 /** The time information that each chart contributes to the shared time axis. */
-export interface Reach {
+export interface ChartExtent {
   /** The longest time range that the chart loads unless the user selects one. */
   readonly opening: Range;
   readonly nowMs: number;
@@ -89,7 +89,10 @@ export const shorter = (one: Range, other: Range): Range => (RANGES[other].ms < 
  * Computes the time axis shared by all charts. Its end advances in steps of about one pixel, because every
  * change redraws all charts.
  */
-export function axisOf(chosen: Range | undefined, all: readonly Reach[]): Span & { readonly range: Range } {
+export function sharedTimeAxis(
+  chosen: Range | undefined,
+  all: readonly ChartExtent[],
+): Span & { readonly range: Range } {
   const range = chosen ?? all.map(({ opening }) => opening).reduce(shorter, "all");
   // Add a second, because the node reports its time in whole seconds.
   const nowMs = Math.max(0, ...all.map((reach) => reach.nowMs)) + SECOND;

@@ -4,14 +4,14 @@ import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js
 import type { RetentionInForce } from "../../js/src/wire.js";
 import { hashOf } from "./route.js";
 
-export function keptFor({ ageMs, last }: Pick<RetentionInForce, "ageMs" | "last">): string {
+export function describeRetention({ ageMs, last }: Pick<RetentionInForce, "ageMs" | "last">): string {
   const limits = [ageMs !== null && formatSpan(ageMs), last !== null && `the last ${formatNumber(last)}`];
   return limits.filter(Boolean).join(", ") || "forever";
 }
 
 /** Describes a topic's retention limits: age, message count, and the topic's own size limit if it has one. */
 export function limitsOf(retention: RetentionInForce): string {
-  return keptFor(retention) + (retention.bytes === null ? "" : `, ${formatBytes(retention.bytes)}`);
+  return describeRetention(retention) + (retention.bytes === null ? "" : `, ${formatBytes(retention.bytes)}`);
 }
 
 export function RetentionLine(retention: RetentionInForce): VNode {

@@ -18,19 +18,19 @@ interface State {
   readonly form: "asked" | "ended" | null;
 }
 
-export interface Login extends State {
+export interface AuthenticationState extends State {
   readonly showsForm: boolean;
   readonly setForm: (form: "asked" | null) => void;
 }
 
-const LOOK = "jangada-look-at-login";
+const REFRESH_EVENT = "jangada-look-at-login";
 
 /**
  * Reloads the current user's identity immediately. Call it when the user may have been logged out, such as
  * after a 401 or 403 response.
  */
-export function lookAtLogin(): void {
-  dispatchEvent(new Event(LOOK));
+export function refreshIdentity(): void {
+  dispatchEvent(new Event(REFRESH_EVENT));
 }
 
 function withIdentity(before: State, identity: Identity): State {
@@ -39,7 +39,7 @@ function withIdentity(before: State, identity: Identity): State {
   return { identity, failure: null, form };
 }
 
-export function useLogin(everyMs: number): Login {
+export function useAuthentication(everyMs: number): AuthenticationState {
   const [state, setState] = useState<State>({ identity: null, failure: null, form: null });
   useEffect(() => {
     let asking = new AbortController();
@@ -68,12 +68,12 @@ export function useLogin(everyMs: number): Login {
       if (!signal.aborted) await look();
     };
     void look();
-    addEventListener(LOOK, look);
+    addEventListener(REFRESH_EVENT, look);
     const stopListening = onLoginChange(look);
     return () => {
       stop();
       stopListening();
-      removeEventListener(LOOK, look);
+      removeEventListener(REFRESH_EVENT, look);
     };
   }, [everyMs]);
   return {

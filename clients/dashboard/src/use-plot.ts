@@ -62,7 +62,7 @@ export function colour(element: HTMLElement, variable: string): () => string {
 }
 
 /** Returns the style shared by all chart axes. */
-export function axisOf(element: HTMLElement): UPlot.Axis {
+export function axisStyle(element: HTMLElement): UPlot.Axis {
   const grid = { stroke: colour(element, "--rule"), width: 1 };
   return { stroke: colour(element, "--muted"), grid, ticks: { show: false } };
 }

@@ -2,8 +2,8 @@
 import { JangadaError } from "@jangada/client";
 import { useCallback, useEffect, useState } from "preact/hooks";
 
-export interface Polled<Answer> {
-  readonly answer: Answer | null;
+export interface Polled<Result> {
+  readonly result: Result | null;
   readonly failure: string | null;
   /** Polls again immediately. */
   readonly refresh: () => void;
@@ -29,11 +29,11 @@ export async function untilVisible(signal: AbortSignal): Promise<void> {
  * hidden runs as soon as it is visible again. `load` must be stable across renders, and its signal aborts
  * when the result is no longer needed.
  */
-export function usePolled<Answer>(
-  load: (left: AbortSignal) => Promise<Answer>,
+export function usePolled<Result>(
+  load: (left: AbortSignal) => Promise<Result>,
   everyMs = 2_000,
-): Polled<Answer> {
-  const [answer, setAnswer] = useState<Answer | null>(null);
+): Polled<Result> {
+  const [result, setResult] = useState<Result | null>(null);
   const [failure, setFailure] = useState<string | null>(null);
   const [asked, setAsked] = useState(0);
   useEffect(() => {
@@ -45,7 +45,7 @@ export function usePolled<Answer>(
       try {
         const now = await load(over.signal);
         if (over.signal.aborted) return;
-        setAnswer(() => now);
+        setResult(() => now);
         setFailure(null);
       } catch (error) {
         // Do not show `login_required` as an error. Either the login form is about to appear, or the user has
@@ -62,7 +62,7 @@ export function usePolled<Answer>(
     };
   }, [load, everyMs, asked]);
   const refresh = useCallback(() => setAsked((count) => count + 1), []);
-  return { answer, failure, refresh };
+  return { result, failure, refresh };
 }
 
 export function messageOf(error: unknown): string {

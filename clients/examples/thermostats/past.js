@@ -17,7 +17,7 @@ const MONTH_MS = 30 * 24 * HOUR_MS;
 const STEP_MS = 3 * HOUR_MS;
 
 /** @param {string} dataDir */
-export async function writePast(dataDir) {
+export async function writeHistory(dataDir) {
   const flags = ["--data-dir", dataDir, "--http-port", "0", "--mqtt-port", "0"];
   const node = fork(new URL(import.meta.resolve("jangada/dist/jangada.js")), ["serve", ...flags], {
     execArgv: ["--import", new URL(`past-clock.js?agoMs=${MONTH_MS}`, import.meta.url).href],

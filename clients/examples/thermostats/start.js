@@ -7,7 +7,7 @@ import { startBroker } from "jangada/server";
 import { file, serve } from "../back-end.js";
 import { authenticate, PEOPLE, passwordOf, THERMOSTATS } from "./accounts.js";
 import { topicOf } from "./model.js";
-import { writePast } from "./past.js";
+import { writeHistory } from "./past.js";
 import { NIGHTLY, startService } from "./service.js";
 import { Thermostat } from "./thermostat.js";
 
@@ -17,7 +17,7 @@ process.on("exit", () => rmSync(dataDir, { recursive: true, force: true, maxRetr
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit());
 
 console.log("Making up a month of readings…");
-await writePast(dataDir);
+await writeHistory(dataDir);
 
 const corsOrigins = [`http://localhost:${PORT}`];
 const logger = { ...console, info: () => {} };

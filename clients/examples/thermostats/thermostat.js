@@ -48,7 +48,7 @@ export class Thermostat {
     client.on("error", ({ message }) => console.error(`${name}: ${message}`));
     client.on("message", (topic, payload, { properties }) => {
       if (topic === topicOf(name, "reboot")) this.#reboot(properties);
-      else this.#aim(String(payload));
+      else this.#setTarget(String(payload));
     });
     await new Promise((online) => {
       client.on("connect", () => {
@@ -80,7 +80,7 @@ export class Thermostat {
   }
 
   /** @param {string} payload */
-  #aim(payload) {
+  #setTarget(payload) {
     try {
       this.target = Target.parse(JSON.parse(payload)).celsius;
     } catch {
@@ -94,11 +94,11 @@ export class Thermostat {
     // Reply only under `$reply/`. The requester chooses the response topic, and could otherwise make the
     // thermostat overwrite its own status or readings.
     if (!responseTopic?.startsWith("$reply/")) return;
-    const answer = `Rebooting, back in ${REBOOT_MS / 1_000} seconds.`;
+    const reply = `Rebooting, back in ${REBOOT_MS / 1_000} seconds.`;
     const client = this.#client;
     client?.publish(
       responseTopic,
-      answer,
+      reply,
       { qos: 1, properties: correlationData ? { correlationData } : {} },
       () => {
         if (client !== this.#client) return;

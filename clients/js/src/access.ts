@@ -1,6 +1,14 @@
 /** Manages grants, user limits and token issuers, individually or as one document. */
 import type { Optional } from "./consumer-types.js";
-import { CANCELLABLE, type Cancellable, json, removed, rowsIn, type Send, signalOf } from "./managing.js";
+import {
+  awaitRemoval,
+  CANCELLABLE,
+  type Cancellable,
+  json,
+  rowsIn,
+  type Send,
+  signalOf,
+} from "./managing.js";
 import { checkOptions } from "./options.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
@@ -41,8 +49,8 @@ export class Grants {
   ): Promise<Granted> {
     const signal = signalOf("grants.add", options);
     const body = json({ to, rights: [rights].flat(), filter });
-    const answer = await this.#send({ method: "POST", path: GRANTS, ...body, signal });
-    return shaped<Granted>(answer, { grants: "object" });
+    const response = await this.#send({ method: "POST", path: GRANTS, ...body, signal });
+    return shaped<Granted>(response, { grants: "object" });
   }
 
   /**
@@ -57,13 +65,13 @@ export class Grants {
   ): Promise<void> {
     const signal = signalOf("grants.delete", options, "removes");
     const query = { to, rights: [rights].flat().join(), filter };
-    return removed(this.#send({ method: "DELETE", path: GRANTS, query, signal }), "grant_not_found");
+    return awaitRemoval(this.#send({ method: "DELETE", path: GRANTS, query, signal }), "grant_not_found");
   }
 
   /** Returns all grants, or only the grants of one user or `@group`. */
   async list(to?: string, { signal }: Cancellable = {}): Promise<Grant[]> {
-    const answer = await this.#send({ method: "GET", path: GRANTS, query: { to }, signal });
-    return rowsIn<Grant>(answer, "grants", { to: "string", filter: "string" });
+    const response = await this.#send({ method: "GET", path: GRANTS, query: { to }, signal });
+    return rowsIn<Grant>(response, "grants", { to: "string", filter: "string" });
   }
 
   /**
@@ -77,8 +85,8 @@ export class Grants {
     { clientId, groups, signal }: WhyOptions = {},
   ): Promise<GrantReason> {
     const query = { user: user ?? undefined, right, topic, clientId, groups };
-    const answer = await this.#send({ method: "GET", path: "access/why", query, signal });
-    return shaped<GrantReason>(answer, { reason: "string", grants: "object" });
+    const response = await this.#send({ method: "GET", path: "access/why", query, signal });
+    return shaped<GrantReason>(response, { reason: "string", grants: "object" });
   }
 }
 
@@ -102,8 +110,8 @@ export class Limits {
     const signal = signalOf("limits.set", options);
     const given = Object.entries(limits).filter(([, limit]) => limit !== undefined);
     const body = json({ ...NO_LIMITS, ...Object.fromEntries(given) });
-    const answer = await this.#send({ method: "PATCH", path: LIMITS, query: { to }, ...body, signal });
-    return shaped<ListedLimits>(answer, { to: "string" });
+    const response = await this.#send({ method: "PATCH", path: LIMITS, query: { to }, ...body, signal });
+    return shaped<ListedLimits>(response, { to: "string" });
   }
 
   async delete(to: string, options: Cancellable = {}): Promise<void> {
@@ -111,8 +119,8 @@ export class Limits {
   }
 
   async list({ signal }: Cancellable = {}): Promise<ListedLimits[]> {
-    const answer = await this.#send({ method: "GET", path: LIMITS, signal });
-    return rowsIn<ListedLimits>(answer, "limits", { to: "string" });
+    const response = await this.#send({ method: "GET", path: LIMITS, signal });
+    return rowsIn<ListedLimits>(response, "limits", { to: "string" });
   }
 }
 
@@ -153,12 +161,12 @@ export class Issuers {
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("issuers.delete", options, "removes");
     const removal = this.#send({ method: "DELETE", path: ISSUERS, query: { name }, signal });
-    return removed(removal, "issuer_not_found");
+    return awaitRemoval(removal, "issuer_not_found");
   }
 
   async list({ signal }: Cancellable = {}): Promise<Issuer[]> {
-    const answer = await this.#send({ method: "GET", path: ISSUERS, signal });
-    return rowsIn<Issuer>(answer, "issuers", { name: "string" });
+    const response = await this.#send({ method: "GET", path: ISSUERS, signal });
+    return rowsIn<Issuer>(response, "issuers", { name: "string" });
   }
 }
 
@@ -185,8 +193,13 @@ export class Access {
    * secrets.
    */
   async export({ signal }: Cancellable = {}): Promise<Required<AccessDocument>> {
-    const answer = await this.#send({ method: "GET", path: "access", signal, answerMsMax: DOCUMENT_MS_MAX });
-    return shaped<Required<AccessDocument>>(answer, { users: "object", grants: "object" });
+    const response = await this.#send({
+      method: "GET",
+      path: "access",
+      signal,
+      responseMsMax: DOCUMENT_MS_MAX,
+    });
+    return shaped<Required<AccessDocument>>(response, { users: "object", grants: "object" });
   }
 
   /**
@@ -199,8 +212,8 @@ export class Access {
   ): Promise<readonly string[]> {
     checkOptions("access.apply", options, { ...CANCELLABLE, dryRun: "true or false" }, "takes many");
     const { dryRun, signal } = options;
-    const request = { path: "access", query: { dryRun }, signal, answerMsMax: DOCUMENT_MS_MAX };
-    const answer = await this.#send({ method: "PUT", ...request, ...json(document) });
-    return shaped<Wire.AccessChanges>(answer, { changes: "object" }).changes;
+    const request = { path: "access", query: { dryRun }, signal, responseMsMax: DOCUMENT_MS_MAX };
+    const response = await this.#send({ method: "PUT", ...request, ...json(document) });
+    return shaped<Wire.AccessChanges>(response, { changes: "object" }).changes;
   }
 }

@@ -4,8 +4,16 @@
  */
 
 import type { Optional, Settable } from "./consumer-types.js";
-import { CANCELLABLE, type Cancellable, json, removed, rowsIn, type Send, signalOf } from "./managing.js";
-import { checkOptions, type Declared } from "./options.js";
+import {
+  awaitRemoval,
+  CANCELLABLE,
+  type Cancellable,
+  json,
+  rowsIn,
+  type Send,
+  signalOf,
+} from "./managing.js";
+import { checkOptions, type OptionChecks } from "./options.js";
 import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
 import type * as Wire from "./wire.js";
@@ -51,7 +59,7 @@ export interface ListAlarmOptions extends Cancellable {
   readonly limit?: number | undefined;
 }
 
-const SET: Declared<SetAlarmOptions> = { ...CANCELLABLE, dryRun: "true or false" };
+const SET: OptionChecks<SetAlarmOptions> = { ...CANCELLABLE, dryRun: "true or false" };
 const ALARM = { name: "string", filter: "string", raised: "number", topics: "object" } as const;
 /**
  * The response timeout for setting a rule. It is long because the node reads the last message of every
@@ -76,9 +84,9 @@ export class Alarms {
   async set(name: string, settings: AlarmSettings, options: SetAlarmOptions = {}): Promise<AlarmChange> {
     checkOptions("alarms.set", options, SET);
     const { dryRun, signal } = options;
-    const request = { path: pathOf(name), query: { dryRun }, signal, answerMsMax: SET_MS_MAX };
-    const answer = await this.#send({ method: "PUT", ...request, ...json(settings) });
-    return shaped<AlarmChange>(answer, {
+    const request = { path: pathOf(name), query: { dryRun }, signal, responseMsMax: SET_MS_MAX };
+    const response = await this.#send({ method: "PUT", ...request, ...json(settings) });
+    return shaped<AlarmChange>(response, {
       rule: "object",
       topics: "number",
       raised: "number",
@@ -104,7 +112,7 @@ export class Alarms {
   /** Deletes an alarm rule and clears its alarms. */
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("alarms.delete", options, "removes");
-    await removed(this.#send({ method: "DELETE", path: pathOf(name), signal }), "alarm_not_found");
+    await awaitRemoval(this.#send({ method: "DELETE", path: pathOf(name), signal }), "alarm_not_found");
   }
 
   /**
@@ -113,19 +121,19 @@ export class Alarms {
    */
   async mute(name: string, time: string, options: Cancellable = {}): Promise<Alarm> {
     const signal = signalOf("alarms.mute", options);
-    const answer = await this.#send({
+    const response = await this.#send({
       method: "POST",
       path: `${pathOf(name)}/mute`,
       ...json({ for: time }),
       signal,
     });
-    return shaped<Alarm>(answer, ALARM);
+    return shaped<Alarm>(response, ALARM);
   }
 
   /** Clears the alarm of a topic, and stops watching it until its next message. Throws `topic_not_found`. */
   async forget(name: string, topic: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("alarms.forget", options, "removes");
     const request = { path: `${pathOf(name)}/forget`, ...json({ topic }), signal };
-    await removed(this.#send({ method: "POST", ...request }), "topic_not_found");
+    await awaitRemoval(this.#send({ method: "POST", ...request }), "topic_not_found");
   }
 }

@@ -12,7 +12,7 @@ export const TIMEOUT_MS = 60_000;
 const FIRST_WAIT_MS_MAX = 250;
 const USER_LIMITS: ReadonlySet<string> = new Set(["rate_limited", "quota_exceeded"]);
 
-export interface Attempts {
+export interface FailoverOptions {
   readonly signal?: AbortSignal | undefined;
   readonly pauseMsMax?: number;
   /** Returns true to stop retrying after an error that would normally be retried. */
@@ -26,18 +26,22 @@ export interface Attempts {
  * `undefined` if its body is empty. No attempt starts after `timeoutMs`. Throws the signal's reason on abort,
  * and otherwise a `JangadaError` whose `mayBeDone` covers all attempts.
  */
-export function ask(nodes: Nodes, request: Request & Attempts, timeoutMs = TIMEOUT_MS): Promise<unknown> {
-  return atAnyNode(nodes, (node) => askAt(node, request), request, timeoutMs);
+export function ask(
+  nodes: Nodes,
+  request: Request & FailoverOptions,
+  timeoutMs = TIMEOUT_MS,
+): Promise<unknown> {
+  return withFailover(nodes, (node) => askAt(node, request), request, timeoutMs);
 }
 
 /**
  * Calls `attemptAt` with one node after another, with backoff, until it succeeds, fails permanently or
  * `timeoutMs` expires.
  */
-export function atAnyNode<Result>(
+export function withFailover<Result>(
   nodes: Nodes,
   attemptAt: (node: URL) => Promise<Result>,
-  { signal, pauseMsMax, isFinal, temporaryCode }: Attempts,
+  { signal, pauseMsMax, isFinal, temporaryCode }: FailoverOptions,
   timeoutMs: number,
 ): Promise<Result> {
   const endsAt = performance.now() + Number(timeoutMs);
@@ -66,16 +70,16 @@ export function atAnyNode<Result>(
  */
 export async function askAt(node: URL, request: Request): Promise<unknown> {
   try {
-    return await answerOf(node, request);
+    return await fetchJson(node, request);
   } catch (failure) {
     const path = withoutSlashes(request.path);
     const isLost = failure instanceof JangadaError && ESCAPED_SLASH_ERRORS.test(failure.code);
     if (!isLost || path === request.path) throw failure;
-    return await answerOf(node, { ...request, path });
+    return await fetchJson(node, { ...request, path });
   }
 }
 
-async function answerOf(node: URL, request: Request): Promise<unknown> {
+async function fetchJson(node: URL, request: Request): Promise<unknown> {
   const exchange = new Exchange(node, request);
   try {
     return parsed(await exchange.wholeText(await exchange.begin()));

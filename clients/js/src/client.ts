@@ -3,14 +3,14 @@
 import { Access, Grants, Issuers, Limits } from "./access.js";
 import { type Query, topicPath } from "./address.js";
 import { Alarms } from "./alarms.js";
-import { type Attempts, ask } from "./ask.js";
+import { ask, type FailoverOptions } from "./ask.js";
 import { type ConsumeOptions, consume, type Job } from "./consume.js";
 import { Consumers } from "./consumers.js";
 import { type Credentials, checkedCredentials } from "./credentials.js";
 import { DelayedMessages } from "./delayed-messages.js";
 import {
-  checkDelays,
-  checkMarks,
+  checkDelaySupport,
+  checkEventSupport,
   type Delayed,
   type DelayOptions,
   delayedIn,
@@ -27,8 +27,8 @@ import { type Identity, identityAt, logIn, logOut } from "./login.js";
 import { CANCELLABLE, type Cancellable, type Send, signalOf } from "./managing.js";
 import { TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
-import { checkOptions, type Declared, type Effect } from "./options.js";
-import { Pace } from "./pace.js";
+import { checkOptions, type OperationKind, type OptionChecks } from "./options.js";
+import { ContentionBackoff } from "./pace.js";
 import { page } from "./page.js";
 import { type PositionOptions, position } from "./position.js";
 import type { Presence } from "./presences.js";
@@ -144,8 +144,8 @@ export class Jangada {
   readonly #credentials: Credentials;
   readonly #hasAddresses: boolean;
   readonly #lifetime = new Lifetime();
-  readonly #pace = new Pace();
-  #knowsDelays = false;
+  readonly #backoff = new ContentionBackoff();
+  #supportsDelays = false;
 
   /**
    * Creates a client from the HTTP URLs of one or more nodes. All nodes serve the same data, so the client
@@ -256,7 +256,7 @@ export class Jangada {
       return onlyResult(await this.#commit({ publish: [{ ...options, topic, payload }] }, options));
     const request = { ...(await publishOne(payload, options)), path: topicPath(topic, "/messages") };
     if (isDelayed(options)) return this.#publishLater(topic, request, options);
-    await this.#checkMarks(topic, options);
+    await this.#checkEventSupport(topic, options);
     return publishedIn(await this.#ask(request, options.timeoutMs));
   }
 
@@ -315,7 +315,7 @@ export class Jangada {
       );
     const request = { ...(await publishLines(payloads, options)), path: topicPath(topic, "/messages") };
     if (isDelayed(options)) return this.#publishLater(topic, request, options);
-    await this.#checkMarks(topic, options);
+    await this.#checkEventSupport(topic, options);
     return batchIn(await this.#ask(request, options.timeoutMs));
   }
 
@@ -549,7 +549,7 @@ export class Jangada {
     options: UpdateOptions & AnySchema = {},
   ): Promise<Updated<Value>> {
     return this.#change("update", options, UPDATE_OPTIONS, (own) =>
-      update(this.#ask, this.#pace, topic, change, own),
+      update(this.#ask, this.#backoff, topic, change, own),
     );
   }
 
@@ -573,11 +573,14 @@ export class Jangada {
    * Publishes a request and resolves with its reply, validating the request against `schema` and the reply
    * against `replySchema`. Both schemas are optional.
    */
-  request<Asked extends Schema | undefined = undefined, Answered extends Schema | undefined = undefined>(
+  request<
+    RequestSchema extends Schema | undefined = undefined,
+    ReplySchema extends Schema | undefined = undefined,
+  >(
     topic: string,
-    payload: Written<Asked, Payload | undefined>,
-    options: RequestOptions & RequestSchemas<Asked, Answered>,
-  ): Promise<Read<Reply, Answered>>;
+    payload: Written<RequestSchema, Payload | undefined>,
+    options: RequestOptions & RequestSchemas<RequestSchema, ReplySchema>,
+  ): Promise<Read<Reply, ReplySchema>>;
   /**
    * Publishes a request at most once, and resolves with its reply. Throws `JangadaError`, for example with
    * the code `no_reply`. If the error's `mayBeDone` is set, a responder may have processed the request.
@@ -599,13 +602,13 @@ export class Jangada {
    * request. Rejects with `JangadaError` if the subscription fails with a non-retryable error.
    */
   respond<
-    Asked extends Schema | undefined = undefined,
-    Answered extends Schema | undefined = undefined,
-    const Result extends Returned<Written<Answered, unknown>> = Returned<Written<Answered, unknown>>,
+    RequestSchema extends Schema | undefined = undefined,
+    ReplySchema extends Schema | undefined = undefined,
+    const Result extends Returned<Written<ReplySchema, unknown>> = Returned<Written<ReplySchema, unknown>>,
   >(
     filters: string | readonly string[],
-    handler: RequestHandler<Read<TopicMessage, Asked>, Result>,
-    options?: RespondOptions & RequestSchemas<Asked, Answered>,
+    handler: RequestHandler<Read<TopicMessage, RequestSchema>, Result>,
+    options?: RespondOptions & RequestSchemas<RequestSchema, ReplySchema>,
   ): Responder;
   respond(
     filters: string | readonly string[],
@@ -664,8 +667,8 @@ export class Jangada {
     options: BatchOptions & DelayOptions,
   ): Promise<Delayed> {
     const { signal, timeoutMs } = options;
-    if (!this.#knowsDelays) await checkDelays((key) => this.#cancel(topic, key, signal, timeoutMs));
-    this.#knowsDelays = true;
+    if (!this.#supportsDelays) await checkDelaySupport((key) => this.#cancel(topic, key, signal, timeoutMs));
+    this.#supportsDelays = true;
     const query = { ...request.query, ...delayQuery(options) };
     return delayedIn(await this.#ask({ ...request, query }, timeoutMs));
   }
@@ -678,17 +681,17 @@ export class Jangada {
    * Throws `unsupported` if `event` or `end` is set and the cluster is too old and would ignore it. Both
    * options were introduced together with delayed messages, so the same feature probe covers them.
    */
-  async #checkMarks(topic: string, { event, end, signal, timeoutMs }: BatchOptions): Promise<void> {
-    if (this.#knowsDelays || (event === undefined && end !== true)) return;
-    await checkMarks((key) => this.#cancel(topic, key, signal, timeoutMs));
-    this.#knowsDelays = true;
+  async #checkEventSupport(topic: string, { event, end, signal, timeoutMs }: BatchOptions): Promise<void> {
+    if (this.#supportsDelays || (event === undefined && end !== true)) return;
+    await checkEventSupport((key) => this.#cancel(topic, key, signal, timeoutMs));
+    this.#supportsDelays = true;
   }
 
   #get(path: string, query: Query, signal: AbortSignal | undefined): Promise<unknown> {
     return this.#ask({ method: "GET", path, query, signal });
   }
 
-  readonly #ask = (request: Request & Attempts, timeoutMs?: number): Promise<unknown> =>
+  readonly #ask = (request: Request & FailoverOptions, timeoutMs?: number): Promise<unknown> =>
     this.#run(request, (own) => ask(this.#nodes, { credentials: this.#credentials, ...own }, timeoutMs));
 
   /**
@@ -706,9 +709,9 @@ export class Jangada {
   async #change<Options extends Cancellable, Result>(
     name: string,
     options: Options,
-    declared: Declared<NoInfer<Options>>,
+    declared: OptionChecks<NoInfer<Options>>,
     call: (own: Options) => Promise<Result>,
-    effect?: Effect,
+    effect?: OperationKind,
   ): Promise<Result> {
     checkOptions(name, options, declared, effect);
     return this.#run(options, call);

@@ -1,19 +1,19 @@
 /** Implements `Jangada.consume`, which pulls a consumer's jobs from any of the client's nodes. */
 import { askAt } from "./ask.js";
 import type { Credentials } from "./credentials.js";
-import { Crew } from "./crew.js";
+import { PullCoordinator } from "./crew.js";
 import type { Delayed, DelayOptions, NoDelay } from "./delays.js";
 import { isRetryable, JangadaError } from "./errors.js";
-import { ANSWER_MS_MAX } from "./exchange.js";
+import { RESPONSE_MS_MAX } from "./exchange.js";
 import type { ConnectionState } from "./follow.js";
 import { JobCalls } from "./job-calls.js";
 import { closedError, type Lifetime } from "./lifetime.js";
 import type { Send } from "./managing.js";
 import { TopicMessage } from "./message.js";
 import type { Nodes } from "./nodes.js";
-import { checkOptions, type Declared, refuse } from "./options.js";
+import { checkOptions, type OptionChecks, refuse } from "./options.js";
 import type { Payload, Published, PublishOptions } from "./publishing.js";
-import { consumerPath, type HeldJob, type JobSource, pulling } from "./pulling.js";
+import { consumerPath, type HeldJob, type JobSource, pullJobs } from "./pulling.js";
 import { fullJitterMs } from "./retry.js";
 import {
   type AnySchema,
@@ -44,7 +44,7 @@ export interface ConsumeOptions {
   readonly onConnection?: (state: ConnectionState) => void;
 }
 
-const CONSUME_OPTIONS: Declared<ConsumeOptions & AnySchema & InvalidOptions> = {
+const CONSUME_OPTIONS: OptionChecks<ConsumeOptions & AnySchema & InvalidOptions> = {
   max: "a number",
   signal: "an AbortSignal",
   onConnection: "any",
@@ -141,7 +141,7 @@ export class Job extends TopicMessage {
    */
   done<const Schemas extends readonly unknown[]>(options?: DoneOptions<Schemas>): Promise<boolean>;
   done(options?: DoneOptions): Promise<boolean> {
-    return options === undefined ? this.#calls.answer({ outcome: "done" }) : this.#calls.finish(options);
+    return options === undefined ? this.#calls.acknowledge({ outcome: "done" }) : this.#calls.finish(options);
   }
 
   /**
@@ -156,13 +156,13 @@ export class Job extends TopicMessage {
     if (afterSeconds !== undefined && !(afterSeconds >= 0 && afterSeconds <= AFTER_SECONDS_MAX))
       refuse(`afterSeconds is a number from 0 to ${AFTER_SECONDS_MAX}`);
     const seconds = afterSeconds === undefined ? undefined : Number(afterSeconds);
-    return this.#calls.answer({ outcome: "retry", afterSeconds: seconds, reason: textOf(reason) });
+    return this.#calls.acknowledge({ outcome: "retry", afterSeconds: seconds, reason: textOf(reason) });
   }
 
   /** Turns the job into a dead letter immediately, even if it has attempts left. */
   async dead(options: Pick<RetryOptions, "reason"> = {}): Promise<boolean> {
     checkOptions("job.dead", options, { reason: "any" });
-    return this.#calls.answer({ outcome: "dead", reason: textOf(options.reason) });
+    return this.#calls.acknowledge({ outcome: "dead", reason: textOf(options.reason) });
   }
 }
 
@@ -174,13 +174,13 @@ function textOf(reason: unknown): string | undefined {
  * The objects that coordinate concurrent `consume` loops, keyed by the client's node list and then by
  * consumer name.
  */
-const CREWS = new WeakMap<Nodes, Map<string, Crew>>();
+const COORDINATORS = new WeakMap<Nodes, Map<string, PullCoordinator>>();
 
-function crewOf(nodes: Nodes, name: string): Crew {
-  const crews = CREWS.get(nodes) ?? new Map<string, Crew>();
-  const crew = crews.get(name) ?? new Crew();
-  CREWS.set(nodes, crews.set(name, crew));
-  return crew;
+function coordinatorOf(nodes: Nodes, name: string): PullCoordinator {
+  const coordinators = COORDINATORS.get(nodes) ?? new Map<string, PullCoordinator>();
+  const coordinator = coordinators.get(name) ?? new PullCoordinator();
+  COORDINATORS.set(nodes, coordinators.set(name, coordinator));
+  return coordinator;
 }
 
 /** The parts of a client that a `consume` loop needs. */
@@ -222,7 +222,7 @@ async function* jobs(
   signal?.addEventListener("abort", end);
   if (signal?.aborted === true) end();
   try {
-    for await (const held of pulling(sourceOf(worker, name, options, over.signal), over.signal)) {
+    for await (const held of pullJobs(sourceOf(worker, name, options, over.signal), over.signal)) {
       const calls = new JobCalls(held, name, worker.ask, over.signal);
       try {
         yield new Job(held, calls);
@@ -245,12 +245,12 @@ function sourceOf(
   const path = consumerPath(name);
   let node = nodes.current;
   return {
-    crew: crewOf(nodes, name),
+    coordinator: coordinatorOf(nodes, name),
     pull(wait) {
       node = nodes.current;
-      const answerMsMax = wait * 1_000 + ANSWER_MS_MAX;
+      const responseMsMax = wait * 1_000 + RESPONSE_MS_MAX;
       const query = { max, wait };
-      return askAt(node, { method: "POST", path: `${path}/pull`, query, answerMsMax, credentials, signal });
+      return askAt(node, { method: "POST", path: `${path}/pull`, query, responseMsMax, credentials, signal });
     },
     ack: (acks, extension) =>
       ask({

@@ -2,7 +2,7 @@
 import type { Consumer, ConsumerChange, ConsumerSettings, FailedJob } from "./consumer-types.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { CANCELLABLE, type Cancellable, json, paged, removed, type Send, signalOf } from "./managing.js";
+import { awaitRemoval, CANCELLABLE, type Cancellable, json, paged, type Send, signalOf } from "./managing.js";
 import { checkedRecord, TopicMessage } from "./message.js";
 import { checkOptions } from "./options.js";
 import { consumerPath } from "./pulling.js";
@@ -50,7 +50,10 @@ export class Consumers {
   /** Deletes a consumer, but not its topics or dead letters. Throws `consumer_not_found`. */
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("consumers.delete", options, "removes");
-    await removed(this.#send({ method: "DELETE", path: consumerPath(name), signal }), "consumer_not_found");
+    await awaitRemoval(
+      this.#send({ method: "DELETE", path: consumerPath(name), signal }),
+      "consumer_not_found",
+    );
   }
 
   /**
@@ -67,8 +70,8 @@ export class Consumers {
     // receiver still uses.
     const isFinal = ({ mayBeDone }: JangadaError): boolean => mayBeDone;
     const request = { path: consumerPath(name, "/rotate"), ...json({ graceSeconds }), signal, isFinal };
-    const answer = await this.#send({ method: "POST", ...request });
-    return shaped<{ secret: string }>(answer, { secret: "string" }).secret;
+    const response = await this.#send({ method: "POST", ...request });
+    return shaped<{ secret: string }>(response, { secret: "string" }).secret;
   }
 
   /** Yields the jobs that have failed and will be retried, oldest first. */
@@ -87,35 +90,35 @@ export class Consumers {
     id: string,
     { signal }: Cancellable = {},
   ): Promise<FailedJob & { readonly message: TopicMessage }> {
-    const answer = await this.#send({ method: "GET", path: jobPath(name, id), signal });
-    const job = shaped<FailedJob & { message: unknown }>(answer, JOB);
+    const response = await this.#send({ method: "GET", path: jobPath(name, id), signal });
+    const job = shaped<FailedJob & { message: unknown }>(response, JOB);
     return { ...job, message: new TopicMessage(checkedRecord(job.message)) };
   }
 
   /** Requeues a dead letter, or retries a failing job immediately. Throws `job_not_found`. */
   async redrive(name: string, id: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("consumers.redrive", options, "removes");
-    await removed(this.#post(jobPath(name, id, "/redrive"), signal), "job_not_found");
+    await awaitRemoval(this.#post(jobPath(name, id, "/redrive"), signal), "job_not_found");
   }
 
   /** Permanently discards a failing job or a dead letter. Throws `job_not_found`. */
   async discard(name: string, id: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("consumers.discard", options, "removes");
-    await removed(this.#post(jobPath(name, id, "/discard"), signal), "job_not_found");
+    await awaitRemoval(this.#post(jobPath(name, id, "/discard"), signal), "job_not_found");
   }
 
   /** Requeues all dead letters of a consumer, and resolves with their count. */
   async redriveAll(name: string, options: Cancellable = {}): Promise<number> {
     const signal = signalOf("consumers.redriveAll", options, "takes many");
-    const answer = await this.#post(consumerPath(name, "/redrive"), signal);
-    return shaped<Wire.Redriven>(answer, { redriven: "number" }).redriven;
+    const response = await this.#post(consumerPath(name, "/redrive"), signal);
+    return shaped<Wire.Redriven>(response, { redriven: "number" }).redriven;
   }
 
   /** Permanently discards all dead letters of a consumer, and resolves with their count. */
   async discardAll(name: string, options: Cancellable = {}): Promise<number> {
     const signal = signalOf("consumers.discardAll", options, "takes many");
-    const answer = await this.#post(consumerPath(name, "/discard"), signal);
-    return shaped<Wire.Discarded>(answer, { discarded: "number" }).discarded;
+    const response = await this.#post(consumerPath(name, "/discard"), signal);
+    return shaped<Wire.Discarded>(response, { discarded: "number" }).discarded;
   }
 
   #post(path: string, signal: AbortSignal | undefined): Promise<unknown> {

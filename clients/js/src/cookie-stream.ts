@@ -44,13 +44,13 @@ export async function* followWithCookie(
     if (cursor === "live") cursor = place;
   };
   while (!stream.signal.aborted) {
-    const login = new AbortController();
-    const end = (): void => login.abort();
+    const identityChange = new AbortController();
+    const end = (): void => identityChange.abort();
     const stopListening = onLoginChange(end);
     stream.signal.addEventListener("abort", end);
     try {
-      for await (const item of underOneLogin(
-        { ...stream, retained, signal: login.signal },
+      for await (const item of followUnderOneIdentity(
+        { ...stream, retained, signal: identityChange.signal },
         cursor,
         onStart,
       )) {
@@ -61,7 +61,7 @@ export async function* followWithCookie(
       }
     } catch (failure) {
       if (!(failure instanceof IdentityChanged)) throw failure;
-      await pause(fullJitterMs(1, RESTART_MS_MAX), login.signal);
+      await pause(fullJitterMs(1, RESTART_MS_MAX), identityChange.signal);
     } finally {
       stopListening();
       stream.signal.removeEventListener("abort", end);
@@ -69,7 +69,7 @@ export async function* followWithCookie(
   }
 }
 
-async function* underOneLogin(
+async function* followUnderOneIdentity(
   stream: CookieStream,
   start: Cursor,
   onStart: (place: Cursor) => void,
@@ -78,11 +78,11 @@ async function* underOneLogin(
   if (tabs === undefined) return yield* follow(nodes, stream, start, onConnection);
   // If the identity lookup fails, do not share the stream with other tabs. This happens when the node is down
   // or a proxy forwards only stream requests.
-  const identity = await keyAt(nodes.current, stream).catch(() => undefined);
+  const identity = await fetchIdentityKey(nodes.current, stream).catch(() => undefined);
   const readFrom: ReadFrom = (cursor, signal, onState, retained = false) => {
     const request = { ...stream, signal, retained };
     return follow(nodes, request, cursor, onState, async (node) => {
-      const now = await keyAt(node, request).catch((failure: unknown) => {
+      const now = await fetchIdentityKey(node, request).catch((failure: unknown) => {
         if (identity !== undefined && isRetryable(failure)) throw failure;
       });
       if (now !== identity) throw new IdentityChanged();
@@ -97,7 +97,7 @@ async function* underOneLogin(
  * Fetches the client's identity, and returns a key that is equal for identities that receive the same
  * messages. Returns `null` if the cluster has no access control.
  */
-async function keyAt(node: URL, { credentials, signal }: StreamRequest): Promise<string | null> {
+async function fetchIdentityKey(node: URL, { credentials, signal }: StreamRequest): Promise<string | null> {
   const { open, user, admin, read } = await identityAt(new Nodes([node]), { credentials, signal }, 0);
   return open ? null : JSON.stringify([user, admin, [...read].sort()]);
 }

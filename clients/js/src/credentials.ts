@@ -8,7 +8,7 @@ import { JangadaError } from "./errors.js";
 export type Token = string | ((last?: { readonly isRefused: true }) => string | Promise<string>);
 
 /** The part of a `Response` that the client reads. */
-export interface Answer {
+export interface FetchResponse {
   readonly status: number;
   readonly headers: { get(name: string): string | null };
   readonly body: {
@@ -26,7 +26,7 @@ export type Fetch = (
     readonly credentials?: "include";
     readonly body?: string | Uint8Array<ArrayBuffer>;
   },
-) => Promise<Answer>;
+) => Promise<FetchResponse>;
 
 export interface Credentials {
   readonly token?: Token | undefined;

@@ -13,19 +13,19 @@ import { pause } from "./retry.js";
 const PULL_MS_MAX = 500;
 
 /** Tracks the jobs of one pull, from their arrival until their acknowledgements are sent. */
-export interface Turn {
+export interface PullTurn {
   /** Whether these jobs must be released, because another loop has a job that runs in isolation. */
-  readonly isUnwelcome: boolean;
+  readonly mustRelease: boolean;
   /** Resolves when the jobs may start, when `end` has been called, or when `signal` is aborted. */
   ready(signal?: AbortSignal): Promise<void>;
   end(): void;
 }
 
-export class Crew {
-  readonly #turns = new Set<Turn>();
+export class PullCoordinator {
+  readonly #turns = new Set<PullTurn>();
   readonly #pulls = new Set<Promise<unknown>>();
   readonly #changed = new Condition();
-  #alone: Turn | undefined;
+  #alone: PullTurn | undefined;
 
   /**
    * Waits until no job is running in isolation, and then calls `request` to pull jobs. Throws the error of
@@ -39,9 +39,9 @@ export class Crew {
     return await pull.finally(() => this.#pulls.delete(pull));
   }
 
-  begin(isAlone: boolean): Turn {
-    const turn: Turn = {
-      isUnwelcome: this.#alone !== undefined,
+  begin(isAlone: boolean): PullTurn {
+    const turn: PullTurn = {
+      mustRelease: this.#alone !== undefined,
       ready: async (signal) => {
         if (this.#alone !== turn) return;
         if (this.#pulls.size > 0) await pause(PULL_MS_MAX, signal);

@@ -52,7 +52,7 @@ export class DelayedMessages {
     );
     const { user, preview, signal } = options;
     const request = { path: "delayed/all", query: { topic: filter, user, preview }, signal };
-    const answer = await this.#send({ method: "DELETE", ...request, answerMsMax: CLEAR_MS_MAX });
-    return shaped<ClearedMessages>(answer, { messages: "number", bytes: "number" });
+    const response = await this.#send({ method: "DELETE", ...request, responseMsMax: CLEAR_MS_MAX });
+    return shaped<ClearedMessages>(response, { messages: "number", bytes: "number" });
   }
 }

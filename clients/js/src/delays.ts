@@ -3,7 +3,7 @@
  */
 import type { Query } from "./address.js";
 import { JangadaError } from "./errors.js";
-import type { Declared } from "./options.js";
+import type { OptionChecks } from "./options.js";
 import { shaped } from "./shape.js";
 import { unsupported } from "./stream-options.js";
 import type * as Wire from "./wire.js";
@@ -55,7 +55,7 @@ export type DelayOptions = (
   readonly key?: string;
 };
 
-export const DELAY_OPTIONS: Declared<DelayOptions> = {
+export const DELAY_OPTIONS: OptionChecks<DelayOptions> = {
   delay: "a number or text",
   at: "a date",
   every: "a number or text",
@@ -108,7 +108,7 @@ function durationOf(time: number | string | undefined): string | undefined {
 }
 
 /**
- * The number of random bytes in the key that `checkDelays` probes with, which must not match any pending
+ * The number of random bytes in the key that `checkDelaySupport` probes with, which must not match any pending
  * message.
  */
 const UNUSED_KEY_BYTES = 16;
@@ -119,7 +119,7 @@ const UNUSED_KEY_BYTES = 16;
  * responds with `delayed_not_found`, so the result holds for whichever node a proxy picks next. Throws
  * `delay_unsupported`, or the error of `cancel`.
  */
-export async function checkDelays(cancel: (key: string) => Promise<unknown>): Promise<void> {
+export async function checkDelaySupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
   const key = crypto.getRandomValues(new Uint8Array(UNUSED_KEY_BYTES)).join("-");
   try {
     await cancel(key);
@@ -136,10 +136,10 @@ export async function checkDelays(cancel: (key: string) => Promise<unknown>): Pr
 
 /**
  * Checks that the cluster supports the `event` and `end` publish options. Every node that supports delays
- * supports them too, so this reuses `checkDelays`. Throws `unsupported`.
+ * supports them too, so this reuses `checkDelaySupport`. Throws `unsupported`.
  */
-export function checkMarks(cancel: (key: string) => Promise<unknown>): Promise<void> {
-  return checkDelays(cancel).catch((failure: unknown) => {
+export function checkEventSupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
+  return checkDelaySupport(cancel).catch((failure: unknown) => {
     const isOld =
       failure instanceof JangadaError && /^(delay_unsupported|upgrade_pending)$/.test(failure.code);
     throw isOld ? unsupported('"event" and "end", so nothing was published') : failure;
@@ -150,10 +150,10 @@ export function checkMarks(cancel: (key: string) => Promise<unknown>): Promise<v
  * Validates the response to a delayed publish. Throws `delay_ignored` if the message was published
  * immediately, or `bad_answer` if the response is malformed.
  */
-export function delayedIn(answer: unknown): Delayed {
-  if (typeof answer === "object" && answer !== null && ("id" in answer || "firstId" in answer)) {
+export function delayedIn(response: unknown): Delayed {
+  if (typeof response === "object" && response !== null && ("id" in response || "firstId" in response)) {
     const advice = "the message was published at once: an older node took it, or a proxy dropped the query";
     throw new JangadaError("delay_ignored", advice, { mayBeDone: true });
   }
-  return shaped<Delayed>(answer, { topic: "string", key: "string", due: "number" });
+  return shaped<Delayed>(response, { topic: "string", key: "string", due: "number" });
 }

@@ -3,7 +3,7 @@
  * are all converted to `JangadaError`.
  */
 import { addressAt, type Query } from "./address.js";
-import { type Answer, basic, bearer, type Credentials, type Fetch } from "./credentials.js";
+import { basic, bearer, type Credentials, type Fetch, type FetchResponse } from "./credentials.js";
 import { JangadaError, NEVER_ARRIVED, problemIn, retryAfterMsIn } from "./errors.js";
 import { WARNING_HEADER, warn } from "./warnings.js";
 
@@ -16,13 +16,13 @@ export interface Request {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
   /** The response timeout in milliseconds, if it differs from the default. */
-  readonly answerMsMax?: number;
+  readonly responseMsMax?: number;
   readonly credentials?: Credentials;
   readonly signal?: AbortSignal | undefined;
 }
 
 /** The default response timeout. It is longer than a node's own deadline of 10 s. */
-export const ANSWER_MS_MAX = 12_000;
+export const RESPONSE_MS_MAX = 12_000;
 /** The assumed upload speed (128 kbit/s), used to extend the response timeout for large request bodies. */
 const SENT_BYTES_PER_MS = 16;
 
@@ -37,60 +37,60 @@ export class Exchange {
   constructor(node: URL, request: Request) {
     this.#node = node;
     this.#request = request;
-    request.signal?.addEventListener("abort", this.#cut);
-    if (request.signal?.aborted === true) this.#cut();
+    request.signal?.addEventListener("abort", this.#abort);
+    if (request.signal?.aborted === true) this.#abort();
   }
 
   /**
    * Sends the request, and resolves with a 2xx response as soon as its headers arrive. Throws `JangadaError`
    * otherwise.
    */
-  async begin(): Promise<Answer> {
+  async begin(): Promise<FetchResponse> {
     const { token, user, password = "", isTicket } = this.#request.credentials ?? {};
     if (user !== undefined) return this.#send(basic(user, password));
-    const sendWith = (text: string | undefined): Promise<Answer> =>
+    const sendWith = (text: string | undefined): Promise<FetchResponse> =>
       isTicket ? this.#send(undefined, text) : this.#send(text === undefined ? undefined : bearer(text));
     if (typeof token !== "function") return sendWith(token);
-    const first = await this.#given(() => token());
+    const first = await this.#fetchToken(() => token());
     try {
       return await sendWith(first);
     } catch (failure) {
       if (!(failure instanceof JangadaError) || failure.status !== 401) throw failure;
-      const second = await this.#given(() => token({ isRefused: true }));
+      const second = await this.#fetchToken(() => token({ isRefused: true }));
       if (second === first) throw failure;
       return sendWith(second);
     }
   }
 
-  async #send(authorization: string | undefined, ticket?: string): Promise<Answer> {
+  async #send(authorization: string | undefined, ticket?: string): Promise<FetchResponse> {
     const { method, path, query, headers, body, credentials } = this.#request;
     const send: Fetch = credentials?.fetch ?? fetch;
-    const answering = send(addressAt(this.#node, path, { ...query, ticket }), {
+    const pending = send(addressAt(this.#node, path, { ...query, ticket }), {
       method,
       headers: { ...headers, ...(authorization === undefined ? {} : { authorization }) },
       signal: this.#connection.signal,
       ...(credentials?.withCredentials === true ? { credentials: "include" } : {}),
       ...(body === undefined ? {} : { body }),
     });
-    const { answerMsMax = ANSWER_MS_MAX } = this.#request;
-    const response = await this.receive(answering, answerMsMax + (body?.length ?? 0) / SENT_BYTES_PER_MS);
+    const { responseMsMax = RESPONSE_MS_MAX } = this.#request;
+    const response = await this.receive(pending, responseMsMax + (body?.length ?? 0) / SENT_BYTES_PER_MS);
     warn(response.headers.get(WARNING_HEADER));
     if (response.status >= 200 && response.status < 300) return response;
     throw problemOf(response, await this.wholeText(response), this.#isWrite);
   }
 
   /** Awaits the node's next data for at most `silenceMsMax` milliseconds. Throws `JangadaError`. */
-  async receive<Received>(listening: Promise<Received>, silenceMsMax = ANSWER_MS_MAX): Promise<Received> {
-    const patience = setTimeout(() => {
+  async receive<Received>(listening: Promise<Received>, silenceMsMax = RESPONSE_MS_MAX): Promise<Received> {
+    const timer = setTimeout(() => {
       this.#isSilent = true;
-      this.#cut();
+      this.#abort();
     }, silenceMsMax);
     try {
       return await listening;
     } catch (cause) {
       throw this.#failure(cause);
     } finally {
-      clearTimeout(patience);
+      clearTimeout(timer);
     }
   }
 
@@ -99,7 +99,7 @@ export class Exchange {
    * `JangadaError`.
    */
   async *bytesOf(
-    { body }: Answer,
+    { body }: FetchResponse,
     silenceMsMax?: number,
   ): AsyncGenerator<Uint8Array<ArrayBuffer>, void, void> {
     const reader = body?.getReader();
@@ -111,14 +111,14 @@ export class Exchange {
   }
 
   /** Yields the response body in chunks, decoded as UTF-8. */
-  async *textOf(response: Answer, silenceMsMax?: number): AsyncGenerator<string, void, void> {
+  async *textOf(response: FetchResponse, silenceMsMax?: number): AsyncGenerator<string, void, void> {
     const decoder = new TextDecoder();
     for await (const chunk of this.bytesOf(response, silenceMsMax))
       yield decoder.decode(chunk, { stream: true });
     yield decoder.decode();
   }
 
-  async wholeText(response: Answer): Promise<string> {
+  async wholeText(response: FetchResponse): Promise<string> {
     let text = "";
     for await (const part of this.textOf(response)) text += part;
     return text;
@@ -126,21 +126,21 @@ export class Exchange {
 
   /** Closes the connection if it is still open, and removes the listener from the caller's signal. */
   end(): void {
-    this.#request.signal?.removeEventListener("abort", this.#cut);
-    this.#cut();
+    this.#request.signal?.removeEventListener("abort", this.#abort);
+    this.#abort();
   }
 
-  readonly #cut = (): void => this.#connection.abort();
+  readonly #abort = (): void => this.#connection.abort();
 
   /**
    * Calls the user's token function with a timeout. The function may use the network, so its errors and
    * timeouts become retryable `unreachable` errors.
    */
-  #given(token: () => string | Promise<string>): Promise<string> {
+  #fetchToken(token: () => string | Promise<string>): Promise<string> {
     const { signal } = this.#connection;
     return new Promise((resolve, reject) => {
       const fail = (cause: unknown): void => {
-        clearTimeout(patience);
+        clearTimeout(timer);
         const isTicket = this.#request.credentials?.isTicket;
         // Keep the original error if the request for a new ticket was rejected or its result is not a ticket.
         // Retrying would fail in the same way.
@@ -152,13 +152,13 @@ export class Exchange {
             }),
           );
       };
-      const patience = setTimeout(fail, ANSWER_MS_MAX, "the function timed out");
+      const timer = setTimeout(fail, RESPONSE_MS_MAX, "the function timed out");
       signal.addEventListener("abort", () => fail("the request was aborted"));
       if (signal.aborted) fail("the request was aborted");
       Promise.resolve()
         .then(token)
         .then(resolve, fail)
-        .finally(() => clearTimeout(patience));
+        .finally(() => clearTimeout(timer));
     });
   }
 
@@ -184,7 +184,7 @@ function neverArrived(failure: unknown): boolean {
   return cause instanceof Error && "code" in cause && NEVER_ARRIVED.has(String(cause.code));
 }
 
-function problemOf({ status, headers }: Answer, text: string, isWrite: boolean): JangadaError {
+function problemOf({ status, headers }: FetchResponse, text: string, isWrite: boolean): JangadaError {
   const {
     code = `http_${status}`,
     detail = `the node responded with ${status}`,

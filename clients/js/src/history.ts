@@ -6,16 +6,16 @@ import { checkedRecord, type MessageRecord, TopicMessage } from "./message.js";
 import { shaped } from "./shape.js";
 import type { Gap } from "./stream-item.js";
 import {
-  isPast,
+  isReplay,
   orUnsupported,
-  type PastOptions,
-  pastQuery,
+  type ReplayOptions,
+  replayQuery,
   timeInQuery,
   unsupported,
 } from "./stream-options.js";
 import type * as Wire from "./wire.js";
 
-export interface RangeOptions extends PastOptions {
+export interface RangeOptions extends ReplayOptions {
   /**
    * The exclusive end of the range: an event id, or a time in the same formats as `since`. To page backwards,
    * combine an event id with `last`.
@@ -24,7 +24,7 @@ export interface RangeOptions extends PastOptions {
 }
 
 export function rangeQuery(range: RangeOptions): Query {
-  return { ...pastQuery(range), before: timeInQuery(range.before) };
+  return { ...replayQuery(range), before: timeInQuery(range.before) };
 }
 
 export interface HistoryOptions extends RangeOptions, Cancellable {
@@ -38,8 +38,8 @@ type Get = (path: string, query: NonNullable<Request["query"]>) => Promise<unkno
 
 const PAGE_MESSAGES = 500;
 
-const pageIn = (answer: unknown): Wire.HistoryPage =>
-  shaped<Wire.HistoryPage>(answer, { messages: "object", next: "any" });
+const pageIn = (response: unknown): Wire.HistoryPage =>
+  shaped<Wire.HistoryPage>(response, { messages: "object", next: "any" });
 
 export async function* historyRecords(
   get: Get,
@@ -49,10 +49,10 @@ export async function* historyRecords(
   let { after } = options;
   const before = timeInQuery(options.before);
   // If only `before` is set, start at time 0. Otherwise the node would return only the newest page.
-  const first = before === undefined || isPast(options) ? pastQuery(options) : { since: 0 };
+  const first = before === undefined || isReplay(options) ? replayQuery(options) : { since: 0 };
   // Use the single-topic route only without `last` and `since`, which an older node would silently ignore
   // there. An older node lacks the `/messages` route, so that route fails with a clear error.
-  const isOneTopic = typeof filters === "string" && !/[+#]/.test(filters) && !isPast(options);
+  const isOneTopic = typeof filters === "string" && !/[+#]/.test(filters) && !isReplay(options);
   // Yield at most `last` messages, even if more are published while the pages are being read.
   let left = (after === undefined ? options.last : undefined) ?? Number.POSITIVE_INFINITY;
   do {

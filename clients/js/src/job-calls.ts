@@ -5,7 +5,7 @@
 import type { Delayed } from "./delays.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { type Answer, throughOutage } from "./leases.js";
+import { type JobAck, retryThroughOutage } from "./leases.js";
 import type { CallOptions, Published } from "./publishing.js";
 import type { HeldJob } from "./pulling.js";
 import {
@@ -25,7 +25,7 @@ export class JobCalls {
   readonly #stopping: AbortSignal | undefined;
   /** The most recent call, or `undefined` once it has settled. The next call waits for it. */
   #last: Promise<unknown> | undefined;
-  #isAnswered = false;
+  #isAcknowledged = false;
   #isLeft = false;
 
   constructor(held: HeldJob, consumer: string, ask: Ask, stopping: AbortSignal | undefined) {
@@ -54,23 +54,23 @@ export class JobCalls {
       request,
       "done[0]",
       async (ready) => {
-        await this.#held.finish(() => throughOutage(() => commit(this.#ask, ready), isOver));
-        this.#isAnswered = true;
+        await this.#held.finish(() => retryThroughOutage(() => commit(this.#ask, ready), isOver));
+        this.#isAcknowledged = true;
         return true;
       },
       namesOthers,
     ).catch(this.#falseIfLost);
   }
 
-  answer(answer: Answer): Promise<boolean> {
+  acknowledge(ack: JobAck): Promise<boolean> {
     const send = (): Promise<boolean> => {
-      this.#isAnswered = true;
-      return this.#held.answer(answer);
+      this.#isAcknowledged = true;
+      return this.#held.acknowledge(ack);
     };
     if (this.#last === undefined) return send();
     // If the preceding publish fails, do not acknowledge the job as done. It may still be retried or
     // dead-lettered.
-    const onFailure = answer.outcome === "done" ? undefined : send;
+    const onFailure = ack.outcome === "done" ? undefined : send;
     return this.#asLast(this.#last.then(send, onFailure)).catch(this.#falseIfLost);
   }
 
@@ -103,7 +103,7 @@ export class JobCalls {
       // Wait for the previous call, and fail if it fails, so that the job's published messages have no gaps.
       await this.#last;
       this.#held.lost.throwIfAborted();
-      if (this.#isAnswered)
+      if (this.#isAcknowledged)
         throw new JangadaError(
           "invalid_request",
           "the job is already acknowledged: publish before done, or in it",

@@ -10,14 +10,14 @@ import type * as Wire from "./wire.js";
 
 type Outcome = Exclude<keyof Wire.Acknowledgement, "extend">;
 
-export interface Answer {
+export interface JobAck {
   readonly outcome: Outcome;
   readonly afterSeconds?: number | undefined;
   readonly reason?: string | undefined;
 }
 
 /** The acknowledgement that releases an unprocessed job without using up an attempt. */
-export const GIVE_BACK: Answer = { outcome: "release" };
+export const RELEASE: JobAck = { outcome: "release" };
 
 /** The body of `POST /consumers/NAME/ack`. */
 export type Acks = Partial<Record<keyof Wire.Acknowledgement, unknown[]>>;
@@ -33,7 +33,7 @@ export interface Extension {
   /**
    * The response timeout in milliseconds. It must leave time to try another node before the lease expires.
    */
-  readonly answerMsMax: number;
+  readonly responseMsMax: number;
   /**
    * The maximum delay between retries, in milliseconds. It must be shorter than the lease, which resumes
    * counting down as soon as the cluster recovers.
@@ -75,7 +75,7 @@ interface Batch {
  * The maximum number of acknowledgements per request. It stays far below a node's request limits, even if
  * every failure reason has the maximum length.
  */
-const BATCH_ANSWERS_MAX = 250;
+const BATCH_ACKS_MAX = 250;
 /** The length to which a job's failure reason is truncated, because a node stores no more than this. */
 const REASON_LENGTH_MAX = 500;
 /** The number of extensions sent per lease period, so that a lease expires only after two have failed. */
@@ -85,8 +85,8 @@ export const EXTENSIONS_PER_LEASE = 3;
  * soon notices if the consumer was deleted or its cursor was moved.
  */
 const EXTEND_MS_MAX = 10_000;
-const ANSWER_MS_MIN = 1_000;
-const ANSWER_AGAIN_MS = 1_000;
+const RESPONSE_MS_MIN = 1_000;
+const ACK_RETRY_MS = 1_000;
 
 export class Leases {
   readonly #send: SendAcks;
@@ -148,10 +148,10 @@ export class Leases {
    * Acknowledges a job. Resolves with false if the lease was already lost. Only the first acknowledgement of
    * a lease is sent.
    */
-  answer(lease: Lease, answer: Answer): Promise<boolean> {
+  acknowledge(lease: Lease, ack: JobAck): Promise<boolean> {
     if (lease.counted === undefined) {
       this.drop(lease);
-      lease.counted = this.#queue(lease.receipt, answer).then((stale) => !stale.has(lease.receipt));
+      lease.counted = this.#queue(lease.receipt, ack).then((stale) => !stale.has(lease.receipt));
       // Prevent an unhandled rejection, since a worker need not await its acknowledgements. If one fails, the
       // job is redelivered.
       lease.counted.catch(() => undefined);
@@ -182,8 +182,8 @@ export class Leases {
   /**
    * Releases all jobs that are still held, and resolves when all acknowledgements have completed or failed.
    */
-  async giveBack(): Promise<void> {
-    for (const lease of this.#held) void this.answer(lease, GIVE_BACK);
+  async releaseAll(): Promise<void> {
+    for (const lease of this.#held) void this.acknowledge(lease, RELEASE);
     await this.#sent;
   }
 
@@ -193,7 +193,7 @@ export class Leases {
    */
   abandon(): Promise<void> {
     const leases = [...this.#held];
-    const givenBack = this.giveBack();
+    const givenBack = this.releaseAll();
     for (const lease of leases) {
       lease.counted = Promise.resolve(false);
       this.lose(lease);
@@ -201,12 +201,12 @@ export class Leases {
     return givenBack;
   }
 
-  #queue(receipt: string, { outcome, afterSeconds, reason }: Answer): Batch["stale"] {
-    if (this.#filling === undefined || this.#filling.size === BATCH_ANSWERS_MAX) {
+  #queue(receipt: string, { outcome, afterSeconds, reason }: JobAck): Batch["stale"] {
+    if (this.#filling === undefined || this.#filling.size === BATCH_ACKS_MAX) {
       const acks: Acks = {};
       const stale = this.#sent.then(async () => {
         if (this.#filling?.acks === acks) this.#filling = undefined;
-        return staleIn(await throughOutage(() => this.#send(acks), this.#isOver));
+        return staleIn(await retryThroughOutage(() => this.#send(acks), this.#isOver));
       });
       this.#sent = stale.catch(() => undefined);
       this.#filling = { acks, stale, size: 0 };
@@ -240,7 +240,7 @@ export class Leases {
     this.#extendAtMs = performance.now() + this.#everyMs;
     const extension = {
       signal: this.#holding.signal,
-      answerMsMax: Math.max(ANSWER_MS_MIN, this.#everyMs),
+      responseMsMax: Math.max(RESPONSE_MS_MIN, this.#everyMs),
       pauseMsMax: this.#everyMs / 2,
     };
     const extend = leases.map(({ receipt }) => receipt);
@@ -258,18 +258,21 @@ export class Leases {
  * Retries `send` until it succeeds, fails permanently, or `isOver` returns true. There is no deadline: leases
  * do not count down while the cluster has no leader, so even a very late acknowledgement can succeed.
  */
-export async function throughOutage(send: () => Promise<unknown>, isOver: () => boolean): Promise<unknown> {
+export async function retryThroughOutage(
+  send: () => Promise<unknown>,
+  isOver: () => boolean,
+): Promise<unknown> {
   for (;;) {
     try {
       return await send();
     } catch (failure) {
       // Do not retry `upgrade_pending`. An upgrade can take days, and an operator needs to see the error.
       if (!isRetryable(failure) || failure.code === "upgrade_pending" || isOver()) throw failure;
-      await pause(ANSWER_AGAIN_MS, undefined);
+      await pause(ACK_RETRY_MS, undefined);
     }
   }
 }
 
-function staleIn(answer: unknown): ReadonlySet<unknown> {
-  return new Set(shaped<Wire.Acknowledged>(answer, { stale: "object" }).stale);
+function staleIn(ack: unknown): ReadonlySet<unknown> {
+  return new Set(shaped<Wire.Acknowledged>(ack, { stale: "object" }).stale);
 }

@@ -1,8 +1,8 @@
 /** Helpers for the management API: JSON bodies, pagination, and retries after a lost response. */
-import type { Attempts } from "./ask.js";
+import type { FailoverOptions } from "./ask.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { checkOptions, type Declared, type Effect, refuse } from "./options.js";
+import { checkOptions, type OperationKind, type OptionChecks, refuse } from "./options.js";
 import { type Shape, shaped } from "./shape.js";
 
 export interface Cancellable {
@@ -13,15 +13,19 @@ export interface Cancellable {
  * Sends a request and returns the parsed JSON response. Uses the client's credentials unless the request has
  * its own.
  */
-export type Send = (request: Request & Attempts) => Promise<unknown>;
+export type Send = (request: Request & FailoverOptions) => Promise<unknown>;
 
-export const CANCELLABLE: Declared<Cancellable> = { signal: "an AbortSignal" };
+export const CANCELLABLE: OptionChecks<Cancellable> = { signal: "an AbortSignal" };
 
 /**
  * Validates the options of a modifying call whose only option is `signal`, and returns that signal. Throws
  * `invalid_request` for invalid options.
  */
-export function signalOf(call: string, options: Cancellable, effect?: Effect): AbortSignal | undefined {
+export function signalOf(
+  call: string,
+  options: Cancellable,
+  effect?: OperationKind,
+): AbortSignal | undefined {
   checkOptions(call, options, CANCELLABLE, effect);
   return options.signal;
 }
@@ -51,11 +55,11 @@ export function json(value: object): Pick<Request, "headers" | "body"> {
  * Returns the array in one field of a response, validating each element against `shape`. Throws `bad_answer`.
  */
 export function rowsIn<Row extends object>(
-  answer: unknown,
+  response: unknown,
   field: string,
   shape: Partial<Shape<Row>>,
 ): Row[] {
-  const rows = shaped<Record<string, unknown>>(answer, {})[field];
+  const rows = shaped<Record<string, unknown>>(response, {})[field];
   if (!Array.isArray(rows)) throw new JangadaError("bad_answer", `the field ${field} is not a list`);
   return rows.map((row) => shaped<Row>(row, shape));
 }
@@ -91,7 +95,7 @@ export function mayFollowOwnAttempt(failure: unknown, code: string): boolean {
  * Awaits a delete request. Ignores the not-found error `code` if an earlier attempt, whose response was lost,
  * may already have deleted the item.
  */
-export async function removed(removal: Promise<unknown>, code: string): Promise<void> {
+export async function awaitRemoval(removal: Promise<unknown>, code: string): Promise<void> {
   try {
     await removal;
   } catch (failure) {

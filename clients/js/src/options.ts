@@ -37,7 +37,7 @@ function isOpaque(value: unknown): boolean {
  * Maps every option in `Options` to its runtime type check, so that adding an option without a check is a
  * compile error.
  */
-export type Declared<Options> = {
+export type OptionChecks<Options> = {
   readonly [Name in Options extends unknown ? keyof Options : never]: keyof typeof KINDS;
 };
 
@@ -45,7 +45,7 @@ export type Declared<Options> = {
  * The kind of operation that a call performs, which determines what an unknown option may have been meant to
  * do. `"takes many"` is a bulk operation.
  */
-export type Effect = "writes" | "removes" | "takes many";
+export type OperationKind = "writes" | "removes" | "takes many";
 
 /**
  * A group of option names that mean the same thing here or in other libraries, used to detect mistaken names.
@@ -62,7 +62,7 @@ interface Meaning {
   /** The correct option names for this meaning. The error message suggests the one that the call supports. */
   readonly options?: readonly string[];
   /** The kinds of operation that this entry applies to. Defaults to all. */
-  readonly of?: readonly Effect[];
+  readonly of?: readonly OperationKind[];
 }
 
 const MEANINGS: readonly Meaning[] = [
@@ -120,8 +120,8 @@ const EVENT_ID = /^\d+-\d+-\w{4}$/;
 export function checkOptions<Options extends object>(
   call: string,
   options: Options,
-  declared: Declared<NoInfer<Options>>,
-  effect: Effect = "writes",
+  declared: OptionChecks<NoInfer<Options>>,
+  effect: OperationKind = "writes",
 ): void {
   if (options && (typeof options !== "object" || Array.isArray(options)))
     refuse(`the options of ${call} are an object, with some of ${Object.keys(declared).join(", ")}`);
@@ -144,7 +144,7 @@ function checkUnknown(
   name: string,
   given: Readonly<Record<string, unknown>>,
   known: readonly string[],
-  effect: Effect,
+  effect: OperationKind,
 ): void {
   // Allow `version` and `expiresAt` if the caller spread a received message into the options to forward it.
   if ("id" in given && "offset" in given && /^(version|expiresAt)$/.test(name)) return;
@@ -153,29 +153,29 @@ function checkUnknown(
   const meaning = MEANINGS.find(
     ({ sure, maybe, of }) => (of?.includes(effect) ?? true) && (sure?.test(word) || maybe?.test(word)),
   );
-  const right = misspelt ?? meaning?.options?.find((option) => known.includes(option));
-  if (meaning === undefined && right === undefined) return;
+  const intended = misspelt ?? meaning?.options?.find((option) => known.includes(option));
+  if (meaning === undefined && intended === undefined) return;
   // Ignore an unknown option that is `null`, unless it looks like a precondition, where `null` means "only if
   // absent".
   if (given[name] === null && meaning !== MEANINGS[0]) return;
-  const remedy = right === undefined ? `it takes ${known.join(", ")}` : `use ${right}`;
-  if (meaning?.sure?.test(word) || isMeant(right, given[name], given))
+  const remedy = intended === undefined ? `it takes ${known.join(", ")}` : `use ${intended}`;
+  if (meaning?.sure?.test(word) || isMeant(intended, given[name], given))
     refuse(`${call} has no option ${name}, and has changed nothing: ${remedy}`);
   warn(`${call} ignores the option ${name}: ${remedy}`);
 }
 
 /**
  * Returns whether the value and the other options show that an ambiguous option name is a mistake for the
- * option named by `right`.
+ * option named by `intended`.
  */
 function isMeant(
-  right: string | undefined,
+  intended: string | undefined,
   value: unknown,
   given: Readonly<Record<string, unknown>>,
 ): boolean {
-  if (right === undefined || given[right] !== undefined) return false;
-  if (right === "zone") return (given["cron"] ?? given["at"]) !== undefined;
-  return right === "ifVersion" ? EVENT_ID.test(String(value)) : /^(idempotencyKey|grace)/.test(right);
+  if (intended === undefined || given[intended] !== undefined) return false;
+  if (intended === "zone") return (given["cron"] ?? given["at"]) !== undefined;
+  return intended === "ifVersion" ? EVENT_ID.test(String(value)) : /^(idempotencyKey|grace)/.test(intended);
 }
 
 export function refuse(reason: string): never {

@@ -33,15 +33,15 @@ const TURN_MS_MAX = 1_000;
 
 const ignore = (): void => undefined;
 
-interface Contest {
+interface TopicBackoff {
   windowMs: number;
   triedAtMs: number;
   lostAtMs: number;
 }
 
-export class Pace {
+export class ContentionBackoff {
   /** The backoff state of each contended topic, ordered by the time of its last conflict. */
-  readonly #contests = new Map<string, Contest>();
+  readonly #topics = new Map<string, TopicBackoff>();
 
   /**
    * Maps each topic to a promise that resolves when its most recently queued update stops blocking the next
@@ -77,17 +77,17 @@ export class Pace {
    * update has had, the shorter the delay.
    */
   waitMs(topic: string, losses: number): number {
-    for (const [name, { lostAtMs }] of this.#contests) {
+    for (const [name, { lostAtMs }] of this.#topics) {
       if (performance.now() - lostAtMs < MEMORY_MS) break;
-      this.#contests.delete(name);
+      this.#topics.delete(name);
     }
     return (Math.random() * this.#windowMs(topic)) / (1 + losses);
   }
 
   lost(topic: string): void {
     const windowMs = Math.min(WINDOW_MS_MAX, Math.max(WINDOW_MS_MIN, this.#windowMs(topic) * AFTER_LOSS));
-    this.#contests.delete(topic);
-    this.#contests.set(topic, { windowMs, triedAtMs: performance.now(), lostAtMs: performance.now() });
+    this.#topics.delete(topic);
+    this.#topics.set(topic, { windowMs, triedAtMs: performance.now(), lostAtMs: performance.now() });
   }
 
   /**
@@ -95,15 +95,15 @@ export class Pace {
    * read to the acknowledgement of the write.
    */
   won(topic: string, tookMs: number): void {
-    const contest = this.#contests.get(topic);
-    if (contest === undefined) return;
+    const backoff = this.#topics.get(topic);
+    if (backoff === undefined) return;
     const leastMs = Math.min(WINDOW_MS_MAX, TRIES_IN_WINDOW_MIN * tookMs);
-    contest.windowMs = Math.max(leastMs, this.#windowMs(topic) * AFTER_WIN);
-    contest.triedAtMs = performance.now();
+    backoff.windowMs = Math.max(leastMs, this.#windowMs(topic) * AFTER_WIN);
+    backoff.triedAtMs = performance.now();
   }
 
   #windowMs(topic: string): number {
-    const { windowMs = 0, triedAtMs = 0 } = this.#contests.get(topic) ?? {};
+    const { windowMs = 0, triedAtMs = 0 } = this.#topics.get(topic) ?? {};
     return windowMs * 0.5 ** ((performance.now() - triedAtMs) / HALF_LIFE_MS);
   }
 }

@@ -1,5 +1,5 @@
 /** Asks a node for the event id at which a stream would start, without reading the stream. */
-import { atAnyNode, TIMEOUT_MS } from "./ask.js";
+import { TIMEOUT_MS, withFailover } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import { Exchange, type Request } from "./exchange.js";
@@ -9,13 +9,13 @@ import { POSITION_HEADER, STREAM_TYPES } from "./read-stream.js";
 import {
   APPLIED_HEADER,
   checkApplied,
-  isPast,
-  type PastOptions,
-  pastQuery,
+  isReplay,
+  type ReplayOptions,
+  replayQuery,
   unsupported,
 } from "./stream-options.js";
 
-export interface PositionOptions extends PastOptions, Cancellable {}
+export interface PositionOptions extends ReplayOptions, Cancellable {}
 
 /**
  * The response timeout when asking for the newest position. It is short because a node has that position in
@@ -30,7 +30,7 @@ export function position(
   options: PositionOptions,
 ): Promise<string> {
   const { signal } = options;
-  const query = { topic: filters, ...pastQuery(options) };
+  const query = { topic: filters, ...replayQuery(options) };
   const get: Request = {
     method: "GET",
     path: "stream",
@@ -42,15 +42,15 @@ export function position(
   const attemptAt = async (node: URL): Promise<string> => {
     // Prefer HEAD, which leaves the connection reusable. Use GET for `last` and `since`, which HEAD does not
     // evaluate, and after an error status, because a HEAD response has no body that explains the error.
-    if (isPast(options)) return positionAt(node, get);
-    return positionAt(node, { ...get, method: "HEAD", answerMsMax: NEWEST_MS_MAX }).catch(
+    if (isReplay(options)) return positionAt(node, get);
+    return positionAt(node, { ...get, method: "HEAD", responseMsMax: NEWEST_MS_MAX }).catch(
       (failure: unknown) => {
         if (failure instanceof JangadaError && failure.status !== undefined) return positionAt(node, get);
         throw failure;
       },
     );
   };
-  return atAnyNode(nodes, attemptAt, { signal }, TIMEOUT_MS);
+  return withFailover(nodes, attemptAt, { signal }, TIMEOUT_MS);
 }
 
 async function positionAt(node: URL, request: Request): Promise<string> {

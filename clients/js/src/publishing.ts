@@ -1,7 +1,7 @@
 /** Builds publish requests from payloads and options. Does no I/O except for reading file payloads. */
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import type { Declared } from "./options.js";
+import type { OptionChecks } from "./options.js";
 import { type AnySchema, outputOf, type Schema, valueIn } from "./schema.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
@@ -16,16 +16,21 @@ export type Payload = string | number | boolean | object | null;
 export interface Published extends Wire.Published {}
 
 /** Validates the response to a publish. Throws `bad_answer` if it is malformed. */
-export function publishedIn(answer: unknown): Published {
-  return shaped<Published>(answer, { topic: "string", id: "string", offset: "number", timestamp: "number" });
+export function publishedIn(response: unknown): Published {
+  return shaped<Published>(response, {
+    topic: "string",
+    id: "string",
+    offset: "number",
+    timestamp: "number",
+  });
 }
 
 /** The result of a batch publish: the range of event ids and offsets that the messages were given. */
 export interface PublishedBatch extends Wire.PublishedBatch {}
 
 /** Validates the response to a batch publish. Throws `bad_answer` if it is malformed. */
-export function batchIn(answer: unknown): PublishedBatch {
-  return shaped<PublishedBatch>(answer, {
+export function batchIn(response: unknown): PublishedBatch {
+  return shaped<PublishedBatch>(response, {
     topic: "string",
     count: "number",
     firstId: "string",
@@ -60,7 +65,7 @@ export interface MessageOptions {
   readonly correlationData?: Uint8Array;
 }
 
-export const MESSAGE_OPTIONS: Declared<MessageOptions & AnySchema> = {
+export const MESSAGE_OPTIONS: OptionChecks<MessageOptions & AnySchema> = {
   retain: "true or false",
   event: "text",
   end: "true or false",
@@ -85,7 +90,7 @@ export interface CallOptions {
   readonly timeoutMs?: number;
 }
 
-export const CALL_OPTIONS: Declared<CallOptions> = {
+export const CALL_OPTIONS: OptionChecks<CallOptions> = {
   idempotencyKey: "text",
   signal: "an AbortSignal",
   timeoutMs: "a number",
@@ -114,7 +119,7 @@ const ONE_LINE = /^(?=.*[^ \t])[^\n]*[^\r\n]$/;
  * JSON or the content type is `application/x-ndjson`, and `invalid_payload` if it does not match the schema.
  */
 export async function publishOne(payload: unknown, options: PublishOptions & AnySchema): Promise<Publish> {
-  const { bytes, type } = await written(payload, options);
+  const { bytes, type } = await encodePayload(payload, options);
   const contentType = options.contentType ?? type;
   if (contentType?.split(";")[0]?.trim().toLowerCase() === LINES_TYPE) {
     throw new JangadaError(
@@ -182,7 +187,7 @@ export function keyHeader({ idempotencyKey }: CallOptions): Record<string, strin
   return { "idempotency-key": headerOf(idempotencyKey ?? randomKey()) };
 }
 
-interface Written {
+interface EncodedPayload {
   readonly bytes: Uint8Array<ArrayBuffer>;
   /** The payload's default media type. */
   readonly type?: string;
@@ -203,10 +208,10 @@ function textOf(payload: unknown, schema: Schema | undefined): string {
  * that subscribers will receive, in which a `Date` is a string. The schema's output is not sent, because
  * subscribers would transform it a second time.
  */
-export async function written(
+export async function encodePayload(
   payload: unknown,
   { schema, signal }: AnySchema & Pick<CallOptions, "signal">,
-): Promise<Written> {
+): Promise<EncodedPayload> {
   if (schema !== undefined) {
     const text = textOf(payload, schema);
     await outputOf(schema, text, "the payload", signal);

@@ -2,9 +2,9 @@
  * A worker's pull loop. It pulls a consumer's jobs, reconnects after failures, and extends the leases of the
  * jobs that it holds.
  */
-import { Crew, type Turn } from "./crew.js";
+import { PullCoordinator, type PullTurn } from "./crew.js";
 import { JangadaError } from "./errors.js";
-import { type Answer, EXTENSIONS_PER_LEASE, GIVE_BACK, type Lease, Leases, type SendAcks } from "./leases.js";
+import { EXTENSIONS_PER_LEASE, type JobAck, type Lease, Leases, RELEASE, type SendAcks } from "./leases.js";
 import { checkedRecord } from "./message.js";
 import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
@@ -22,7 +22,7 @@ export interface JobSource {
    * The coordinator that all pull loops of one worker share, so that a job suspected of causing crashes can
    * run in isolation.
    */
-  readonly crew?: Crew;
+  readonly coordinator?: PullCoordinator;
   onOpen(): void;
   /**
    * Called when a pull returns jobs. Their leases are held until `held` resolves, and `abandon` releases them
@@ -42,7 +42,7 @@ export interface JobSource {
 export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
   readonly lost: AbortSignal;
   /** Acknowledges the job. Resolves with false if the lease was already lost. */
-  answer(answer: Answer): Promise<boolean>;
+  acknowledge(answer: JobAck): Promise<boolean>;
   /** Acknowledges the job through the transaction that `commit` sends. */
   finish(commit: () => Promise<unknown>): Promise<void>;
   /** Marks the lease as lost. Called when a node has rejected the job's receipt. */
@@ -63,7 +63,7 @@ const WAIT_SECONDS_MAX = 25;
  * down, ends every long poll immediately.
  */
 const EMPTY_PULL_MS_MIN = 250;
-const LEFT: Answer = { outcome: "retry", reason: "the worker left its loop without acknowledging the job" };
+const LEFT: JobAck = { outcome: "retry", reason: "the worker left its loop without acknowledging the job" };
 
 /**
  * Returns the path `consumers/NAME` followed by `rest`. Throws `invalid_request` for an empty name, `.` or
@@ -80,41 +80,44 @@ export function consumerPath(name: string, rest = ""): string {
  * caller asks for the next one. When `signal` is aborted or the caller stops iterating, the generator sends
  * all pending acknowledgements and ends.
  */
-export async function* pulling(source: JobSource, signal?: AbortSignal): AsyncGenerator<HeldJob, void, void> {
-  const { crew = new Crew() } = source;
+export async function* pullJobs(
+  source: JobSource,
+  signal?: AbortSignal,
+): AsyncGenerator<HeldJob, void, void> {
+  const { coordinator = new PullCoordinator() } = source;
   let hasLeft = false;
   const isOver = (): boolean => hasLeft || signal?.aborted === true;
   const leases = new Leases(source.ack, isOver);
-  let inHand: Lease | undefined;
+  let current: Lease | undefined;
   try {
-    for await (const { pulled, ackWaitSeconds } of pulls(source, crew, signal)) {
+    for await (const { pulled, ackWaitSeconds } of pulls(source, coordinator, signal)) {
       const held = leases.hold(pulled, ackWaitSeconds);
       source.onHold?.(held, () => leases.abandon());
-      const turn = await admit(pulled, held, leases, crew, signal);
+      const turn = await admit(pulled, held, leases, coordinator, signal);
       for (const lease of pulled) {
         await leases.extendIfDue();
         if (isOver()) return;
         if (!leases.has(lease)) continue;
-        inHand = lease;
+        current = lease;
         const { record, receipt, attempt, lost } = lease;
         yield {
           record,
           receipt,
           attempt,
           lost: lost.signal,
-          answer: (answer) => leases.answer(lease, answer),
+          acknowledge: (answer) => leases.acknowledge(lease, answer),
           finish: (commit) => leases.finish(lease, commit),
           lose: () => leases.lose(lease),
           setAside: turn.end,
         };
-        inHand = undefined;
+        current = undefined;
         leases.drop(lease);
       }
     }
   } finally {
     hasLeft = true;
-    if (inHand !== undefined) void leases.answer(inHand, LEFT);
-    await leases.giveBack();
+    if (current !== undefined) void leases.acknowledge(current, LEFT);
+    await leases.releaseAll();
   }
 }
 
@@ -131,16 +134,16 @@ async function admit(
   pulled: readonly Lease[],
   held: Promise<void>,
   leases: Leases,
-  crew: Crew,
+  coordinator: PullCoordinator,
   signal?: AbortSignal,
-): Promise<Turn> {
+): Promise<PullTurn> {
   const alone = pulled.find(({ isAlone }) => isAlone);
-  const turn = crew.begin(alone !== undefined);
+  const turn = coordinator.begin(alone !== undefined);
   void held.then(turn.end);
-  if (turn.isUnwelcome) await leases.giveBack();
+  if (turn.mustRelease) await leases.releaseAll();
   else if (alone !== undefined) {
     const others = pulled.filter((lease) => lease !== alone);
-    await Promise.allSettled(others.map((lease) => leases.answer(lease, GIVE_BACK)));
+    await Promise.allSettled(others.map((lease) => leases.acknowledge(lease, RELEASE)));
     await turn.ready(signal);
   }
   return turn;
@@ -148,7 +151,7 @@ async function admit(
 
 async function* pulls(
   source: JobSource,
-  crew: Crew,
+  coordinator: PullCoordinator,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<Pull, void, void> {
   const isOver = (): boolean => signal?.aborted === true;
@@ -162,7 +165,7 @@ async function* pulls(
     try {
       // Do not long-poll on the first pull from a node, so that the caller learns immediately that it is
       // connected.
-      pull = pullIn(await crew.pull(() => source.pull(wasOpen ? waitSeconds : 0), signal));
+      pull = pullIn(await coordinator.pull(() => source.pull(wasOpen ? waitSeconds : 0), signal));
     } catch (failure) {
       if (isOver()) return;
       if (!(failure instanceof JangadaError)) throw failure;

@@ -50,7 +50,7 @@ const RENEWAL_RETRY_MS = 250;
  */
 export const POSITION_HEADER = "jangada-position";
 /** The HTTP status that a node returns if a stream with `until` would start after its end marker. */
-export const NOTHING_FOLLOWS = 204;
+export const STREAM_ENDED_STATUS = 204;
 /**
  * The idle timeout of a stream. A node sends a heartbeat comment every 15 s, and three missed heartbeats mean
  * that the connection is dead.
@@ -74,7 +74,7 @@ export async function* readStream(
     const response = await exchange.begin().catch((failure: unknown) => {
       throw request.credentials.isTicket ? ticketFailure(failure) : failure;
     });
-    if (response.status === NOTHING_FOLLOWS) return yield { kind: "end" };
+    if (response.status === STREAM_ENDED_STATUS) return yield { kind: "end" };
     checkApplied(asked.query ?? {}, response.headers.get(APPLIED_HEADER));
     const newest = response.headers.get(POSITION_HEADER) ?? undefined;
     yield { kind: "open", id: startOf(request, cursor, newest) };

@@ -2,12 +2,12 @@
  * Publishes a request and waits for its reply. A request may have side effects, so it is retried only if it
  * certainly was not published.
  */
-import { atAnyNode } from "./ask.js";
+import { withFailover } from "./ask.js";
 import type { Credentials } from "./credentials.js";
 import { hasCode, JangadaError, withUnknownOutcome } from "./errors.js";
-import { ANSWER_MS_MAX, Exchange, type Request } from "./exchange.js";
+import { Exchange, RESPONSE_MS_MAX, type Request } from "./exchange.js";
 import type { Nodes } from "./nodes.js";
-import type { Declared } from "./options.js";
+import type { OptionChecks } from "./options.js";
 import { type CallOptions, MESSAGE_OPTIONS, type PublishOptions, publishOne } from "./publishing.js";
 import { checked, checkSchema, type Schema } from "./schema.js";
 import { orUnsupported } from "./stream-options.js";
@@ -35,13 +35,13 @@ export interface RequestOptions
 
 /** The schemas of a request and its reply. The same object can be passed to both `request` and `respond`. */
 export interface RequestSchemas<
-  Asked extends Schema | undefined = Schema | undefined,
-  Answered extends Schema | undefined = Schema | undefined,
+  RequestSchema extends Schema | undefined = Schema | undefined,
+  ReplySchema extends Schema | undefined = Schema | undefined,
 > {
   /** The schema that validates the request's payload. */
-  readonly schema?: Asked;
+  readonly schema?: RequestSchema;
   /** The schema that validates the reply's payload. */
-  readonly replySchema?: Answered;
+  readonly replySchema?: ReplySchema;
 }
 
 const { expiresSeconds: _, ...OF_MESSAGES } = MESSAGE_OPTIONS;
@@ -50,7 +50,7 @@ const { expiresSeconds: _, ...OF_MESSAGES } = MESSAGE_OPTIONS;
  * The type checks for the options of `request`. Message options are passed on to the node, which rejects any
  * that are not valid for a request.
  */
-export const REQUEST_OPTIONS: Declared<
+export const REQUEST_OPTIONS: OptionChecks<
   RequestOptions & RequestSchemas & Pick<CallOptions, "idempotencyKey">
 > = {
   timeoutSeconds: "any",
@@ -138,9 +138,9 @@ export async function request(
     // issued.
     const leftMs = Math.max(1, Math.ceil(endsAt - performance.now()));
     const query = { ...publish.query, topic, timeout: `${leftMs}ms`, reply, match, client };
-    const answerMsMax = leftMs + ANSWER_MS_MAX;
+    const responseMsMax = leftMs + RESPONSE_MS_MAX;
     try {
-      return await replyAt(node, { ...publish, path: "topic/requests", query, answerMsMax, credentials });
+      return await replyAt(node, { ...publish, path: "topic/requests", query, responseMsMax, credentials });
     } catch (failure) {
       if (!(failure instanceof JangadaError && mayBePublished(failure))) throw failure;
       // This request is not retried, but switch nodes so that the next call avoids the failed one.
@@ -149,10 +149,10 @@ export async function request(
     }
   };
   const isFinal = ({ mayBeDone }: JangadaError): boolean => mayBeDone;
-  const answer = await atAnyNode(nodes, attempt, { signal, isFinal }, timeoutSeconds * 1_000).catch(
+  const received = await withFailover(nodes, attempt, { signal, isFinal }, timeoutSeconds * 1_000).catch(
     orUnsupported("requests"),
   );
-  return checked(answer, { schema: replySchema, signal }, "the reply").catch((failure: unknown) => {
+  return checked(received, { schema: replySchema, signal }, "the reply").catch((failure: unknown) => {
     // Set `mayBeDone`: the reply is invalid, but the responder may have processed the request.
     throw failure instanceof JangadaError ? withUnknownOutcome(failure) : failure;
   });

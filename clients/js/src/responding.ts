@@ -2,7 +2,7 @@
 import { JangadaError } from "./errors.js";
 import type { Lifetime } from "./lifetime.js";
 import type { TopicMessage } from "./message.js";
-import type { Declared } from "./options.js";
+import type { OptionChecks } from "./options.js";
 import { CALL_OPTIONS, MESSAGE_OPTIONS, type PublishOptions } from "./publishing.js";
 import type { ReplyTopicOptions } from "./reply-topics.js";
 import { ERROR_PROPERTY, type RequestSchemas } from "./requesting.js";
@@ -21,7 +21,7 @@ export interface ReplyOptions
   extends Pick<PublishOptions, "contentType" | "userProperties" | "qos" | "signal" | "timeoutMs">,
     ReplyTopicOptions {}
 
-export const REPLY_OPTIONS: Declared<ReplyOptions & AnySchema> = {
+export const REPLY_OPTIONS: OptionChecks<ReplyOptions & AnySchema> = {
   ...MESSAGE_OPTIONS,
   ...CALL_OPTIONS,
   replyTopics: "any",
@@ -76,7 +76,7 @@ export function respond(
 ): Responder {
   checkSchema(options.schema);
   checkSchema(options.replySchema);
-  const ended = lifetime.run(undefined, () => answerAll(requests, handler, replier, options, lifetime));
+  const ended = lifetime.run(undefined, () => replyToAll(requests, handler, replier, options, lifetime));
   const ready = async (): Promise<void> => {
     // If the subscription fails to open, `ready` reports the error, so mark the rejection of `ended` as
     // handled. Later failures are not marked, so that they do not go unnoticed.
@@ -90,7 +90,7 @@ export function respond(
   return Object.defineProperties(ended, { ready: { get: ready }, close: { value: close } }) as Responder;
 }
 
-async function answerAll(
+async function replyToAll(
   requests: AsyncIterable<TopicMessage>,
   handler: RequestHandler,
   replier: Replier,
@@ -105,7 +105,7 @@ async function answerAll(
       // The error reply could not be sent, so the requester will time out with `no_reply`.
     }
   };
-  const answer = async (request: TopicMessage): Promise<void> => {
+  const handle = async (request: TopicMessage): Promise<void> => {
     let isChecked = false;
     try {
       // Check the response topic first, so that the handler does not run for a request that cannot be replied
@@ -133,8 +133,8 @@ async function answerAll(
       // requester has timed out.
       if (open.size >= maxOpen) await fail(request, "the responder is busy, and did not run the request");
       else {
-        const answering: Promise<void> = answer(request).finally(() => open.delete(answering));
-        open.add(answering);
+        const handling: Promise<void> = handle(request).finally(() => open.delete(handling));
+        open.add(handling);
       }
     }
   } finally {

@@ -3,7 +3,7 @@
 import type { Settable } from "./consumer-types.js";
 import type { Request } from "./exchange.js";
 import { CANCELLABLE, type Cancellable, json } from "./managing.js";
-import { checkOptions, type Declared } from "./options.js";
+import { checkOptions, type OptionChecks } from "./options.js";
 import { shaped } from "./shape.js";
 import { orUnsupported } from "./stream-options.js";
 import type * as Wire from "./wire.js";
@@ -29,7 +29,7 @@ export interface RuleChangeOptions extends Cancellable {
   readonly dryRun?: boolean | undefined;
 }
 
-const RULE_CHANGE: Declared<RuleChangeOptions> = { ...CANCELLABLE, dryRun: "true or false" };
+const RULE_CHANGE: OptionChecks<RuleChangeOptions> = { ...CANCELLABLE, dryRun: "true or false" };
 
 /**
  * The response timeout for listing and changing rules. It is long because the node scans all its files to
@@ -60,16 +60,21 @@ export class RetentionRules {
   }
 
   async list({ signal }: Cancellable = {}): Promise<RuleList> {
-    const answer = await this.#ask({ method: "GET", path: "retention", signal, answerMsMax: SURVEY_MS_MAX });
-    return shaped<RuleList>(answer, { rules: "object", defaults: "object" });
+    const response = await this.#ask({
+      method: "GET",
+      path: "retention",
+      signal,
+      responseMsMax: SURVEY_MS_MAX,
+    });
+    return shaped<RuleList>(response, { rules: "object", defaults: "object" });
   }
 
   /**
    * Returns the retention limits that apply to a topic, and where they come from. The topic need not exist.
    */
   async why(topic: string, { signal }: Cancellable = {}): Promise<RetentionReason> {
-    const answer = await this.#ask({ method: "GET", path: "retention/why", query: { topic }, signal });
-    return shaped<RetentionReason>(answer, {
+    const response = await this.#ask({ method: "GET", path: "retention/why", query: { topic }, signal });
+    return shaped<RetentionReason>(response, {
       topic: "string",
       age: "string",
       ageMs: "any",
@@ -89,14 +94,14 @@ export class RetentionRules {
     { dryRun, signal }: RuleChangeOptions,
   ): Promise<RuleChange> {
     const query = { filter, dryRun };
-    const answer = await this.#ask({
+    const response = await this.#ask({
       ...request,
       path: "retention",
       query,
       signal,
-      answerMsMax: SURVEY_MS_MAX,
+      responseMsMax: SURVEY_MS_MAX,
     });
-    return shaped<RuleChange>(answer, {
+    return shaped<RuleChange>(response, {
       dryRun: "any",
       rule: "any",
       previous: "any",

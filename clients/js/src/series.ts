@@ -67,15 +67,15 @@ function newerOf({ kind, zone, time, where, hold, sum, expired }: SeriesListOpti
 function requestOf(path: string, topic: readonly string[] | undefined, options: SeriesListOptions): Request {
   const { field, step, signal } = options;
   const query = { topic, field, step, ...newerOf(options), ...rangeQuery(options) };
-  return { method: "GET", path, query, signal, answerMsMax: SERIES_MS_MAX };
+  return { method: "GET", path, query, signal, responseMsMax: SERIES_MS_MAX };
 }
 
 /**
  * Fetches the time series of one topic. Throws `unsupported` if the node is too old for one of the options.
  */
 export async function askSeries(ask: Ask, topic: string, options: SeriesOptions): Promise<Series> {
-  const answer = await ask(requestOf(topicPath(topic, "/series"), undefined, options));
-  const series = shaped<Series>(answer, { stepMs: "number", points: "object", skipped: "number" });
+  const response = await ask(requestOf(topicPath(topic, "/series"), undefined, options));
+  const series = shaped<Series>(response, { stepMs: "number", points: "object", skipped: "number" });
   const [newer] = Object.entries(newerOf(options)).find(([, value]) => value && `${value}` !== "") ?? [];
   if (newer === undefined || "kind" in series) return series;
   throw unsupported(`"${newer}"`);

@@ -12,7 +12,7 @@ import type { ConnectionState } from "./follow.js";
 import type { Channel, Locks } from "./page.js";
 import type { Cursor, StreamItem } from "./stream-item.js";
 import { isAtOrBefore, type Mark, Tail } from "./tail.js";
-import { Turns } from "./turns.js";
+import { TabElection } from "./turns.js";
 
 type TabMessage =
   /** Sent by a tab that has just joined, to request the leader tab's buffered items. */
@@ -79,7 +79,7 @@ interface Reader {
 export class SharedStream {
   readonly #readFrom: ReadFrom;
   readonly #channel: Channel;
-  readonly #turns: Turns;
+  readonly #election: TabElection;
   readonly #onEnd: () => void;
   readonly #readers = new Set<Reader>();
   readonly #changed = new Condition();
@@ -99,7 +99,7 @@ export class SharedStream {
     this.#readFrom = readFrom;
     this.#onEnd = onEnd;
     this.#channel = channel(name, (message) => this.#receive(message as TabMessage));
-    this.#turns = new Turns(locks, name, (signal) => this.#lead(signal));
+    this.#election = new TabElection(locks, name, (signal) => this.#lead(signal));
     this.#watch = setInterval(() => this.#replaceFrozen(), SILENCE_CHECK_MS);
     this.#channel.postMessage({ kind: "hello" } satisfies TabMessage);
   }
@@ -143,13 +143,13 @@ export class SharedStream {
    * at most `HELLO_MS_MAX`.
    */
   async #awaitTail(reader: Reader, signal: AbortSignal): Promise<void> {
-    this.#turn ??= this.#turns.take(this.#over.signal);
+    this.#turn ??= this.#election.take(this.#over.signal);
     let isOver = false;
     const timeout = setTimeout(() => {
       isOver = true;
       this.#changed.notify();
     }, HELLO_MS_MAX);
-    const isLate = (): boolean => !this.#turns.isOurs && isOver;
+    const isLate = (): boolean => !this.#election.isLeader && isOver;
     while (this.#tail === undefined && reader.refusal === undefined && !signal.aborted && !isLate()) {
       await this.#changed.wait(signal);
     }
@@ -309,7 +309,7 @@ export class SharedStream {
         this.#show(message.state);
         break;
       case "idle":
-        this.#tail?.rest(message.after, message.upTo);
+        this.#tail?.recordIdle(message.after, message.upTo);
     }
   }
 
@@ -326,17 +326,17 @@ export class SharedStream {
    * Broadcasts the buffered items if this tab is the leader, so that new tabs can initialize their buffers.
    */
   #sendTail(): void {
-    if (!this.#turns.isOurs || this.#tail === undefined) return;
+    if (!this.#election.isLeader || this.#tail === undefined) return;
     const { begins, items, isPresent } = this.#tail;
     const message: TabMessage = { kind: "content", begins, items, isPresent, state: this.#state };
     this.#channel.postMessage(message);
   }
 
   #replaceFrozen(): void {
-    if (this.#turn === undefined || this.#turns.isOurs) return;
+    if (this.#turn === undefined || this.#election.isLeader) return;
     if (performance.now() - this.#heardAtMs < SILENCE_MS_MAX) return;
     this.#heardAtMs = performance.now();
-    this.#turns.takeOver();
+    this.#election.takeOver();
   }
 
   #end(): void {

@@ -6,7 +6,7 @@ import type { Query } from "./address.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Gap } from "./stream-item.js";
 
-export interface PastOptions {
+export interface ReplayOptions {
   /**
    * The number of most recent stored messages to start with, oldest first. An event id to start after takes
    * precedence.
@@ -34,7 +34,7 @@ export interface PresenceOptions {
   readonly grace?: number | string | undefined;
 }
 
-export interface StreamOptions extends PastOptions, PresenceOptions {
+export interface StreamOptions extends ReplayOptions, PresenceOptions {
   /**
    * Ends the subscription after a message that was published with `end`. A subscription that starts after
    * that message ends immediately.
@@ -48,15 +48,15 @@ export interface StreamOptions extends PastOptions, PresenceOptions {
 export const APPLIED_HEADER = "jangada-applied";
 const CHECKED = ["last", "since", "presence", "until"] as const;
 
-export function isPast({ last, since }: PastOptions): boolean {
+export function isReplay({ last, since }: ReplayOptions): boolean {
   return last !== undefined || since !== undefined;
 }
 
-export function pastQuery({ last, since }: PastOptions): Query {
+export function replayQuery({ last, since }: ReplayOptions): Query {
   return { last, since: timeInQuery(since) };
 }
 
-export function timeInQuery(time: PastOptions["since"]): string | number | undefined {
+export function timeInQuery(time: ReplayOptions["since"]): string | number | undefined {
   return typeof time === "string" || time === undefined ? time : Math.floor(+time);
 }
 
@@ -81,7 +81,7 @@ export function checkPresence({ presence, info, grace }: PresenceOptions): void 
  * connection, because a reconnect resumes from its cursor.
  */
 export function streamQuery(options: StreamOptions, isFirst: boolean): Query {
-  return { ...(isFirst && pastQuery(options)), ...presenceFields(options), until: options.until };
+  return { ...(isFirst && replayQuery(options)), ...presenceFields(options), until: options.until };
 }
 
 /**

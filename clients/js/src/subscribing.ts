@@ -19,7 +19,7 @@ import {
   RETAINED_PENDING,
   type StreamItem,
 } from "./stream-item.js";
-import { checkPresence, isPast, presenceFields, type StreamOptions } from "./stream-options.js";
+import { checkPresence, isReplay, presenceFields, type StreamOptions } from "./stream-options.js";
 import type { LoopOptions } from "./subscription.js";
 import { streamName, type Tabs, tabs } from "./tabs.js";
 import { type TicketSource, ticketCredentials } from "./tickets.js";
@@ -119,10 +119,10 @@ export class Subscriber {
   async *items(): AsyncGenerator<StreamItem, void, void> {
     const { from, retained = false, last, since } = this.#options;
     // `last` and `since` take precedence over `from: "earliest"`, but not over an event id.
-    const wantsPast = isPast(this.#options) && (from === undefined || from === "earliest");
+    const wantsReplay = isReplay(this.#options) && (from === undefined || from === "earliest");
     const read = (cursor: Cursor, more: StreamOptions = {}) =>
       this.#read(cursor, { retained, signal: this.#signal, more }, this.#onConnection);
-    if (!wantsPast) return yield* read(cursorOf(from));
+    if (!wantsReplay) return yield* read(cursorOf(from));
     if (this.#tabs === undefined) return yield* read("live", { last, since });
     // A shared stream needs a cursor, so first resolve `last` and `since` to one with a short-lived
     // connection.
@@ -180,13 +180,13 @@ export class Subscriber {
     {
       retained,
       signal,
-      more: past,
+      more: replay,
     }: Pick<StreamRequest, "retained" | "more"> & { readonly signal: AbortSignal },
     onConnection: OnConnection,
   ): AsyncGenerator<StreamItem, void, void> {
     const nodes = this.#nodes;
     const credentials = this.#credentials;
-    const more = { ...past, ...presenceFields(this.#options), until: this.#options.until };
+    const more = { ...replay, ...presenceFields(this.#options), until: this.#options.until };
     const request = { filters: this.#filters, credentials, more };
     if (page.location !== undefined && usesCookie(credentials))
       return followWithCookie({ ...request, nodes, tabs: this.#tabs, retained, signal, onConnection }, start);

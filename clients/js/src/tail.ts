@@ -92,7 +92,7 @@ export class Tail {
   }
 
   /** Records a heartbeat: the stream has no items between `mark` and the newest event id, `upTo`. */
-  rest(mark: Mark, upTo: Mark): void {
+  recordIdle(mark: Mark, upTo: Mark): void {
     if (mark !== this.#ends) return;
     this.#isPresent = true;
     if (positionIn(upTo) > positionIn(mark)) this.#quietUpTo = upTo;

@@ -7,7 +7,7 @@ import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import { CANCELLABLE, type Cancellable } from "./managing.js";
 import type { Nodes } from "./nodes.js";
-import type { Declared } from "./options.js";
+import type { OptionChecks } from "./options.js";
 import { shaped } from "./shape.js";
 import { checkPresence, orUnsupported, type PresenceOptions, presenceFields } from "./stream-options.js";
 import type * as Wire from "./wire.js";
@@ -18,7 +18,7 @@ export interface TicketOptions extends PresenceOptions, Cancellable {
   readonly expiresSeconds?: number | undefined;
 }
 
-export const TICKET_OPTIONS: Declared<TicketOptions> = {
+export const TICKET_OPTIONS: OptionChecks<TicketOptions> = {
   expiresSeconds: "a number",
   presence: "text",
   info: "any",
@@ -51,7 +51,7 @@ export async function createTicket(
   topics: readonly string[],
   options: TicketOptions,
 ): Promise<Ticket> {
-  const answer = await ask(nodes, {
+  const response = await ask(nodes, {
     method: "POST",
     path: "tickets",
     headers: { "content-type": "application/json" },
@@ -59,14 +59,14 @@ export async function createTicket(
     signal: options.signal,
     credentials,
   }).catch(orUnsupported("tickets"));
-  return shaped<Ticket>(answer, { url: "string", expires: "number" });
+  return shaped<Ticket>(response, { url: "string", expires: "number" });
 }
 
 /**
  * Splits a ticket URL into its secret and the node's base URL. Throws `invalid_request` for an invalid
  * ticket, without quoting the ticket in the message.
  */
-export function partsOf(ticket: Given): { readonly secret: string; readonly node: URL } {
+export function parseTicket(ticket: Given): { readonly secret: string; readonly node: URL } {
   try {
     const url = new URL(typeof ticket === "string" ? ticket : ticket.url);
     const secret = url.searchParams.get("ticket");
@@ -88,7 +88,7 @@ export function ticketCredentials(
 ): Credentials {
   let secret: string | undefined;
   const take = (ticket: Given): string => {
-    const parts = partsOf(ticket);
+    const parts = parseTicket(ticket);
     onNode(parts.node);
     return parts.secret;
   };

@@ -1,12 +1,12 @@
 /** Lists, creates, changes and deletes topics. The first publish also creates a topic. */
 import { topicPath } from "./address.js";
 import {
+  awaitRemoval,
   CANCELLABLE,
   type Cancellable,
   json,
   mayFollowOwnAttempt,
   paged,
-  removed,
   type Send,
   signalOf,
 } from "./managing.js";
@@ -93,7 +93,7 @@ export class Topics {
   /** Deletes a topic with its messages, and ends subscriptions to it. Throws `topic_not_found`. */
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("topics.delete", options, "removes");
-    await removed(this.#ask({ method: "DELETE", path: topicPath(name), signal }), "topic_not_found");
+    await awaitRemoval(this.#ask({ method: "DELETE", path: topicPath(name), signal }), "topic_not_found");
   }
 
   /** Deletes all topics whose names begin with `prefix`, which must not be empty; `preview` only counts them. */
@@ -109,9 +109,9 @@ export class Topics {
     );
     const { preview = false, signal } = options;
     const query = { prefix, preview: String(preview) };
-    const answerMsMax = 600_000;
-    const answer = await this.#ask({ method: "DELETE", path: "topics", query, signal, answerMsMax });
-    return shaped<DeletedTopics>(answer, {
+    const responseMsMax = 600_000;
+    const response = await this.#ask({ method: "DELETE", path: "topics", query, signal, responseMsMax });
+    return shaped<DeletedTopics>(response, {
       topics: "number",
       messages: "number",
       bytes: "number",

@@ -14,11 +14,12 @@ import {
 } from "./delays.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { checkOptions, type Declared, refuse } from "./options.js";
+import { checkOptions, type OptionChecks, refuse } from "./options.js";
 import {
   base64Of,
   CALL_OPTIONS,
   type CallOptions,
+  encodePayload,
   keyHeader,
   MESSAGE_OPTIONS,
   type MessageOptions,
@@ -26,7 +27,6 @@ import {
   type Published,
   type PublishOptions,
   publishedIn,
-  written,
 } from "./publishing.js";
 import type { AnySchema, Schema, Written } from "./schema.js";
 import { shaped } from "./shape.js";
@@ -67,14 +67,14 @@ export type TransactionMessage<Of = Schema | undefined> = {
 
 export type AnyPublish = PublishOptions & Conditional & (DelayOptions | NoDelay) & AnySchema;
 
-export const PUBLISH_OPTIONS: Declared<AnyPublish> = {
+export const PUBLISH_OPTIONS: OptionChecks<AnyPublish> = {
   ...MESSAGE_OPTIONS,
   ifVersion: "any",
   ...DELAY_OPTIONS,
   ...CALL_OPTIONS,
 };
 
-const MESSAGE_FIELDS: Declared<TransactionMessage & CallOptions> = {
+const MESSAGE_FIELDS: OptionChecks<TransactionMessage & CallOptions> = {
   topic: "any",
   payload: "any",
   ...PUBLISH_OPTIONS,
@@ -136,8 +136,10 @@ export async function transactionRequest(
  * is sent. Throws `JangadaError`.
  */
 export async function commit(ask: Ask, request: Request, timeoutMs?: number): Promise<Committed> {
-  const answer = await ask(request, timeoutMs).catch(orUnsupported("conditions, schedules and transactions"));
-  const { timestamp, published } = shaped<Wire.Committed>(answer, {
+  const response = await ask(request, timeoutMs).catch(
+    orUnsupported("conditions, schedules and transactions"),
+  );
+  const { timestamp, published } = shaped<Wire.Committed>(response, {
     timestamp: "number",
     published: "object",
   });
@@ -185,7 +187,7 @@ function conditionFields(condition: Precondition): Precondition {
 
 async function messageFields(message: TransactionMessage): Promise<object> {
   const { topic, retain, qos, event, end, userProperties, responseTopic, correlationData } = message;
-  const { bytes, type } = await written(message.payload, message);
+  const { bytes, type } = await encodePayload(message.payload, message);
   return {
     topic,
     payloadBase64: base64Of(bytes),

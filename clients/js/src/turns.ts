@@ -4,11 +4,11 @@
  */
 import type { Locks } from "./page.js";
 
-export class Turns {
+export class TabElection {
   readonly #locks: Locks;
   readonly #name: string;
   readonly #work: (signal: AbortSignal) => Promise<void>;
-  #isOurs = false;
+  #isLeader = false;
   #stealsNext = false;
   #queue = new AbortController();
 
@@ -23,8 +23,8 @@ export class Turns {
   }
 
   /** Whether this tab holds the lock. */
-  get isOurs(): boolean {
-    return this.#isOurs;
+  get isLeader(): boolean {
+    return this.#isLeader;
   }
 
   /**
@@ -44,7 +44,7 @@ export class Turns {
       const how = this.#stealsNext ? { steal: true } : { signal: this.#queue.signal };
       this.#stealsNext = false;
       const work = async (): Promise<void> => {
-        this.#isOurs = true;
+        this.#isLeader = true;
         await this.#work(turn.signal);
         isDone = !turn.signal.aborted;
       };
@@ -53,8 +53,8 @@ export class Turns {
       signal.removeEventListener("abort", end);
       turn.abort();
       // Give up if the browser denied the lock request, as it does in sandboxed pages.
-      if (!this.#isOurs && !this.#queue.signal.aborted) return;
-      this.#isOurs = false;
+      if (!this.#isLeader && !this.#queue.signal.aborted) return;
+      this.#isLeader = false;
     }
   }
 

@@ -4,7 +4,7 @@ import type { Optional } from "./consumer-types.js";
 import type { Credentials } from "./credentials.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Lifetime } from "./lifetime.js";
-import { type Cancellable, json, paged, removed, type Send, signalOf } from "./managing.js";
+import { awaitRemoval, type Cancellable, json, paged, type Send, signalOf } from "./managing.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
 
@@ -74,8 +74,8 @@ export class Users {
   async create(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<ChangedUser> {
     const signal = signalOf("users.create", options);
     checkPassword(settings);
-    const answer = await this.#send({ method: "POST", path: PATH, ...json({ ...settings, name }), signal });
-    return { ...userIn(answer), hasPassword: settings.password !== null, blocked: false };
+    const response = await this.#send({ method: "POST", path: PATH, ...json({ ...settings, name }), signal });
+    return { ...userIn(response), hasPassword: settings.password !== null, blocked: false };
   }
 
   /**
@@ -113,7 +113,10 @@ export class Users {
   /** Removes a user with its grants, limits and sessions. Throws `user_not_found`. */
   async delete(name: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("users.delete", options, "removes");
-    return removed(this.#send({ method: "DELETE", path: PATH, query: { name }, signal }), "user_not_found");
+    return awaitRemoval(
+      this.#send({ method: "DELETE", path: PATH, query: { name }, signal }),
+      "user_not_found",
+    );
   }
 
   /**
@@ -134,8 +137,8 @@ export class Users {
     if (password === null || !user.hasPassword) return password === null && !user.hasPassword;
     try {
       const credentials = { user: user.name, password, fetch: this.#own.fetch };
-      const answer = await this.#send({ method: "GET", path: "login", credentials, signal });
-      return shaped<Wire.Identity>(answer, { user: "any" }).user === user.name;
+      const response = await this.#send({ method: "GET", path: "login", credentials, signal });
+      return shaped<Wire.Identity>(response, { user: "any" }).user === user.name;
     } catch (failure) {
       if (hasCode(failure, "login_failed")) return false;
       throw failure;
@@ -143,8 +146,8 @@ export class Users {
   }
 }
 
-function userIn(answer: unknown): ChangedUser {
-  const { name, hasPassword, groups, blocked, password } = shaped<ChangedUser>(answer, USER);
+function userIn(response: unknown): ChangedUser {
+  const { name, hasPassword, groups, blocked, password } = shaped<ChangedUser>(response, USER);
   return { name, hasPassword, groups, blocked, ...(password !== undefined && { password }) };
 }
 

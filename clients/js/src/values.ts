@@ -5,8 +5,8 @@ import { hasCode, JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 import type { Cancellable } from "./managing.js";
 import { checkedRecord, type MessageRecord, TopicMessage } from "./message.js";
-import { type Declared, refuse } from "./options.js";
-import type { Pace } from "./pace.js";
+import { type OptionChecks, refuse } from "./options.js";
+import type { ContentionBackoff } from "./pace.js";
 import {
   CALL_OPTIONS,
   type CallOptions,
@@ -33,13 +33,16 @@ export interface PatchOptions extends Conditional, CallOptions, Pick<MessageOpti
 
 export interface UpdateOptions extends Omit<MessageOptions, "retain">, Omit<CallOptions, "idempotencyKey"> {}
 
-export const PATCH_OPTIONS: Declared<PatchOptions> = {
+export const PATCH_OPTIONS: OptionChecks<PatchOptions> = {
   ifVersion: "any",
   expiresSeconds: MESSAGE_OPTIONS.expiresSeconds,
   ...CALL_OPTIONS,
 };
 
-export const UPDATE_OPTIONS: Declared<UpdateOptions & AnySchema> = { ...MESSAGE_OPTIONS, ...CALL_OPTIONS };
+export const UPDATE_OPTIONS: OptionChecks<UpdateOptions & AnySchema> = {
+  ...MESSAGE_OPTIONS,
+  ...CALL_OPTIONS,
+};
 
 /**
  * The callback of `update`. It receives the current value, or `undefined` if there is none. It returns the
@@ -134,7 +137,7 @@ interface Write<Value> {
  */
 export function update<Value>(
   ask: Ask,
-  pace: Pace,
+  backoff: ContentionBackoff,
   topic: string,
   change: Change<Value>,
   options: UpdateOptions & AnySchema,
@@ -148,7 +151,9 @@ export function update<Value>(
   const endsAt = performance.now() + Number(timeoutMs);
   const leftMs = (): number => endsAt - performance.now();
   const waitMsMax = Math.min(timeoutMs, TIMEOUT_MS) / 2;
-  return pace.inTurn(topic, waitMsMax, signal, () => rounds({ ask, pace, leftMs }, topic, change, options));
+  return backoff.inTurn(topic, waitMsMax, signal, () =>
+    compareAndSwapLoop({ ask, pace: backoff, leftMs }, topic, change, options),
+  );
 }
 
 /**
@@ -156,8 +161,12 @@ export function update<Value>(
  * idempotency key, so at most one takes effect. Version conditions alone would not guarantee that: a
  * create-if-absent write can be delayed in the network, and arrive when the value is absent again.
  */
-async function rounds<Value>(
-  { ask, pace, leftMs }: { readonly ask: Ask; readonly pace: Pace; readonly leftMs: () => number },
+async function compareAndSwapLoop<Value>(
+  {
+    ask,
+    pace: backoff,
+    leftMs,
+  }: { readonly ask: Ask; readonly pace: ContentionBackoff; readonly leftMs: () => number },
   topic: string,
   change: Change<Value>,
   { schema, ...options }: UpdateOptions & AnySchema,
@@ -191,7 +200,7 @@ async function rounds<Value>(
   let creation: Write<Value> | undefined;
   for (let losses = 0; ; losses += 1) {
     // Skip the timer if there was no conflict, because timers in a background tab can fire a minute late.
-    const waitMs = Math.min(leftMs() / 2, pace.waitMs(topic, losses));
+    const waitMs = Math.min(leftMs() / 2, backoff.waitMs(topic, losses));
     if (waitMs > 0) await pause(waitMs, signal);
     const startMs = performance.now();
     const current = await readRetained(ask, topic, options, leftMs());
@@ -205,12 +214,12 @@ async function rounds<Value>(
     if (version === null) creation = write;
     try {
       const updated = await send(write);
-      pace.won(topic, performance.now() - startMs);
+      backoff.won(topic, performance.now() - startMs);
       return updated;
     } catch (failure) {
       if (creation !== undefined && hasCode(failure, "idempotency_conflict")) return await send(creation);
       if (!hasCode(failure, "precondition_failed") || leftMs() <= 0) throw failure;
-      pace.lost(topic);
+      backoff.lost(topic);
     }
   }
 }

@@ -61,7 +61,7 @@ class Tally {
   }
 
   /** For the part of a claim that a pull did not bring. */
-  giveBack(count: number): void {
+  releaseAll(count: number): void {
     this.#claimed -= count;
   }
 
@@ -83,7 +83,7 @@ const httpWorker: Hire = async (args, tally) => {
     for (let max = tally.claim(); max > 0; max = tally.claim()) {
       const [pulled] = await Promise.all([pull(pulls, args.channel, `max=${max}&wait=30`), answered]);
       if (pulled.messages.length === 0) throw new Error("a pull brought nothing");
-      tally.giveBack(max - pulled.messages.length);
+      tally.releaseAll(max - pulled.messages.length);
       for (const { payload = "" } of pulled.messages) tally.add(payload);
       answered = finish(acks, args.channel, pulled);
       if (!args.readsAhead) await answered;

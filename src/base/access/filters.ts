@@ -54,7 +54,7 @@ function isReserved(filter: string): boolean {
   return filter.startsWith("$");
 }
 
-/** Returns whether two lists of a filter's readable parts, as returned by `Rights.within`, are equal. */
+/** Returns whether two lists of a filter's readable parts, as returned by `Permissions.within`, are equal. */
 export function areSameParts(a: readonly string[] | undefined, b: readonly string[] | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
   return a.length === b.length && a.every((part, i) => part === b[i]);

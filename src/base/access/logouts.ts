@@ -3,10 +3,10 @@
  * modifies this state.
  */
 import { limits } from "../limits/limits.js";
-import type { Login } from "./model.js";
+import type { Identity } from "./model.js";
 
 export interface Logout {
-  /** The identifier of the revoked cookie, as in `Login.cookie`. */
+  /** The identifier of the revoked cookie, as in `Identity.cookie`. */
   readonly cookie: string;
   /** The revision of the access rules that this logout created. */
   readonly revision: number;
@@ -43,7 +43,7 @@ export class Logouts {
   }
 
   /** Returns whether the identity was authenticated with a cookie that a logout has revoked. */
-  has({ user, cookie, revision }: Pick<Login, "user" | "cookie" | "revision">): boolean {
+  has({ user, cookie, revision }: Pick<Identity, "user" | "cookie" | "revision">): boolean {
     if (cookie === undefined) return false;
     const { recent, endsBefore } = this.#byUser.get(user) ?? NONE;
     return revision < endsBefore || recent.some((logout) => logout.cookie === cookie);

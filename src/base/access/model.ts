@@ -31,12 +31,12 @@ export interface User {
   readonly blocked: boolean;
 }
 
-export type Right = "read" | "write";
+export type Permission = "read" | "write";
 
 export interface AccessGrant {
   /** The user or group that receives the grant. The user does not need a stored record. */
   readonly to: string;
-  readonly right: Right;
+  readonly right: Permission;
   /**
    * The topic filter that the grant applies to. `%u` stands for the user name, `%c` for the client id, and
    * `%%` for a percent sign.
@@ -116,18 +116,26 @@ export type AccessChange =
  * - "local": the client presented the secret from the data directory.
  * - "service": a login service accepted the client (since cluster version 7).
  */
-export const PROOFS = ["open", "none", "password", "token", "certificate", "local", "service"] as const;
+export const AUTHENTICATION_METHODS = [
+  "open",
+  "none",
+  "password",
+  "token",
+  "certificate",
+  "local",
+  "service",
+] as const;
 
 /**
  * The topic filters that a login service granted to one client, by permission. The syntax is that of
  * `AccessGrant.filter`.
  */
-export type OwnGrants = Readonly<Record<Right, readonly string[]>>;
+export type OwnGrants = Readonly<Record<Permission, readonly string[]>>;
 export const NO_GRANTS: OwnGrants = Object.freeze({ read: [], write: [] });
 
 /** The authenticated identity of a connection or request. It contains no secrets. */
-export interface Login {
-  readonly by: (typeof PROOFS)[number];
+export interface Identity {
+  readonly by: (typeof AUTHENTICATION_METHODS)[number];
   /** The user name, or "" for an unauthenticated client. */
   readonly user: string;
   /** The groups conferred by the token, the certificate or the login service, each with its `@` prefix. */
@@ -158,7 +166,7 @@ export interface Login {
   readonly cookie?: string;
 }
 
-export const NO_LOGIN: Login = Object.freeze({
+export const ANONYMOUS_IDENTITY: Identity = Object.freeze({
   by: "none",
   user: "",
   groups: [],
@@ -166,9 +174,9 @@ export const NO_LOGIN: Login = Object.freeze({
   revision: 0,
   expiresAtMs: 0,
 });
-export const OPEN_LOGIN: Login = Object.freeze({ ...NO_LOGIN, by: "open" });
+export const OPEN_IDENTITY: Identity = Object.freeze({ ...ANONYMOUS_IDENTITY, by: "open" });
 /**
  * The identity of a client that presents the secret from the data directory. It cannot collide with a real
  * user, because user names cannot start with `@`.
  */
-export const LOCAL_LOGIN: Login = Object.freeze({ ...NO_LOGIN, by: "local", user: "@local" });
+export const LOCAL_IDENTITY: Identity = Object.freeze({ ...ANONYMOUS_IDENTITY, by: "local", user: "@local" });

@@ -14,7 +14,7 @@ const FEW_FILTERS = 4;
 /**
  * The maximum number of per-topic permission results that are cached. The cache is cleared when it is full.
  */
-const ANSWERS_KEPT_MAX = 1_024;
+const CACHED_RESULTS_MAX = 1_024;
 
 interface Narrowed {
   readonly filter: string;
@@ -25,7 +25,7 @@ interface Narrowed {
  * Returns whether a subscription must be denied because no part of its filter is readable. A shared
  * subscription must be fully readable, or the subscriber could be assigned messages that it may not receive.
  */
-export function isUnreadable({ within, share }: Narrowed & { readonly share: string }): boolean {
+export function isSubscriptionDenied({ within, share }: Narrowed & { readonly share: string }): boolean {
   return within !== undefined && (within.length === 0 || share !== "");
 }
 
@@ -46,7 +46,7 @@ class Scope {
    * for a subscription.
    */
   readonly filters: readonly string[];
-  #answers: Map<string, boolean> | null = null;
+  #results: Map<string, boolean> | null = null;
   #lastAllowed: string | null = null;
 
   constructor(filters: readonly string[]) {
@@ -56,7 +56,7 @@ class Scope {
   /** Returns whether a single granted filter fully covers `name`, which is a topic name or a topic filter. */
   has(name: string): boolean {
     if (name === this.#lastAllowed) return true;
-    const isAllowed = this.#answers?.get(name) ?? this.#decide(name);
+    const isAllowed = this.#results?.get(name) ?? this.#decide(name);
     if (isAllowed) this.#lastAllowed = name;
     return isAllowed;
   }
@@ -65,13 +65,13 @@ class Scope {
     const test = isWildcard(name) ? covers : filterMatches;
     const isAllowed = this.filters.some((filter) => test(filter, name));
     if (this.filters.length <= FEW_FILTERS) return isAllowed;
-    if (this.#answers === null || this.#answers.size === ANSWERS_KEPT_MAX) this.#answers = new Map();
-    this.#answers.set(name, isAllowed);
+    if (this.#results === null || this.#results.size === CACHED_RESULTS_MAX) this.#results = new Map();
+    this.#results.set(name, isAllowed);
     return isAllowed;
   }
 }
 
-export class Rights {
+export class Permissions {
   readonly isAdmin: boolean;
   readonly limits: UserLimits;
   readonly #read: Scope;
@@ -129,7 +129,7 @@ export class Rights {
    * Returns whether every part of `filter` that the permissions `before` allowed to be read is still
    * readable.
    */
-  keeps(before: Rights, filter: string): boolean {
+  keeps(before: Permissions, filter: string): boolean {
     return this.mayReadAll(before.within(filter) ?? [filter]);
   }
 
@@ -141,5 +141,5 @@ export class Rights {
   }
 }
 
-export const ALL_RIGHTS: Rights = new Rights([], [], NO_LIMITS, true);
-export const NO_RIGHTS: Rights = new Rights([], []);
+export const ALL_PERMISSIONS: Permissions = new Permissions([], [], NO_LIMITS, true);
+export const NO_PERMISSIONS: Permissions = new Permissions([], []);

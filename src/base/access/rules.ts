@@ -12,16 +12,16 @@ import {
   ANONYMOUS,
   adminGroupOf,
   EVERYONE,
+  type Identity,
   type Issuer,
   LIMIT_NAMES,
-  type Login,
   NO_LIMITS,
-  type Right,
+  type Permission,
   USERS,
   type User,
   type UserLimits,
 } from "./model.js";
-import { ALL_RIGHTS, NO_RIGHTS, Rights } from "./rights.js";
+import { ALL_PERMISSIONS, NO_PERMISSIONS, Permissions } from "./rights.js";
 
 /**
  * A user or issuer with a revision of the access rules. Its identities that were authenticated before that
@@ -58,7 +58,7 @@ export class AccessRules {
   readonly #grants = new Map<string, Map<string, AccessGrant>>();
   readonly #limits = new Map<string, UserLimits>();
   #grantCount = 0;
-  readonly #compiled = new Map<string, Rights>();
+  readonly #compiled = new Map<string, Permissions>();
   #compiledLength = 0;
   /** The users affected by the latest revision of the rules, or `null` if any user may be affected. */
   #touched: ReadonlySet<string | null> | null = null;
@@ -127,7 +127,7 @@ export class AccessRules {
    * Returns the user and the groups whose grants apply to an identity. The list is empty if the user is
    * blocked or was removed.
    */
-  subjectsOf({ by, user: name, groups, issuer }: Login): readonly string[] {
+  subjectsOf({ by, user: name, groups, issuer }: Identity): readonly string[] {
     if (by === "local" || (by === "open" && !this.isClosed)) return [ADMINS];
     if (by === "open" || by === "none") return [EVERYONE, ANONYMOUS];
     const { password = "", blocked = false, groups: joined = [] } = this.#users.get(name) ?? {};
@@ -145,60 +145,61 @@ export class AccessRules {
     return [name, EVERYONE, USERS, ...conferred];
   }
 
-  #trusts(by: Login["by"], issuer: string): boolean {
+  #trusts(by: Identity["by"], issuer: string): boolean {
     return by === "service" ? this.usesLoginService : by !== "token" || this.#issuers.has(issuer);
   }
 
   /** Returns whether a client with this identity may connect or stay connected. */
-  admits(login: Login): boolean {
-    const { by, user, issuer, revision } = login;
+  admits(identity: Identity): boolean {
+    const { by, user, issuer, revision } = identity;
     if (by === "open") return !this.isClosed;
     if (by === "none") return this.#grants.has(EVERYONE) || this.#grants.has(ANONYMOUS);
     const since = Math.max(this.#users.get(user)?.revision ?? 0, this.#issuers.get(issuer)?.revision ?? 0);
-    return revision >= since && !this.logouts.has(login) && this.subjectsOf(login).length > 0;
+    return revision >= since && !this.logouts.has(identity) && this.subjectsOf(identity).length > 0;
   }
 
   /**
    * Returns the permissions of an identity. It does not check `admits`, so an offline session keeps its
    * permissions after a password change.
    */
-  rightsOf(login: Login, clientId: string): Rights {
-    if (login.by === "local" || (login.by === "open" && !this.isClosed)) return ALL_RIGHTS;
-    return this.#compile(this.subjectsOf(login), login, clientId);
+  permissionsOf(identity: Identity, clientId: string): Permissions {
+    if (identity.by === "local" || (identity.by === "open" && !this.isClosed)) return ALL_PERMISSIONS;
+    return this.#compile(this.subjectsOf(identity), identity, clientId);
   }
 
   /** Returns the permissions of an identity, excluding the grants that unauthenticated clients also have. */
-  privateRightsOf(login: Login): Rights {
-    const subjects = this.subjectsOf(login).filter(
+  privatePermissionsOf(identity: Identity): Permissions {
+    const subjects = this.subjectsOf(identity).filter(
       (subject) => subject !== EVERYONE && subject !== ANONYMOUS,
     );
-    return this.#compile(subjects, login, "");
+    return this.#compile(subjects, identity, "");
   }
 
-  #compile(subjects: readonly string[], login: Login, clientId: string): Rights {
-    if (subjects.length === 0) return NO_RIGHTS;
+  #compile(subjects: readonly string[], identity: Identity, clientId: string): Permissions {
+    if (subjects.length === 0) return NO_PERMISSIONS;
     // The cache key includes the user, who is the first subject. All clients of a user share one cache entry,
     // unless a grant contains the client id placeholder.
-    const key = JSON.stringify(login.grants === undefined ? subjects : [subjects, login.grants]);
+    const key = JSON.stringify(identity.grants === undefined ? subjects : [subjects, identity.grants]);
     const known = this.#compiled.get(key) ?? this.#compiled.get(`${key}:${clientId}`);
     if (known !== undefined) return known;
-    const grants = subjects.flatMap((subject) => this.grantsTo(subject)).concat(ownGrantsOf(login));
-    const filters = (wanted: Right): string[] =>
+    const grants = subjects.flatMap((subject) => this.grantsTo(subject)).concat(ownGrantsOf(identity));
+    const filters = (wanted: Permission): string[] =>
       grants.flatMap(({ right, filter }) =>
-        right === wanted ? (expand(filter, login.user, clientId) ?? []) : [],
+        right === wanted ? (expand(filter, identity.user, clientId) ?? []) : [],
       );
-    const limits = this.#limitsOf(login.user, subjects);
-    const rights = new Rights(filters("read"), filters("write"), limits, subjects.includes(ADMINS));
-    if (this.#compiled.size === COMPILED_MAX || this.#compiledLength > COMPILED_LENGTH_MAX) this.#forget();
+    const limits = this.#limitsOf(identity.user, subjects);
+    const permissions = new Permissions(filters("read"), filters("write"), limits, subjects.includes(ADMINS));
+    if (this.#compiled.size === COMPILED_MAX || this.#compiledLength > COMPILED_LENGTH_MAX)
+      this.#clearCache();
     this.#compiledLength += key.length;
     this.#compiled.set(
       grants.some(({ filter }) => filter.includes("%c")) ? `${key}:${clientId}` : key,
-      rights,
+      permissions,
     );
-    return rights;
+    return permissions;
   }
 
-  #forget(): void {
+  #clearCache(): void {
     this.#compiled.clear();
     this.#compiledLength = 0;
   }
@@ -207,7 +208,7 @@ export class AccessRules {
    * Returns whether the rules for this user may have changed since `revision`. It lets callers avoid
    * rechecking all clients when only one user has changed.
    */
-  touchedSince(revision: number, { user }: Login): boolean {
+  touchedSince(revision: number, { user }: Identity): boolean {
     return revision !== this.revision - 1 || this.#touched === null || this.#touched.has(user);
   }
 
@@ -216,7 +217,7 @@ export class AccessRules {
     const users = changes.map(userOf);
     this.#touched = this.isClosed && !users.includes(null) ? new Set(users) : null;
     this.revision += 1;
-    this.#forget();
+    this.#clearCache();
     for (const change of changes) this.change(change, this.revision);
   }
 
@@ -268,10 +269,10 @@ export class AccessRules {
   #setUser(change: Pick<User, "name"> & Partial<User>, revision: number): void {
     const before = this.#users.get(change.name) ?? { password: "", groups: [], blocked: false, revision: 0 };
     const { name, password = before.password, groups = before.groups, blocked = before.blocked } = change;
-    const endsLogins = password !== before.password || (blocked && !before.blocked);
+    const invalidatesIdentities = password !== before.password || (blocked && !before.blocked);
     this.loadUser(
       { name, password, blocked, groups: [...new Set(groups)].sort() },
-      endsLogins ? revision : before.revision,
+      invalidatesIdentities ? revision : before.revision,
     );
   }
 
@@ -312,7 +313,7 @@ export class AccessRules {
 }
 
 /** Returns the grants that a login service attached to this identity. */
-function ownGrantsOf({ user: to, grants }: Login): AccessGrant[] {
+function ownGrantsOf({ user: to, grants }: Identity): AccessGrant[] {
   if (grants === undefined) return [];
   return (["read", "write"] as const).flatMap((right) =>
     grants[right].map((filter) => ({ to, right, filter })),

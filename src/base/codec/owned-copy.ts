@@ -14,12 +14,12 @@ export function ownedCopy(bytes: Uint8Array): Buffer {
  * Converts bytes to a Latin-1 string to save memory. A string has 16 bytes of overhead, and an unpooled
  * buffer about 200.
  */
-export function packed(bytes: Uint8Array): string {
+export function toLatin1(bytes: Uint8Array): string {
   const buffer =
     bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   return buffer.toString("latin1");
 }
 
-export function unpacked(text: string): Buffer {
+export function fromLatin1(text: string): Buffer {
   return Buffer.from(text, "latin1");
 }

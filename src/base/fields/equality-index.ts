@@ -1,9 +1,9 @@
 /** Finds which of many conditions such as `id = 7` a value meets, without testing each of them. */
 import { type FieldValue, meets } from "./field-value.js";
 import { Interned } from "./interned.js";
-import type { Condition, FieldPath } from "./syntax.js";
+import type { FieldCondition, FieldPath } from "./syntax.js";
 
-type Entry<Item> = readonly [Condition, Item];
+type Entry<Item> = readonly [FieldCondition, Item];
 type ByValue<Item> = Map<string | number | null, Entry<Item>[]>;
 
 export class EqualityIndex<Item> {

@@ -1,7 +1,7 @@
 /** A value that the scanner found in a payload. It is decoded once, however many conditions test it. */
-import { numberOf } from "../../../common/fields.js";
+import { parseNumericValue } from "../../../common/fields.js";
 import { limits } from "../limits/limits.js";
-import type { Condition } from "./syntax.js";
+import type { FieldCondition } from "./syntax.js";
 import { decode, NOWHERE, OPEN_ARRAY, OPEN_OBJECT, QUOTE, stringOf } from "./tokens.js";
 
 const MINUS = 0x2d;
@@ -41,7 +41,7 @@ export class FieldValue {
   /** The value parsed as a number, or `null` if it is not numeric. */
   get number(): number | null {
     if (this.#number === undefined)
-      this.#number = shortDecimal(this.#bytes, this.#start, this.#end) ?? numberOf(this.text ?? "");
+      this.#number = shortDecimal(this.#bytes, this.#start, this.#end) ?? parseNumericValue(this.text ?? "");
     return this.#number;
   }
 
@@ -73,11 +73,11 @@ export type Comparable = Pick<FieldValue, "text" | "number" | "exact">;
 
 /** Rebuilds a value that conditions can test from the saved `text` of a `FieldValue`. */
 export function comparableOf(text: string): Comparable {
-  return { text, number: numberOf(text), exact: exactNumber(text) };
+  return { text, number: parseNumericValue(text), exact: exactNumber(text) };
 }
 
 /** Returns whether a value meets a condition, or `null` if the value is missing or cannot be compared. */
-export function meets(value: Comparable | undefined, condition: Condition): boolean | null {
+export function meets(value: Comparable | undefined, condition: FieldCondition): boolean | null {
   if (value === undefined || value.text === null) return null;
   const { operator, number: limit } = condition;
   if (operator === "=" || operator === "!=") return isEqual(value, condition) === (operator === "=");
@@ -86,7 +86,7 @@ export function meets(value: Comparable | undefined, condition: Condition): bool
   return number === limit ? operator.endsWith("=") : number < limit === operator.startsWith("<");
 }
 
-function isEqual(value: Comparable, { text, number }: Condition): boolean {
+function isEqual(value: Comparable, { text, number }: FieldCondition): boolean {
   if (number === null) return value.text === text;
   if (value.number !== number) return false;
   // Compare the exact digits too, because two different long ids can round to the same double.

@@ -1,10 +1,10 @@
-import type { Condition, FieldPath } from "./syntax.js";
+import type { FieldCondition, FieldPath } from "./syntax.js";
 
 /**
  * Interns field paths or conditions: equal values map to the same object, so that they can be used as `Map`
  * keys.
  */
-export class Interned<Item extends FieldPath | Condition> {
+export class Interned<Item extends FieldPath | FieldCondition> {
   readonly #byJson = new Map<string, Item>();
 
   of(item: Item): Item {

@@ -5,7 +5,7 @@
 import { EqualityIndex } from "./equality-index.js";
 import type { FieldValue } from "./field-value.js";
 import { Interned } from "./interned.js";
-import type { Condition, FieldPath } from "./syntax.js";
+import type { FieldCondition, FieldPath } from "./syntax.js";
 import { afterString, BACKSLASH, decode, QUOTE, stringOf } from "./tokens.js";
 
 /**
@@ -63,7 +63,7 @@ export class PathNode {
   /** Returns the child nodes to use when the JSON value at this node is an array. */
   elements(): Elements {
     if (this.#elements !== null) return this.#elements;
-    const conditions = new Interned<Condition>();
+    const conditions = new Interned<FieldCondition>();
     const elements = new Elements(
       this.#childrenBy((step) => (typeof step === "string" ? Number(step) : null)),
       this.#childrenBy((step) => (typeof step === "string" ? null : conditions.of(step))),
@@ -151,7 +151,7 @@ export class Elements {
   readonly tested = new PathNode();
   readonly #byCondition: EqualityIndex<PathNode>;
 
-  constructor(byIndex: ReadonlyMap<number, PathNode>, byCondition: ReadonlyMap<Condition, PathNode>) {
+  constructor(byIndex: ReadonlyMap<number, PathNode>, byCondition: ReadonlyMap<FieldCondition, PathNode>) {
     this.byIndex = byIndex;
     this.#byCondition = new EqualityIndex(byCondition);
     for (const field of this.#byCondition.fields()) this.tested.add(field);

@@ -27,7 +27,7 @@ import {
  * Returns a payload's value at `path`. The path must be one of the same objects that were passed to the
  * `FieldScanner`.
  */
-export type Fields = (path: FieldPath) => FieldValue | undefined;
+export type FieldLookup = (path: FieldPath) => FieldValue | undefined;
 
 type Found = ReadonlyMap<FieldPath, FieldValue>;
 
@@ -47,7 +47,7 @@ export class FieldScanner {
    * fields, and neither does a malformed object or array, so `{"t":3,7}` is not read as 3. For a duplicate
    * key the last value wins, as in `JSON.parse`.
    */
-  scan(payload: Uint8Array): Fields {
+  scan(payload: Uint8Array): FieldLookup {
     let found: Found | undefined;
     return (path) => {
       found ??= Scan.whole(payload, this.#root);

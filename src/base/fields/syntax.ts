@@ -2,14 +2,14 @@
  * Pure parsers for paths to payload fields, and for conditions on those fields. Simple paths have the same
  * syntax as in common/fields.ts.
  */
-import { isJson, numberOf, WHOLE } from "../../../common/fields.js";
+import { isJson, parseNumericValue, WHOLE } from "../../../common/fields.js";
 
 /** One step of a field path: an object key, an array index, or a condition that selects an array element. */
-export type PathStep = string | Condition;
+export type PathStep = string | FieldCondition;
 /** The path to a field of a JSON payload. An empty path selects the whole payload. */
 export type FieldPath = readonly PathStep[];
 
-export interface Condition {
+export interface FieldCondition {
   readonly path: FieldPath;
   readonly operator: "=" | "!=" | "<" | "<=" | ">" | ">=";
   readonly text: string;
@@ -63,22 +63,22 @@ export function parseFieldPath(text: string, invalid: Invalid): FieldPath {
   return path;
 }
 
-export function parseCondition(text: string, invalid: Invalid): Condition {
+export function parseCondition(text: string, invalid: Invalid): FieldCondition {
   if (text.length > PATH_LENGTH_MAX) throw invalid(`has more than ${PATH_LENGTH_MAX} characters`);
   const [, field = "", sign, value = ""] = CONDITION.exec(text.trim()) ?? [];
   if (sign === undefined)
     throw invalid(/[=<>][^=<>]+[=<>]/.test(text) ? "has several comparisons" : "is malformed");
   if (value === "") throw invalid("has no value");
   const path = parseField(field.trim() || WHOLE, (cause) => invalid(`has a field that ${cause}`));
-  const operator = (sign === "==" ? "=" : sign) as Condition["operator"];
+  const operator = (sign === "==" ? "=" : sign) as FieldCondition["operator"];
   const operand = operandOf(value, invalid);
   if (operand.number === null && !/^!?=$/.test(operator)) throw invalid(`needs a number after ${operator}`);
   return { path, operator, ...operand };
 }
 
-function operandOf(value: string, invalid: Invalid): Pick<Condition, "text" | "number"> {
+function operandOf(value: string, invalid: Invalid): Pick<FieldCondition, "text" | "number"> {
   if (/^'.*'$/s.test(value)) return { text: value.slice(1, -1), number: null };
-  if (!value.startsWith('"')) return { text: value, number: numberOf(value) };
+  if (!value.startsWith('"')) return { text: value, number: parseNumericValue(value) };
   if (!isJson(value)) throw invalid("has a malformed text in quotes");
   return { text: JSON.parse(value), number: null };
 }

@@ -3,7 +3,7 @@
  * rejected or evicted.
  */
 
-export interface FairShare {
+export interface QuotaPolicy {
   /** The fraction that one user may take of the capacity that the other users are not using. */
   readonly ofRest: number;
   /** The minimum quota, as a fraction of the limit. A user below it is subject only to the overall limit. */
@@ -14,13 +14,13 @@ export interface FairShare {
  * The per-user quota for creating long-lived resources. The `least` floor lets a fleet with one user per
  * device use the whole limit.
  */
-export const GROWTH_SHARE: FairShare = { ofRest: 0.9, least: 0.01 };
+export const GROWTH_QUOTA: QuotaPolicy = { ofRest: 0.9, least: 0.01 };
 /**
  * The per-user quota for growth from routine operation, such as a connection or a slightly longer value. A
- * user that has reached `GROWTH_SHARE` can keep working until the limit is nearly reached, but cannot exhaust
+ * user that has reached `GROWTH_QUOTA` can keep working until the limit is nearly reached, but cannot exhaust
  * it.
  */
-export const WORK_SHARE: FairShare = { ofRest: 0.97, least: 0.5 };
+export const WORK_QUOTA: QuotaPolicy = { ofRest: 0.97, least: 0.5 };
 
 export interface SharedUse {
   readonly max: number;
@@ -34,7 +34,7 @@ export interface SharedUse {
  * capacity for smaller ones. The formula needs no list of users, which is unavailable with tokens and
  * certificates.
  */
-export function fairRoom({ max, used, held }: SharedUse, { ofRest, least }: FairShare): number {
+export function remainingQuota({ max, used, held }: SharedUse, { ofRest, least }: QuotaPolicy): number {
   return Math.max(Math.floor(ofRest * (max - (used - held))), Math.ceil(least * max)) - held;
 }
 
@@ -42,7 +42,7 @@ export function fairRoom({ max, used, held }: SharedUse, { ofRest, least }: Fair
  * Returns the cap that, applied to each size, reduces their sum to `total` (max-min fairness). Returns
  * `Infinity` if they already fit.
  */
-export function levelFor(sizes: Iterable<number>, total: number): number {
+export function maxMinFairCap(sizes: Iterable<number>, total: number): number {
   const rising = Float64Array.from(sizes).sort();
   let left = total;
   for (const [place, size] of rising.entries()) {

@@ -33,7 +33,7 @@ const stateLimits = {
    */
   topicsInStateMax: 1_000_000,
   /** How often the leader checks whether all members support the next cluster version. */
-  behaviourLookPeriodMs: 1_000,
+  clusterVersionCheckPeriodMs: 1_000,
   /**
    * How long an auto-created topic may stay empty before it is removed. The leader checks every
    * `topicLookPeriodMs`.
@@ -333,17 +333,17 @@ const httpLimits = {
   httpBodyBytesUnderWayMax: 64 * MIB,
   /**
    * The minimum upload rate: 4 kbit/s, slower than any real network. A request body has no deadline, but is
-   * aborted after `httpBodyPatienceMs` below this rate.
+   * aborted after `httpBodyTimeoutMs` below this rate.
    */
   httpBodyBytesPerSecondMin: 500,
-  httpBodyPatienceMs: 30_000,
+  httpBodyTimeoutMs: 30_000,
   /**
    * The idle timeout of an HTTP connection. A POST sent just as the server closes is lost and not retried, so
    * the client must close first. Cloud load balancers keep idle connections for up to ten minutes.
    */
   httpKeepAliveMs: 620_000,
   /** The maximum total size of large responses that clients have not read yet, across all connections. */
-  httpAnswerBytesMax: 64 * MIB,
+  httpResponseBytesMax: 64 * MIB,
   /**
    * The limits on request-reply calls: how many may wait for a reply in one process, and for how long. Node's
    * `fetch` times out after five minutes.
@@ -422,7 +422,7 @@ const connectLimits = {
    * The shorter timeout for an MQTT CONNECT that replaces `connectTimeoutMs` while more than `handshakesMax`
    * connections are pending.
    */
-  crowdedConnectTimeoutMs: 5_000,
+  stormConnectTimeoutMs: 5_000,
   /**
    * The maximum length of an MQTT client id, which is used as a map key and in logs. The specification
    * requires at least 23 (MQTT-3.1.3-5).
@@ -489,7 +489,7 @@ const mqttLimits = {
   subscriptionsPerSessionMax: 100_000,
   /**
    * The per-session limits on subscriptions and on unreleased QoS 2 packet identifiers that the state machine
-   * applies before cluster version `ROOM_SINCE`.
+   * applies before cluster version `HIGHER_LIMITS_SINCE`.
    */
   subscriptionsPerConnectionMax: 1_000,
   unreleasedMax: 4_096,
@@ -668,7 +668,7 @@ export const limits = Object.freeze({
   /**
    * How long a caller waits for its command to be applied. It is long enough for several leader elections.
    */
-  submitPatienceMs: 10_000,
+  submitTimeoutMs: 10_000,
   /**
    * The default of `--election-timeout`, the same as in etcd. It exceeds the longest event loop turns during
    * a connection storm.
@@ -778,7 +778,7 @@ assertInvariant(
   "a batch must fit into a message segment",
 );
 assertInvariant(
-  limits.historyBytesMax < limits.httpAnswerBytesMax / 2,
+  limits.historyBytesMax < limits.httpResponseBytesMax / 2,
   "a history page must fit into the limit on unread responses",
 );
 assertInvariant(
@@ -798,7 +798,7 @@ assertInvariant(
 assertInvariant(limits.retentionBytes > 2 * limits.messageSegmentBytes, "retention drops whole segments");
 
 /** Limits on authentication: passwords, failed attempts, tokens and signing keys. */
-export const loginLimits = {
+export const authenticationLimits = {
   /** The longest password that can be set. */
   passwordBytesMax: 4 * KIB,
   /**
@@ -860,18 +860,18 @@ export const loginLimits = {
    * again.
    */
   connectionCacheMs: 1_000,
-  answerCacheBytesMax: 64 * MIB,
+  responseCacheBytesMax: 64 * MIB,
   /**
    * The maximum number of groups, and of grants, in a login service response. Each session and each HTTP
    * publish writes them to the Raft log.
    */
-  answerEntriesMax: 256,
+  responseEntriesMax: 256,
   /**
    * The maximum total size of the group names and grant filters in a login service response. It equals what a
    * token in an HTTP header can carry.
    */
-  answerBytesMax: 16 * KIB,
-  answerBodyBytesMax: 64 * KIB,
+  responseBytesMax: 16 * KIB,
+  responseBodyBytesMax: 64 * KIB,
 
   cookieMs: 12 * HOUR_MS,
   /** The maximum size of a session cookie. Browsers drop a cookie whose name and value exceed 4,096 bytes. */

@@ -51,7 +51,7 @@ export function memoryBounds(totalBytes: number) {
     MIB * Math.max(1, Math.min(mibMax, Math.floor(totalBytes / divisor / MIB)));
   return {
     /**
-     * The size of V8's old generation, chosen so that the state still gets `TOTAL_SHARE` of the memory. V8's
+     * The size of V8's old generation, chosen so that the state still gets `TOTAL_RATIO` of the memory. V8's
      * default is half of the memory, but at least 256 MiB.
      */
     oldSpaceBytes: MIB * Math.ceil((0.57 * totalBytes) / MIB),
@@ -90,9 +90,9 @@ export function memoryBounds(totalBytes: number) {
     /**
      * The maximum size of a response with several time series. Up to twelve responses are built concurrently.
      */
-    seriesAnswerBytes: part(24, 100),
+    seriesResponseBytes: part(24, 100),
     /** The size of a group of messages that are compressed together. */
-    packGroupBytes: part(12, 64),
+    compressionGroupBytes: part(12, 64),
   };
 }
 
@@ -114,17 +114,17 @@ const BASE_TOTAL_BYTES = 128 * MIB;
  * The fraction of the heap above the baseline that the state and the clients may use. The rest is headroom
  * for `ALLOWANCES` and the garbage collector.
  */
-const HEAP_SHARE = 0.68;
+const HEAP_RATIO = 0.68;
 /**
  * The fraction of the total memory above the baseline that the state and the clients may use. It is low
  * because installing a snapshot holds the payloads twice, and the heap contains garbage.
  */
-const TOTAL_SHARE = 0.4;
+const TOTAL_RATIO = 0.4;
 /**
- * The fraction of the heap above which a state is too large to serve. It exceeds `HEAP_SHARE` times the
+ * The fraction of the heap above which a state is too large to serve. It exceeds `HEAP_RATIO` times the
  * largest of `ALLOWANCES`.
  */
-const HELD_SHARE = 0.95;
+const HEAP_RATIO_MAX = 0.95;
 
 /**
  * The multiples of the memory limit up to which each kind of growth is admitted. Connections get extra,
@@ -146,7 +146,7 @@ const CLIENT_COSTS = Object.freeze({
   otherSocket: 6 * KIB,
   /**
    * The extra cost of a TLS connection: 3 KiB of heap, plus 20 KiB outside the heap weighted by
-   * `TOTAL_SHARE`.
+   * `TOTAL_RATIO`.
    */
   tls: 11 * KIB,
 });
@@ -166,11 +166,11 @@ export const WAITING_REQUEST_BYTES = 6 * KIB;
  * The fraction of the memory limit that requests waiting for a reply may use. Requests to offline devices
  * must leave memory for those devices to reconnect.
  */
-const WAITING_REQUESTS_SHARE = 0.25;
+const WAITING_REQUESTS_RATIO = 0.25;
 
 export function waitingRequestsWithin(memory: GivenMemory): number {
   const bytes = WAITING_REQUEST_BYTES + CLIENT_COSTS.otherSocket;
-  return Math.floor((WAITING_REQUESTS_SHARE * memoryLimitOf(memory)) / bytes);
+  return Math.floor((WAITING_REQUESTS_RATIO * memoryLimitOf(memory)) / bytes);
 }
 
 /** The fields of a `FilterSet` that determine its memory cost. */
@@ -216,7 +216,7 @@ export function passBytesOf({ filters, key }: Filters): number {
  * The working memory reserved for each topic, because all topics may be active at once. An active topic has a
  * rate meter, and an entry in a checkpoint or a retention pass.
  */
-export const TOPIC_AT_WORK_BYTES = 550;
+export const ACTIVE_TOPIC_BYTES = 550;
 /**
  * The maximum memory reserved for a checkpoint's copies of payloads. A checkpoint copies new payloads three
  * times, and this much can accumulate during the previous checkpoint.
@@ -229,7 +229,7 @@ export function chargedBytesOf(size: StateSize): number {
   return (
     memoryBytes +
     reservedBytes +
-    TOPIC_AT_WORK_BYTES * topicCount +
+    ACTIVE_TOPIC_BYTES * topicCount +
     Math.min(copiedBytesOf(size), COPIED_BYTES_MAX)
   );
 }
@@ -248,8 +248,8 @@ export function chargedPartOf(held: Omit<StateSize, "topicCount">, all: StateSiz
 
 /** Returns a node's memory limit: the combined size of state and clients at which it counts as full. */
 export function memoryLimitOf({ heapBytes, totalBytes }: GivenMemory): number {
-  const heap = HEAP_SHARE * beyond(BASE_HEAP_BYTES, heapBytes);
-  return Math.floor(Math.min(heap, TOTAL_SHARE * beyond(BASE_TOTAL_BYTES, totalBytes)));
+  const heap = HEAP_RATIO * beyond(BASE_HEAP_BYTES, heapBytes);
+  return Math.floor(Math.min(heap, TOTAL_RATIO * beyond(BASE_TOTAL_BYTES, totalBytes)));
 }
 
 /**
@@ -262,7 +262,7 @@ function beyond(baseBytes: number, bytes: number): number {
 
 export function canHold(given: GivenMemory, { memoryBytes, outsideBytes }: StateSize): boolean {
   return (
-    memoryBytes - outsideBytes <= HELD_SHARE * beyond(BASE_HEAP_BYTES, given.heapBytes) &&
+    memoryBytes - outsideBytes <= HEAP_RATIO_MAX * beyond(BASE_HEAP_BYTES, given.heapBytes) &&
     memoryBytes <= beyond(BASE_TOTAL_BYTES, given.totalBytes)
   );
 }
@@ -271,8 +271,8 @@ export function canHold(given: GivenMemory, { memoryBytes, outsideBytes }: State
 export function memoryFor(size: StateSize): GivenMemory {
   const wantedBytes = ALLOWANCES.session * chargedBytesOf(size);
   return {
-    heapBytes: wantedBytes / HEAP_SHARE + BASE_HEAP_BYTES,
-    totalBytes: wantedBytes / TOTAL_SHARE + BASE_TOTAL_BYTES,
+    heapBytes: wantedBytes / HEAP_RATIO + BASE_HEAP_BYTES,
+    totalBytes: wantedBytes / TOTAL_RATIO + BASE_TOTAL_BYTES,
   };
 }
 

@@ -16,7 +16,7 @@ export const SEMI_SPACES = 3;
  * The fraction of a worker's or thread's memory that is given to the heap. The rest is for buffers, TLS and
  * Node itself.
  */
-export const HEAP_SHARE = 0.75;
+export const WORKER_HEAP_RATIO = 0.75;
 
 interface Memory {
   readonly heapBytes: number;

@@ -66,7 +66,7 @@ export interface HttpRequest {
   readonly hasLocalSecret?: boolean;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly head: Pick<IncomingMessage, "statusCode" | "statusMessage" | "headers">;
   /**
    * The response body. It is read on demand, so a slow reader applies backpressure. Ending the iteration
@@ -102,7 +102,7 @@ const GET_REDIRECTS: readonly number[] = [301, 302, 303];
  * Sends a request, follows redirects, and resolves when the response headers arrive, whatever the status. The
  * request and the reading of the body fail with the socket's error, a `SilenceError`, or the signal's reason.
  */
-export async function sendRequest(url: URL, request: HttpRequest, redirects = 0): Promise<HttpAnswer> {
+export async function sendRequest(url: URL, request: HttpRequest, redirects = 0): Promise<HttpResponse> {
   const head = await headOf(url, request).catch((error: unknown) => {
     request.signal?.throwIfAborted();
     throw error;
@@ -114,9 +114,9 @@ export async function sendRequest(url: URL, request: HttpRequest, redirects = 0)
     return { head, body: chunksOf(head, request) };
   head.destroy();
   const next = new URL(headers.location, url);
-  const kept = { ...request.headers };
-  if (next.origin !== url.origin || request.hasLocalSecret === true) delete kept["authorization"];
-  return await sendRequest(next, { ...request, headers: kept }, redirects + 1);
+  const forwardedHeaders = { ...request.headers };
+  if (next.origin !== url.origin || request.hasLocalSecret === true) delete forwardedHeaders["authorization"];
+  return await sendRequest(next, { ...request, headers: forwardedHeaders }, redirects + 1);
 }
 
 /** Host names that mean this machine, in the normal form that `URL` gives them. */
@@ -183,13 +183,13 @@ function endOnceConnected(asked: ClientRequest, connected: string, body: Uint8Ar
  * Yields the chunks of a response body, with a timeout for each. The time that the caller spends on a chunk
  * does not count toward the timeout.
  */
-async function* chunksOf(answer: IncomingMessage, request: HttpRequest): AsyncGenerator<Buffer> {
+async function* chunksOf(response: IncomingMessage, request: HttpRequest): AsyncGenerator<Buffer> {
   const { signal, silenceMsMax } = request;
   const watch = (): NodeJS.Timeout =>
-    setTimeout(() => answer.destroy(new SilenceError(silenceMsMax)), silenceMsMax);
+    setTimeout(() => response.destroy(new SilenceError(silenceMsMax)), silenceMsMax);
   let silence = watch();
   try {
-    for await (const chunk of answer) {
+    for await (const chunk of response) {
       clearTimeout(silence);
       yield chunk;
       silence = watch();

@@ -13,7 +13,7 @@ const MIB = 1024 * 1024;
  * two checks.
  */
 const MARGIN_BYTES = 72 * MIB;
-const MARGIN_SHARE_MAX = 0.3;
+const MARGIN_RATIO_MAX = 0.3;
 /**
  * The assumed worst-case allocation rate, that of a backup. The next check is scheduled before this rate
  * could exhaust the free memory.
@@ -25,7 +25,7 @@ const PERIOD_MS_MAX = 30_000;
  * The minimum amount of garbage, as a fraction of the memory limit, that justifies pausing the thread for a
  * collection.
  */
-const GARBAGE_SHARE_MIN = 1 / 32;
+const GARBAGE_RATIO_MIN = 1 / 32;
 
 export interface MemoryPorts {
   /** Returns the process's resident memory, excluding file-backed pages, which the kernel can reclaim. */
@@ -36,21 +36,21 @@ export interface MemoryPorts {
 }
 
 export function guardMemory(clock: Clock, limitBytes: number, ports: MemoryPorts = SYSTEM): Cancel {
-  const markBytes = limitBytes - Math.min(MARGIN_BYTES, MARGIN_SHARE_MAX * limitBytes);
+  const markBytes = limitBytes - Math.min(MARGIN_BYTES, MARGIN_RATIO_MAX * limitBytes);
   let leastBytes = Number.POSITIVE_INFINITY;
   let isStopped = false;
-  const look = async (): Promise<void> => {
-    const roomBytes = markBytes - ports.usedBytes();
+  const check = async (): Promise<void> => {
+    const freeBytes = markBytes - ports.usedBytes();
     const allocatedBytes = ports.allocatedBytes();
     leastBytes = Math.min(leastBytes, allocatedBytes);
-    if (roomBytes < 0 && allocatedBytes - leastBytes > GARBAGE_SHARE_MIN * limitBytes) {
+    if (freeBytes < 0 && allocatedBytes - leastBytes > GARBAGE_RATIO_MIN * limitBytes) {
       await ports.collect();
       leastBytes = ports.allocatedBytes();
     }
-    const waitMs = Math.min(PERIOD_MS_MAX, Math.max(PERIOD_MS_MIN, roomBytes / GROWTH_BYTES_PER_MS));
-    if (!isStopped) cancel = clock.after(waitMs, () => void look());
+    const waitMs = Math.min(PERIOD_MS_MAX, Math.max(PERIOD_MS_MIN, freeBytes / GROWTH_BYTES_PER_MS));
+    if (!isStopped) cancel = clock.after(waitMs, () => void check());
   };
-  let cancel = clock.after(0, () => void look());
+  let cancel = clock.after(0, () => void check());
   return () => {
     isStopped = true;
     cancel();

@@ -20,7 +20,7 @@ export interface Total extends Count {
 }
 
 /** A histogram whose label values are already set. */
-export interface Timing {
+export interface DurationHistogram {
   observe(value: number): void;
 }
 
@@ -50,14 +50,14 @@ type Labelled = Iterable<readonly [string, number]>;
 export interface Metrics {
   protocol(name: ProtocolName): ProtocolMetrics;
   /** The time from submitting a command until it is applied, in seconds. */
-  readonly publishSeconds: Timing;
+  readonly publishSeconds: DurationHistogram;
   /**
    * The time from commit on this node until messages are handed to live subscribers, in seconds. It is
    * observed once per flush.
    */
-  readonly deliverySeconds: Timing;
+  readonly deliverySeconds: DurationHistogram;
   /** The duration of one durable append to the Raft log, in seconds. */
-  readonly logAppendSeconds: Timing;
+  readonly logAppendSeconds: DurationHistogram;
   readonly logAppends: Count;
   readonly snapshots: Count;
   /** The number of snapshots received from peers and installed. */
@@ -78,7 +78,7 @@ export interface Metrics {
   /** Adds a counter with one label whose totals the caller keeps, read at each scrape. A lower value counts as a reset. */
   totals(name: string, help: string, label: string, read: () => Labelled): void;
   /** Adds the event loop delay gauges. `take` is called once per scrape. */
-  loopDelays(take: () => Delays): void;
+  loopDelays(take: () => EventLoopDelays): void;
   /**
    * Returns a metric's current values: one per label set for a counter, or the cumulative buckets, sum and
    * count for a histogram.
@@ -93,11 +93,11 @@ export interface Metrics {
   ): Promise<{ readonly text: string; readonly contentType: string }>;
 }
 
-const DELAY_FIGURES = ["min", "max", "mean", "stddev", "p50", "p90", "p99"] as const;
+const DELAY_STATISTICS = ["min", "max", "mean", "stddev", "p50", "p90", "p99"] as const;
 const delayName = (figure: string): string => `nodejs_eventloop_lag_${figure}_seconds`;
 
 /** Statistics of the event loop delay, in seconds. */
-export type Delays = Readonly<Record<(typeof DELAY_FIGURES)[number], number>>;
+export type EventLoopDelays = Readonly<Record<(typeof DELAY_STATISTICS)[number], number>>;
 
 let ofProcess: Registry | undefined;
 
@@ -111,7 +111,7 @@ function processMetrics(): Registry {
     collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: TIMER_MS_MAX });
     // Remove prom-client's event loop delay gauges, whose sampling would wake the process 100 times per
     // second.
-    for (const figure of DELAY_FIGURES) ofProcess.removeSingleMetric(delayName(figure));
+    for (const figure of DELAY_STATISTICS) ofProcess.removeSingleMetric(delayName(figure));
     // Mark these gauges as untyped, so that they can keep their names. Prometheus reserves `_total` for
     // counters, and its checker would reject them.
     for (const metric of ofProcess.getMetricsAsArray())
@@ -122,12 +122,12 @@ function processMetrics(): Registry {
 }
 
 /** Registers the event loop delay gauges. Each scrape reports the period since the previous scrape. */
-function addLoopDelays(registry: Registry, take: () => Delays): void {
+function addLoopDelays(registry: Registry, take: () => EventLoopDelays): void {
   const collect = (): void => {
     const delays = take();
     for (const { figure, gauge } of gauges) gauge.set(delays[figure]);
   };
-  const gauges = DELAY_FIGURES.map((figure, at) => {
+  const gauges = DELAY_STATISTICS.map((figure, at) => {
     const name = delayName(figure);
     const help = `Event loop delay while the loop was busy, since the last scrape: ${figure}`;
     // A scrape collects the gauges in order, and the first one sets them all.
@@ -173,7 +173,7 @@ export function createMetrics(): Metrics {
   const counter = (name: string, help: string, labelNames: string[] = []): Counter =>
     new Counter({ name: `jangada_${name}_total`, help, labelNames, registers });
   const timings: Latencies[] = [];
-  const timing = (name: string, help: string): Timing => {
+  const timing = (name: string, help: string): DurationHistogram => {
     const latencies = new Latencies(`jangada_${name}_seconds`, help);
     timings.push(latencies);
     return latencies;

@@ -12,10 +12,10 @@ import { type Clock, systemClock } from "./clock.js";
  * Resolves a host name to its IP addresses, or rejects. It has no timeout. `isUrgent` prioritizes a lookup
  * that a client is waiting for.
  */
-export type Resolve = (name: string, isUrgent?: boolean) => Promise<readonly string[]>;
+export type ResolveHost = (name: string, isUrgent?: boolean) => Promise<readonly string[]>;
 
 /** How long to wait for a DNS lookup before falling back to the name's previous result. */
-const PATIENCE_MS = 1_000;
+const LOOKUP_TIMEOUT_MS = 1_000;
 /** The maximum number of cached host names, and of pending lookups. */
 const NAMES_MAX = 20_000;
 
@@ -28,7 +28,7 @@ interface Known {
  * Wraps `resolve` so that only one lookup runs at a time. Concurrent callers for the same name share a
  * lookup.
  */
-export function oneAtATime(resolve: Resolve, clock: Clock): Resolve {
+export function oneAtATime(resolve: ResolveHost, clock: Clock): ResolveHost {
   const known = new Map<string, Known>();
   const asked = new Map<string, Promise<readonly string[]>>();
   const waiting = new Map<string, () => void>();
@@ -57,7 +57,7 @@ export function oneAtATime(resolve: Resolve, clock: Clock): Resolve {
       return addresses;
     } finally {
       known.delete(name);
-      known.set(name, { addresses, wasSlow: clock.monotonicMs() - beganMs >= PATIENCE_MS });
+      known.set(name, { addresses, wasSlow: clock.monotonicMs() - beganMs >= LOOKUP_TIMEOUT_MS });
       if (known.size > NAMES_MAX) known.delete(known.keys().next().value ?? name);
       asked.delete(name);
       urgent.delete(name);
@@ -69,13 +69,13 @@ export function oneAtATime(resolve: Resolve, clock: Clock): Resolve {
     if (!asked.has(name) && asked.size >= NAMES_MAX)
       return Promise.reject(new Error("too many names wait for the name server"));
     if (isUrgent) urgent.add(name);
-    const answer = asked.get(name) ?? inTurn(name);
-    asked.set(name, answer);
+    const result = asked.get(name) ?? inTurn(name);
+    asked.set(name, result);
     const last = known.get(name)?.addresses;
-    if (!last) return answer;
+    if (!last) return result;
     return new Promise((found, failed) => {
-      const cancel = clock.after(PATIENCE_MS, () => found(last));
-      answer.then(found, failed).finally(cancel);
+      const cancel = clock.after(LOOKUP_TIMEOUT_MS, () => found(last));
+      result.then(found, failed).finally(cancel);
     });
   };
 }
@@ -84,7 +84,7 @@ export function oneAtATime(resolve: Resolve, clock: Clock): Resolve {
  * The system resolver, limited to one lookup at a time. It is a singleton because the whole process shares
  * one thread pool.
  */
-export const systemResolve: Resolve = oneAtATime(
+export const systemResolve: ResolveHost = oneAtATime(
   async (name) => (await lookup(name, { all: true })).map(({ address }) => address),
   systemClock,
 );

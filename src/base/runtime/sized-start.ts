@@ -10,7 +10,7 @@ const MIB = 1024 * KIB;
 const SMALL_BYTES = 512 * MIB;
 const NEWEST_KNOWN_NODE = 26;
 
-export interface Start {
+export interface StartupOptions {
   readonly execArgv: readonly string[];
   readonly env: NodeJS.ProcessEnv;
 }
@@ -19,12 +19,12 @@ export interface Start {
  * Returns the `given` Node flags and environment with tuning defaults added. Values that the operator has set
  * are never overridden.
  */
-export function sizedStart(
-  given: Start,
+export function tuneStartupOptions(
+  given: StartupOptions,
   { heapBytes, totalBytes }: GivenMemory,
   cores: number,
   nodeMajor: number,
-): Start {
+): StartupOptions {
   const { semiSpaceBytes, oldSpaceBytes } = memoryBounds(totalBytes);
   const flags = [given.env["NODE_OPTIONS"], ...given.execArgv].join(" ").replaceAll("_", "-");
   // Skip GC tuning if the operator has sized the young generation, and so presumably tunes the rest. Also

@@ -6,7 +6,7 @@ import { createHistogram } from "node:perf_hooks";
 import { takeNotes } from "../../../common/job-notes.js";
 import type { Cancel, Clock } from "./clock.js";
 import type { Logger } from "./logger.js";
-import type { Delays, Metrics } from "./metrics.js";
+import type { EventLoopDelays, Metrics } from "./metrics.js";
 import type { ThreadMeter, ThreadTimes } from "./thread-times.js";
 
 const STALL_MS_MIN = 100;
@@ -19,7 +19,7 @@ const BUSY_PERIOD_MS = 20;
  * idle node more than all its other work.
  */
 const IDLE_PERIOD_MS = 1_000;
-const BUSY_SHARE = 0.1;
+const BUSY_RATIO = 0.1;
 /**
  * After a stall longer than this, incoming requests are assumed to have waited in their sockets. The
  * assumption lasts for the same time again, by which all sockets have been read.
@@ -42,7 +42,7 @@ const CAUSES = {
 } as const;
 type Cause = keyof typeof CAUSES;
 
-interface Reading extends ThreadTimes {
+interface ThreadSample extends ThreadTimes {
   readonly collectingMs: number;
 }
 
@@ -63,7 +63,7 @@ export class StallSensor {
   #meter: ThreadMeter | undefined;
   #cancel: Cancel = () => undefined;
   #dueMs = Number.POSITIVE_INFINITY;
-  #last: Reading = { runningMs: 0, waitingMs: 0, collectingMs: 0 };
+  #last: ThreadSample = { runningMs: 0, waitingMs: 0, collectingMs: 0 };
   #periodMs = IDLE_PERIOD_MS;
   #second = { atMs: 0, activeMs: 0 };
   #minute = { atMs: 0, lines: 0 };
@@ -148,7 +148,7 @@ export class StallSensor {
     if (this.#periodMs === IDLE_PERIOD_MS) this.#idleDelayMs = Math.max(this.#idleDelayMs, lateMs);
     else this.#delays.record(Math.max(1, Math.round(1_000 * lateMs)));
     if (meter === undefined) this.#wait();
-    else if (lateMs < STALL_MS_MIN) this.#goOn(meter);
+    else if (lateMs < STALL_MS_MIN) this.#scheduleNextSample(meter);
     // Defer the analysis, because Node reports garbage collections only at the end of the event loop turn.
     else this.#cancel = this.#clock.soon(() => this.#stalled(meter));
   };
@@ -171,15 +171,15 @@ export class StallSensor {
     ];
     const [cause] = parts.reduce((largest, part) => (part[1] > largest[1] ? part : largest));
     this.#report(cause, ms, { runningMs, collectingMs, waitingMs });
-    this.#goOn(meter);
+    this.#scheduleNextSample(meter);
   }
 
-  #goOn(meter: ThreadMeter): void {
+  #scheduleNextSample(meter: ThreadMeter): void {
     const atMs = this.#clock.monotonicMs();
     this.#readNotes(atMs);
     if (atMs - this.#second.atMs >= IDLE_PERIOD_MS / 2) {
       const activeMs = meter.activeMs();
-      const isBusy = activeMs - this.#second.activeMs >= BUSY_SHARE * (atMs - this.#second.atMs);
+      const isBusy = activeMs - this.#second.activeMs >= BUSY_RATIO * (atMs - this.#second.atMs);
       this.#periodMs = isBusy ? BUSY_PERIOD_MS : IDLE_PERIOD_MS;
       this.#second = { atMs, activeMs };
     }
@@ -213,7 +213,7 @@ export class StallSensor {
    * Returns the event loop delay statistics and resets them. Delays measured while idle affect only the
    * maximum, so that a single stall does not become the 99th percentile.
    */
-  #takeDelays(): Delays {
+  #takeDelays(): EventLoopDelays {
     const delays = this.#delays;
     const seconds = (microseconds: number): number => (delays.count === 0 ? 0 : microseconds / 1e6);
     const taken = {

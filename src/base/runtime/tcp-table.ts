@@ -24,7 +24,7 @@ export type Ends = Pick<Socket, "localPort" | "remoteAddress" | "remotePort">;
  * Reads the kernel's TCP table, and returns a predicate for whether a connection's peer is unresponsive. On
  * systems other than Linux, the predicate is always false.
  */
-export async function findUnanswered(
+export async function findUnresponsivePeers(
   read = (path: string): Promise<string> => readFile(path, "latin1"),
 ): Promise<(ends: Ends) => boolean> {
   const found = new Set<string>();

@@ -5,8 +5,8 @@
  */
 import { executionAsyncResource } from "node:async_hooks";
 
-const kept: object[] = [];
+const pinnedTicks: object[] = [];
 
 export function keepTickShape(): void {
-  process.nextTick(() => kept.push(executionAsyncResource()));
+  process.nextTick(() => pinnedTicks.push(executionAsyncResource()));
 }

@@ -87,7 +87,7 @@ export class TopicTrie<Value extends NonNullable<unknown>> {
 
   /** Adds a value under a valid filter. Adding the same pair again has no effect. */
   add(filter: string, value: Value): void {
-    if (isWildcard(filter)) plant(this.#root, filter, value);
+    if (isWildcard(filter)) insertFilter(this.#root, filter, value);
     else {
       const held = this.#exact.get(filter);
       const now = withValue(held, value);
@@ -98,7 +98,7 @@ export class TopicTrie<Value extends NonNullable<unknown>> {
   /** Removes the value from the filter and prunes empty branches. */
   remove(filter: string, value: Value): void {
     if (isWildcard(filter)) {
-      uproot(this.#root, filter, 0, value);
+      removeFilter(this.#root, filter, 0, value);
       return;
     }
     const held = this.#exact.get(filter);
@@ -133,7 +133,7 @@ function levelEnd(text: string, at: number): number {
   return end === -1 ? text.length : end;
 }
 
-function plant<Value>(root: Branch<Value>, filter: string, value: Value): void {
+function insertFilter<Value>(root: Branch<Value>, filter: string, value: Value): void {
   let branch = root;
   for (let at = 0; at <= filter.length; ) {
     const end = levelEnd(filter, at);
@@ -204,7 +204,7 @@ function forkAt<Value>(leaf: Leaf<Value>, at: number): Branch<Value> {
  * Removes a filter's value from the subtree, and prunes empty nodes. `at` is the index in `filter` of the
  * first level below `branch`.
  */
-function uproot<Value>(branch: Branch<Value>, filter: string, at: number, value: Value): void {
+function removeFilter<Value>(branch: Branch<Value>, filter: string, at: number, value: Value): void {
   if (at > filter.length) {
     branch.here = withoutValue(branch.here, value);
     return;
@@ -218,7 +218,7 @@ function uproot<Value>(branch: Branch<Value>, filter: string, at: number, value:
   const slot = branch.child(level);
   if (slot instanceof Branch) {
     if (sharedLevels(slot.stem, filter, end + 1) !== slot.stem) return;
-    uproot(slot, filter, end + 1 + slot.stem.length, value);
+    removeFilter(slot, filter, end + 1 + slot.stem.length, value);
     if (slot.isEmpty) branch.drop(level);
     else branch.put(level, slot.collapsed());
   } else if (slot?.filter === filter) {

@@ -33,7 +33,7 @@ function isDefault(value: unknown): boolean {
  * Formats the access document as YAML. Each user, grant and limit is on one line, so that a diff shows whole
  * rules.
  */
-export function accessFile(parts: Readonly<Record<string, readonly object[]>>): string {
+export function formatAccessFile(parts: Readonly<Record<string, readonly object[]>>): string {
   const texts = Object.entries(parts).map(([part, rows]) => {
     const short = rows.map((row) =>
       Object.fromEntries(Object.entries(row).filter(([, value]) => !isDefault(value))),
@@ -143,7 +143,7 @@ function typed(root: object, valuesMax: number, refuse: Refuse, curly: object[])
 const MARKS = [/[,:[{]|[-?](?=\s)/g, /[\n\\]|''/g] as const;
 
 /** Rejects a file with too many values or lines up front, because parsing it would exhaust the heap. */
-function assertRoom(text: string, valuesMax: number, refuse: Refuse): void {
+function assertFitsHeap(text: string, valuesMax: number, refuse: Refuse): void {
   for (const marks of MARKS.map((kind) => new RegExp(kind))) {
     let count = 0;
     while (count <= valuesMax && marks.test(text)) count += 1;
@@ -212,7 +212,7 @@ export function parseAccessFile(text: string, file: string): ParsedFile {
   };
   if (text.includes("\0")) refuse("is neither UTF-8 nor UTF-16; save it as UTF-8");
   const valuesMax = documentEntriesMax(givenMemory()) * VALUES_PER_ENTRY;
-  assertRoom(text, valuesMax, refuse);
+  assertFitsHeap(text, valuesMax, refuse);
   const root = documentOf(text, valuesMax, lines, refuse);
   if (typeof root !== "object" || root === null || Array.isArray(root))
     return refuse("has no lists of users and grants; begin with jangada access export");

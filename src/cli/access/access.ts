@@ -11,11 +11,11 @@ import { ClientFailure } from "../base/failure.js";
 import { counted, note, noteWarning, oneLine, print, report } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
-import { grantWords, importAccess, offerText } from "./api.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { formatGrant, formatSuggestedGrant, importAccess } from "./api.js";
 import { fileText } from "./given-input.js";
-import { groupOf, listOf, rightsOf } from "./names.js";
-import { noteClosed, ofOpenNode, ofStoppedDelays, warn } from "./warnings.js";
+import { groupOf, parsePermissions, splitCommaList } from "./names.js";
+import { noteClosed, openNodeWarnings, stoppedDelayWarnings, warn } from "./warnings.js";
 
 const options = {
   "client-id": { kind: text("ID"), help: "why: the MQTT client id, for grants with %c" },
@@ -41,7 +41,7 @@ export const access: CliCommand = verbCommand({
   options,
   verbs: {
     why: { takes: ["USER", "read|write", "TOPIC"], flags: ["client-id", "groups"], run: why },
-    export: { takes: [], flags: ["no-hashes"], run: copyOut },
+    export: { takes: [], flags: ["no-hashes"], run: exportRules },
     apply: { takes: ["FILE"], flags: ["dry-run"], run: apply },
     import: { takes: [], flags: ["dry-run", "passwords", "acl", "anonymous"], run: fromMosquitto },
   },
@@ -55,39 +55,39 @@ export const access: CliCommand = verbCommand({
 
 apply and import are atomic. import lists the lines that work differently in Jangada than in
 mosquitto, such as rules that a deny line restricts.`,
-  target: logIn,
+  target: selectNode,
 });
 
 async function why(
   base: URL,
-  [name = "", rights = "", topic]: readonly string[],
+  [name = "", permissions = "", topic]: readonly string[],
   given: AccessOptions,
 ): Promise<void> {
   const user = name === ANONYMOUS || name === EVERYONE ? undefined : name;
   if (user?.startsWith("@"))
     throw new ConfigError(`access why takes a user or ${ANONYMOUS}; for a group, name one of its users`);
-  const groups = given.groups && listOf(given.groups).map(groupOf).join(",");
-  for (const right of rightsOf(rights)) {
-    const query = { user, right, topic, clientId: given["client-id"], groups };
-    const answer = await call<Wire.GrantReason>(
+  const groups = given.groups && splitCommaList(given.groups).map(groupOf).join(",");
+  for (const permission of parsePermissions(permissions)) {
+    const query = { user, right: permission, topic, clientId: given["client-id"], groups };
+    const response = await call<Wire.GrantReason>(
       base,
       "GET access/why",
       { allowed: "boolean", grants: "array" },
       { query },
     );
-    await report(given, answer, [
-      `${answer.allowed ? "allowed" : "refused"}: ${answer.reason}`,
-      ...answer.grants.map((grant) => `  ${answer.allowed ? "by" : "has"} ${grantWords(grant)}`),
+    await report(given, response, [
+      `${response.allowed ? "allowed" : "refused"}: ${response.reason}`,
+      ...response.grants.map((grant) => `  ${response.allowed ? "by" : "has"} ${formatGrant(grant)}`),
     ]);
   }
 }
 
-async function copyOut(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
+async function exportRules(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
   const parts = { ...(await clientOf(base).access.export()) };
   if (given["no-hashes"] === true) parts.users = parts.users.map(({ passwordHash, ...user }) => user);
   // Import lazily, so that other commands start without loading the YAML library.
-  const { accessFile } = await import("./access-file.js");
-  await print(given.json === true ? `${JSON.stringify(parts)}\n` : accessFile(parts));
+  const { formatAccessFile } = await import("./access-file.js");
+  await print(given.json === true ? `${JSON.stringify(parts)}\n` : formatAccessFile(parts));
 }
 
 async function apply(base: URL, [file = ""]: readonly string[], given: AccessOptions): Promise<void> {
@@ -100,18 +100,19 @@ async function apply(base: URL, [file = ""]: readonly string[], given: AccessOpt
   const isDry = given["dry-run"] === true;
   const asked = { query: { dryRun: isDry }, body };
   const shape = { changes: "array", closed: "boolean" } as const;
-  const answer = await call<Wire.AccessChanges>(base, "PUT access", shape, asked).catch(
+  const response = await call<Wire.AccessChanges>(base, "PUT access", shape, asked).catch(
     (failure: unknown) => {
       const isOfFile = failure instanceof ClientFailure && failure.code === "invalid_request";
       throw isOfFile ? new ClientFailure(failure.code, located(failure.message)) : failure;
     },
   );
-  const { changes } = answer;
-  await noteClosed(base, answer);
+  const { changes } = response;
+  await noteClosed(base, response);
   const sum = `${counted(changes.length, "change")} ${isDry ? "would be made" : "made"}`;
-  await report(given, answer, [...changes, changes.length === 0 ? "nothing to change" : sum]);
-  await warn(answer.warnings ?? []);
-  if (!isDry && !answer.closed && changes.length > 0) await warn(ofOpenNode(base), ofStoppedDelays(base));
+  await report(given, response, [...changes, changes.length === 0 ? "nothing to change" : sum]);
+  await warn(response.warnings ?? []);
+  if (!isDry && !response.closed && changes.length > 0)
+    await warn(openNodeWarnings(base), stoppedDelayWarnings(base));
 }
 
 async function fromMosquitto(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
@@ -126,24 +127,24 @@ async function fromMosquitto(base: URL, _args: readonly string[], given: AccessO
     // and perform the import.
     dryRun: given["dry-run"] || undefined,
   };
-  const answer = await importAccess(base, body);
-  await noteClosed(base, answer);
-  await report(given, answer, [
-    `${body.dryRun ? "would import" : "imported"} ${counted(answer.users, "user")} and ${counted(answer.grants, "grant")}`,
+  const response = await importAccess(base, body);
+  await noteClosed(base, response);
+  await report(given, response, [
+    `${body.dryRun ? "would import" : "imported"} ${counted(response.users, "user")} and ${counted(response.grants, "grant")}`,
   ]);
-  if (given.json !== true) noteDifferences(acl ?? "", answer);
+  if (given.json !== true) noteDifferences(acl ?? "", response);
   if (body.dryRun) return;
-  if (acl === undefined && answer.grants > 0)
+  if (acl === undefined && response.grants > 0)
     await warn([
       `without --acl, ${anonymous === true ? EVERYONE : "@users"} may read and write '#' and read '$SYS/#', as on mosquitto; a later import does not take that back, jangada revoke does`,
     ]);
-  if (answer.users === 0) await warn(ofOpenNode(base));
+  if (response.users === 0) await warn(openNodeWarnings(base));
 }
 
 function noteDifferences(file: string, { differences = [], differenceCount = 0 }: Wire.ImportedAccess): void {
   for (const { line, detail, offers } of differences) {
     noteWarning(`${file}, line ${line}: ${detail}`);
-    for (const offer of offers) note(oneLine(`  ${offerText(offer)}`));
+    for (const offer of offers) note(oneLine(`  ${formatSuggestedGrant(offer)}`));
   }
   if (differenceCount > differences.length) note(`warning: and ${differenceCount - differences.length} more`);
 }

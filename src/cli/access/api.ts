@@ -42,12 +42,17 @@ export async function grantsTo(base: URL, subjects: readonly string[]): Promise<
 }
 
 /** Formats a grant as shell-quoted arguments for `jangada grant` or `jangada revoke`. */
-export function grantWords({ to, right, filter }: Record<keyof Wire.Grant, string>): string {
+export function formatGrant({ to, right, filter }: Record<keyof Wire.Grant, string>): string {
   return [to, right, filter].map(quoted).join(" ");
 }
 
 /** Formats a grant suggested by a mosquitto ACL import: its effect, followed by the command that adds it. */
-export function offerText({ effect, to, rights, filter }: Wire.ImportDifference["offers"][number]): string {
+export function formatSuggestedGrant({
+  effect,
+  to,
+  rights,
+  filter,
+}: Wire.ImportDifference["offers"][number]): string {
   const endOfFlags = to.startsWith("-") || filter.startsWith("-") ? "-- " : "";
-  return `${effect}: jangada grant ${endOfFlags}${grantWords({ to, right: rights.join(","), filter })}`;
+  return `${effect}: jangada grant ${endOfFlags}${formatGrant({ to, right: rights.join(","), filter })}`;
 }

@@ -3,10 +3,10 @@
 import { ConfigError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { yamlText } from "../../config/encoding.js";
-import { formatBytes } from "../../config/units.js";
+import { formatExactBytes } from "../../config/units.js";
 import { ClientFailure } from "../base/failure.js";
 import { askHidden } from "../base/hidden-input.js";
-import { inputOf, readAll } from "../base/input.js";
+import { openInput, readAll } from "../base/input.js";
 import { oneLine } from "../base/output.js";
 
 /**
@@ -20,9 +20,9 @@ const SMALL_FILE_BYTES_MAX = 256 * 1024;
  * `bytesMax`.
  */
 export function fileBytes(path: string, bytesMax = SMALL_FILE_BYTES_MAX): Promise<Uint8Array> {
-  const said = `${path === "-" ? "standard input" : oneLine(path)} is larger than ${formatBytes(bytesMax)}, the most that this command reads; check that it is the right file`;
+  const said = `${path === "-" ? "standard input" : oneLine(path)} is larger than ${formatExactBytes(bytesMax)}, the most that this command reads; check that it is the right file`;
   const refusal = (): ClientFailure => new ClientFailure("payload_too_large", said);
-  return readAll(inputOf(path === "-" ? undefined : path).bytes, bytesMax, refusal);
+  return readAll(openInput(path === "-" ? undefined : path).bytes, bytesMax, refusal);
 }
 
 /** Reads a UTF-8 or UTF-16 text file and converts its line endings to LF. Invalid bytes become U+FFFD. */
@@ -37,11 +37,11 @@ export async function fileText(
  * Reads a new password for `user`: prompts twice on a terminal, and otherwise reads one line from standard
  * input. Throws `ConfigError` if the input is invalid.
  */
-export async function chosenPassword(user: string): Promise<string> {
-  const answers = process.stdin.isTTY
+export async function readNewPassword(user: string): Promise<string> {
+  const entries = process.stdin.isTTY
     ? await askHidden([`New password of ${user}`, "Again"])
     : (await fileText("-", SMALL_FILE_BYTES_MAX)).replace(/\n+$/, "").split("\n");
-  const [password = "", ...again] = answers ?? [];
+  const [password = "", ...again] = entries ?? [];
   if (again.some((one) => one !== password))
     throw new ConfigError(
       process.stdin.isTTY

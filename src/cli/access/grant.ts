@@ -5,22 +5,29 @@ import { type CliCommand, jsonOption, optionsHelp, readArguments } from "../base
 import { report } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
 import { clientOf } from "../remote/api.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
-import { grantWords } from "./api.js";
-import { rightsOf } from "./names.js";
-import { ofFilter, ofOpenNode, ofRemainingGrants, ofStoppedDelays, ofUnknownName, warn } from "./warnings.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { formatGrant } from "./api.js";
+import { parsePermissions } from "./names.js";
+import {
+  filterWarnings,
+  openNodeWarnings,
+  remainingGrantWarnings,
+  stoppedDelayWarnings,
+  unknownNameWarnings,
+  warn,
+} from "./warnings.js";
 
 const options = { json: jsonOption, ...nodeOptions };
 const takes = ["WHO", "read|write|read,write", "FILTER"];
 
 function grantOf(command: string, args: readonly string[]): NewGrant {
   checkCount(command, takes, args);
-  const [to = "", rights = "", filter = ""] = args;
-  return { to, rights: rightsOf(rights), filter };
+  const [to = "", permissions = "", filter = ""] = args;
+  return { to, rights: parsePermissions(permissions), filter };
 }
 
 function wordsOf(asked: NewGrant): string {
-  return grantWords({ ...asked, right: asked.rights.join(",") });
+  return formatGrant({ ...asked, right: asked.rights.join(",") });
 }
 
 export const grant: CliCommand = {
@@ -45,10 +52,10 @@ ${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const asked = grantOf("grant", positionals);
-    const base = await logIn(given);
+    const base = await selectNode(given);
     const { warnings = [] } = await clientOf(base).grants.add(asked.to, asked.rights, asked.filter);
     await report(given, asked, [`granted ${wordsOf(asked)}`]);
-    await warn(warnings, ofFilter(asked), ofOpenNode(base), ofUnknownName(base, asked.to));
+    await warn(warnings, filterWarnings(asked), openNodeWarnings(base), unknownNameWarnings(base, asked.to));
     return 0;
   },
 };
@@ -67,10 +74,10 @@ ${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const asked = grantOf("revoke", positionals);
-    const base = await logIn(given);
+    const base = await selectNode(given);
     await clientOf(base).grants.delete(asked.to, asked.rights, asked.filter);
     await report(given, asked, [`revoked ${wordsOf(asked)}`]);
-    await warn(ofOpenNode(base), ofRemainingGrants(base, asked), ofStoppedDelays(base));
+    await warn(openNodeWarnings(base), remainingGrantWarnings(base, asked), stoppedDelayWarnings(base));
     return 0;
   },
 };

@@ -8,10 +8,10 @@ import { ClientFailure } from "../base/failure.js";
 import { oneLine, report } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
 import { fileBytes } from "./given-input.js";
-import { listOf } from "./names.js";
-import { noteClosed, ofStoppedDelays, warn } from "./warnings.js";
+import { splitCommaList } from "./names.js";
+import { noteClosed, stoppedDelayWarnings, warn } from "./warnings.js";
 
 const settings = {
   audience: {
@@ -66,7 +66,7 @@ export const issuer: CliCommand = verbCommand({
 
 ISSUER must equal the iss claim of the tokens. Adding an issuer again replaces its settings. Once
 the first issuer is added, clients must authenticate.`,
-  target: logIn,
+  target: selectNode,
 });
 
 /**
@@ -90,7 +90,7 @@ async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptio
     (keys === undefined) === (jwksUrl === undefined)
   )
     throw new ConfigError("issuer add needs --audience, --algorithms, and either --keys or --jwks-url");
-  const algorithms = listOf(given.algorithms);
+  const algorithms = splitCommaList(given.algorithms);
   const body = {
     audience,
     algorithms,
@@ -103,10 +103,10 @@ async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptio
   };
   const before = (await clientOf(base).issuers.list()).find((row) => row.name === name)?.adminGroup;
   const asked = { query: { name }, body };
-  const answer = await call<Wire.TrustedIssuer>(base, "PUT access/issuers", { closed: "boolean" }, asked);
-  await noteClosed(base, answer);
+  const response = await call<Wire.TrustedIssuer>(base, "PUT access/issuers", { closed: "boolean" }, asked);
+  await noteClosed(base, response);
   const admins = body.adminGroup ? `, and those with the group ${body.adminGroup} are administrators` : "";
-  await report(given, { name, ...answer }, [`tokens of ${name} are accepted${admins}`]);
+  await report(given, { name, ...response }, [`tokens of ${name} are accepted${admins}`]);
   // Warn if the value looks like a list of groups. An LDAP group name also has commas, but only after an
   // equals sign.
   if (/^[^=]*,/.test(body.adminGroup ?? ""))
@@ -126,5 +126,5 @@ async function list(base: URL, _args: readonly string[], given: IssuerOptions): 
 async function remove(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
   await clientOf(base).issuers.delete(name);
   await report(given, { name }, [`removed ${name}`]);
-  await warn(ofStoppedDelays(base));
+  await warn(stoppedDelayWarnings(base));
 }

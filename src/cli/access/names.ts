@@ -1,8 +1,8 @@
 /** Parses group names and permissions from command-line arguments. */
-import { ANONYMOUS, EVERYONE, type Right, USERS } from "../../base/access/model.js";
+import { ANONYMOUS, EVERYONE, type Permission, USERS } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
 
-export function listOf(text: string): string[] {
+export function splitCommaList(text: string): string[] {
   return text.split(",").flatMap((word) => word.trim() || []);
 }
 
@@ -15,10 +15,10 @@ export function groupOf(word: string): string {
  * Parses a comma-separated list of `read` and `write`, or mosquitto's `readwrite`. Throws `ConfigError` for
  * anything else.
  */
-export function rightsOf(text: string): readonly Right[] {
-  const words = new Set(listOf(text.toLowerCase().replace("readwrite", "read,write")));
-  const rights = (["read", "write"] as const).filter((right) => words.has(right));
-  if (rights.length > 0 && rights.length === words.size) return rights;
+export function parsePermissions(text: string): readonly Permission[] {
+  const words = new Set(splitCommaList(text.toLowerCase().replace("readwrite", "read,write")));
+  const permissions = (["read", "write"] as const).filter((permission) => words.has(permission));
+  if (permissions.length > 0 && permissions.length === words.size) return permissions;
   throw new ConfigError(
     `${JSON.stringify(text)} is not a permission: after the user or group comes read (to subscribe), write (to publish) or read,write`,
   );
@@ -29,6 +29,6 @@ export function rightsOf(text: string): readonly Right[] {
  * `groups` that it has joined, and the matching built-in groups.
  */
 export function subjectsOf(name: string, groups: readonly string[] = []): readonly string[] {
-  const hasLogin = name !== EVERYONE && name !== ANONYMOUS;
-  return [...new Set([name, ...groups, ...(hasLogin ? [USERS] : []), EVERYONE])];
+  const isAuthenticated = name !== EVERYONE && name !== ANONYMOUS;
+  return [...new Set([name, ...groups, ...(isAuthenticated ? [USERS] : []), EVERYONE])];
 }

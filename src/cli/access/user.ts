@@ -10,20 +10,20 @@ import { ClientFailure } from "../base/failure.js";
 import { note, oneLine, report } from "../base/output.js";
 import { type Verb, verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
-import { addUser, findUser, grantsTo, grantWords, usersOf } from "./api.js";
-import { chosenPassword } from "./given-input.js";
-import { groupOf, listOf, subjectsOf } from "./names.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { addUser, findUser, formatGrant, grantsTo, usersOf } from "./api.js";
+import { readNewPassword } from "./given-input.js";
+import { groupOf, splitCommaList, subjectsOf } from "./names.js";
 import {
+  groupWithoutGrantsWarnings,
   noteClosed,
-  ofGroupWithoutGrants,
-  ofOpenNode,
-  ofStoppedDelays,
-  ofUnknownName,
+  openNodeWarnings,
+  stoppedDelayWarnings,
+  unknownNameWarnings,
   warn,
 } from "./warnings.js";
 
-const ceiling = count(0, Number.MAX_SAFE_INTEGER);
+const limitKind = count(0, Number.MAX_SAFE_INTEGER);
 const options = {
   ask: {
     kind: toggle(),
@@ -35,10 +35,13 @@ const options = {
   },
   groups: { kind: text("@A,@B"), help: "add: the user's groups" },
   prefix: { kind: text("PREFIX"), help: "ls: list only the users whose names start with this prefix" },
-  connections: { kind: ceiling, help: "limit: the maximum number of MQTT connections and event streams" },
-  subscriptions: { kind: ceiling, help: "limit: the maximum number of topic filters across all connections" },
+  connections: { kind: limitKind, help: "limit: the maximum number of MQTT connections and event streams" },
+  subscriptions: {
+    kind: limitKind,
+    help: "limit: the maximum number of topic filters across all connections",
+  },
   "publishes-per-second": {
-    kind: ceiling,
+    kind: limitKind,
     help: "limit: the maximum number of messages published per second",
   },
   "bytes-per-second": { kind: bytes(0), help: "limit: the maximum number of bytes published per second" },
@@ -95,7 +98,7 @@ export const user: CliCommand = verbCommand({
     if (given.ask === true && given["no-password"] === true)
       throw new ConfigError("flag --ask: not together with --no-password");
   },
-  target: logIn,
+  target: selectNode,
 });
 
 async function existing(base: URL, name: string): Promise<Wire.User> {
@@ -116,7 +119,7 @@ function change(base: URL, name: string, body: Wire.UserChange): Promise<Wire.Ch
  * `undefined`, which makes the node generate a password.
  */
 async function passwordOf(name: string, given: UserOptions): Promise<string | null | undefined> {
-  if (given.ask === true) return await chosenPassword(name);
+  if (given.ask === true) return await readNewPassword(name);
   return given["no-password"] === true ? null : undefined;
 }
 
@@ -124,22 +127,22 @@ async function passwordOf(name: string, given: UserOptions): Promise<string | nu
  * Prints the result of adding a user or changing a password. A generated password is the only text on
  * standard output, so that `$(jangada user add NAME)` captures it.
  */
-function reportPassword(given: UserOptions, answer: Wire.AddedUser, done: string): Promise<void> {
-  if (answer.password !== undefined && given.json !== true)
+function reportPassword(given: UserOptions, response: Wire.AddedUser, done: string): Promise<void> {
+  if (response.password !== undefined && given.json !== true)
     note(`${oneLine(done)}; the password is shown only this once`);
-  return report(given, answer, [answer.password ?? done]);
+  return report(given, response, [response.password ?? done]);
 }
 
 async function add(base: URL, [name = ""]: readonly string[], given: UserOptions): Promise<void> {
-  const groups = listOf(given.groups ?? "").map(groupOf);
+  const groups = splitCommaList(given.groups ?? "").map(groupOf);
   const problem = problemOfChange({ op: "set-user", name, groups });
   if (problem !== null) throw new ConfigError(oneLine(problem));
-  const answer = await addUser(base, { name, groups, password: await passwordOf(name, given) });
-  await noteClosed(base, answer);
+  const response = await addUser(base, { name, groups, password: await passwordOf(name, given) });
+  await noteClosed(base, response);
   await reportPassword(
     given,
-    answer,
-    `added ${name}${answer.groups.length > 0 ? ` in ${answer.groups.join(", ")}` : ""}`,
+    response,
+    `added ${name}${response.groups.length > 0 ? ` in ${response.groups.join(", ")}` : ""}`,
   );
   if (/[+#/]/.test(name)) await warn(["grants with %u match nothing for a name with +, # or /"]);
   if (name.includes(":"))
@@ -150,21 +153,29 @@ async function passwd(base: URL, [name = ""]: readonly string[], given: UserOpti
   // Check that the user exists before prompting for a password.
   await existing(base, name);
   const password = await passwordOf(name, given);
-  const answer = await change(base, name, password === undefined ? { generatePassword: true } : { password });
-  await reportPassword(given, answer, `${password === null ? "removed" : "changed"} the password of ${name}`);
+  const response = await change(
+    base,
+    name,
+    password === undefined ? { generatePassword: true } : { password },
+  );
+  await reportPassword(
+    given,
+    response,
+    `${password === null ? "removed" : "changed"} the password of ${name}`,
+  );
   // Adding or removing a password can stop the user's delayed messages, because password and token
   // authentication count as different identities.
-  await warn(ofStoppedDelays(base));
+  await warn(stoppedDelayWarnings(base));
 }
 
-function loginOf({ blocked, hasPassword }: Wire.User): string {
+function authenticationOf({ blocked, hasPassword }: Wire.User): string {
   if (blocked) return "blocked";
   return hasPassword ? "password" : "token";
 }
 
 async function list(base: URL, _args: readonly string[], given: UserOptions): Promise<void> {
   for await (const row of usersOf(base, given.prefix))
-    await report(given, row, [[row.name, loginOf(row), row.groups.join(",") || "-"]]);
+    await report(given, row, [[row.name, authenticationOf(row), row.groups.join(",") || "-"]]);
 }
 
 async function show(base: URL, [name = ""]: readonly string[], given: UserOptions): Promise<void> {
@@ -174,9 +185,9 @@ async function show(base: URL, [name = ""]: readonly string[], given: UserOption
   const limits = await limitsTo(base, subjects);
   await report(given, { ...row, grants, limits }, [
     `name: ${name}`,
-    `login: ${loginOf(row)}`,
+    `login: ${authenticationOf(row)}`,
     `groups: ${row.groups.join(", ") || "none"}`,
-    ...grants.map((grant) => `grant: ${grantWords(grant)}`),
+    ...grants.map((grant) => `grant: ${formatGrant(grant)}`),
     ...limits.map(limitsLine),
   ]);
 }
@@ -185,7 +196,7 @@ async function remove(base: URL, [name = ""]: readonly string[], given: UserOpti
   const { hasPassword } = await existing(base, name);
   await call(base, "DELETE access/users", {}, { query: { name } });
   await report(given, { name }, [`removed ${name}`]);
-  await warn(ofStoppedDelays(base));
+  await warn(stoppedDelayWarnings(base));
   if (!hasPassword)
     await warn([
       `tokens for ${name} can still log in, because they need no stored user; jangada user block refuses them`,
@@ -198,7 +209,7 @@ function blocking(blocked: boolean): Run {
     await report(given, await change(base, name, { blocked }), [
       `${blocked ? "blocked" : "unblocked"} ${name}`,
     ]);
-    if (blocked) await warn(ofStoppedDelays(base));
+    if (blocked) await warn(stoppedDelayWarnings(base));
     if (before === undefined)
       await warn([`there was no user ${name}, so this blocks only tokens and certificates with that name`]);
   };
@@ -212,7 +223,7 @@ async function join(base: URL, [name = "", word = ""]: readonly string[], given:
     await warn([
       `${ADMINS} applies only to password authentication; for tokens, see jangada issuer add --admin-group`,
     ]);
-  await warn(ofGroupWithoutGrants(base, group));
+  await warn(groupWithoutGrantsWarnings(base, group));
 }
 
 async function leave(
@@ -229,9 +240,9 @@ async function leave(
       "invalid_request",
       oneLine(`${name} has not joined ${group}; the user's groups: ${groups.join(", ") || "none"}`),
     );
-  const answer = await change(base, name, { groups: groups.filter((one) => one !== group) });
-  await report(given, answer, [`${name} has left ${group}`]);
-  await warn(ofStoppedDelays(base));
+  const response = await change(base, name, { groups: groups.filter((one) => one !== group) });
+  await report(given, response, [`${name} has left ${group}`]);
+  await warn(stoppedDelayWarnings(base));
 }
 
 async function limitsTo(base: URL, subjects: readonly string[]): Promise<readonly Wire.ListedLimits[]> {
@@ -250,5 +261,5 @@ async function limit(base: URL, [to = ""]: readonly string[], given: UserOptions
     ? await call<Wire.ListedLimits>(base, "PATCH access/limits", { to: "string" }, { query: { to }, body })
     : ((await limitsTo(base, [to]))[0] ?? { to, ...NO_LIMITS });
   await report(given, row, [limitsLine(row)]);
-  if (isChange) await warn(ofOpenNode(base), ofUnknownName(base, to));
+  if (isChange) await warn(openNodeWarnings(base), unknownNameWarnings(base, to));
 }

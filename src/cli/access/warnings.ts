@@ -6,11 +6,11 @@ import { covers, expand, overlap } from "../../base/access/filters.js";
 import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, USERS } from "../../base/access/model.js";
 import { suggestion } from "../../config/nearest.js";
 import { note, noteWarning } from "../base/output.js";
-import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
+import { looksShellExpanded, QUOTING_HINT } from "../base/shell-slips.js";
 import { call } from "../remote/api.js";
-import { isRefusal } from "../remote/identity.js";
+import { isAuthFailure } from "../remote/identity.js";
 import { isOpen } from "../remote/node-facts.js";
-import { findUser, grantsTo, grantWords, usersOf } from "./api.js";
+import { findUser, formatGrant, grantsTo, usersOf } from "./api.js";
 import { subjectsOf } from "./names.js";
 
 type Warnings = AsyncIterable<string> | readonly string[];
@@ -28,7 +28,7 @@ export async function warn(...checks: readonly Warnings[]): Promise<void> {
   }
 }
 
-export async function* ofOpenNode(base: URL): AsyncIterable<string> {
+export async function* openNodeWarnings(base: URL): AsyncIterable<string> {
   if (await isOpen(base))
     yield "the node is still open, so this has no effect yet; jangada user add NAME closes it";
 }
@@ -37,7 +37,7 @@ export async function* ofOpenNode(base: URL): AsyncIterable<string> {
  * Yields a warning if any schedule or delayed message is stopped. Call it after each change that can remove a
  * permission.
  */
-export async function* ofStoppedDelays(base: URL): AsyncIterable<string> {
+export async function* stoppedDelayWarnings(base: URL): AsyncIterable<string> {
   const query = { stopped: true, limit: 1 };
   const { delayed } = await call<Wire.DelayedPage>(base, "GET delayed", { delayed: "array" }, { query });
   const first = delayed.find(({ stopped }) => stopped !== undefined);
@@ -45,28 +45,28 @@ export async function* ofStoppedDelays(base: URL): AsyncIterable<string> {
     yield `some schedules or delayed messages are stopped, such as ${first.key} of ${first.topic}; jangada delayed ls --stopped lists them with the cause`;
 }
 
-export async function noteClosed(base: URL, answer: { readonly closed: boolean }): Promise<void> {
-  if (!answer.closed) return;
+export async function noteClosed(base: URL, response: { readonly closed: boolean }): Promise<void> {
+  if (!response.closed) return;
   note(
     "the cluster is closed now: from now on, clients need credentials and grants, and this cannot be undone. Commands that can read a node's data directory need neither",
   );
-  await warn(ofClosing(base));
+  await warn(closingWarnings(base));
 }
 
 /**
  * Warns about delayed messages that stopped because the cluster now requires authentication. A command
  * without credentials can no longer list them, so it yields a general warning instead.
  */
-async function* ofClosing(base: URL): AsyncIterable<string> {
+async function* closingWarnings(base: URL): AsyncIterable<string> {
   try {
-    yield* ofStoppedDelays(base);
+    yield* stoppedDelayWarnings(base);
   } catch (failure) {
-    if (!isRefusal(failure)) throw failure;
+    if (!isAuthFailure(failure)) throw failure;
     yield "any schedules and delayed messages from before stop until you send them again as an authenticated user; jangada delayed ls --stopped lists them";
   }
 }
 
-export async function* ofUnknownName(base: URL, name: string): AsyncIterable<string> {
+export async function* unknownNameWarnings(base: URL, name: string): AsyncIterable<string> {
   if (BUILT_IN_GROUPS.includes(name) || (await findUser(base, name)) !== undefined) return;
   const known = new Set(BUILT_IN_GROUPS);
   for await (const user of usersOf(base)) {
@@ -77,9 +77,9 @@ export async function* ofUnknownName(base: URL, name: string): AsyncIterable<str
   yield `${missing} yet; until you add one, this counts only for tokens, certificates and responses of a login service with that name${suggestion(name, [...known])}`;
 }
 
-export function ofFilter({ to, rights, filter }: Wire.NewGrant): readonly string[] {
+export function filterWarnings({ to, rights, filter }: Wire.NewGrant): readonly string[] {
   const mistakes: readonly (readonly [boolean, string])[] = [
-    [mayHaveLostItsDollar(filter), QUOTING_HINT],
+    [looksShellExpanded(filter), QUOTING_HINT],
     [
       /(^|[/.])(\*+|>)($|[/.])/.test(filter),
       "* and > are plain characters; the wildcards are + (one level) and # (all below)",
@@ -97,7 +97,7 @@ export function ofFilter({ to, rights, filter }: Wire.NewGrant): readonly string
  * Yields a warning for each remaining grant that still allows some of what was revoked. Grants are additive,
  * so revoking one does not deny access.
  */
-export async function* ofRemainingGrants(
+export async function* remainingGrantWarnings(
   base: URL,
   { to, rights, filter }: Wire.NewGrant,
 ): AsyncIterable<string> {
@@ -109,11 +109,11 @@ export async function* ofRemainingGrants(
     const left = expanded(grant.filter);
     if (!rights.includes(grant.right) || left === null || revoked === null || overlap(left, revoked) === null)
       continue;
-    yield `${covers(left, revoked) ? "it" : "a part"} is still allowed by the grant ${grantWords(grant)}`;
+    yield `${covers(left, revoked) ? "it" : "a part"} is still allowed by the grant ${formatGrant(grant)}`;
   }
 }
 
-export async function* ofGroupWithoutGrants(base: URL, group: string): AsyncIterable<string> {
+export async function* groupWithoutGrantsWarnings(base: URL, group: string): AsyncIterable<string> {
   if (group !== ADMINS && (await grantsTo(base, [group])).length === 0)
     yield `${group} has no grants yet${suggestion(group, [ADMINS])}`;
 }

@@ -11,7 +11,7 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "../base
 import { ClientFailure } from "../base/failure.js";
 import { checkCount } from "../base/verbs.js";
 import { DEFAULT_DIRECTORY, namedDirectory } from "../remote/local-nodes.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
 
 const directoryOptions = {
   "data-dir": {
@@ -45,7 +45,7 @@ ${optionsHelp(nodeOptions)}`,
     const { save, verify } = await import("./files.js");
     if (positionals[0] === "verify") return await done(verify(fileOf("backup verify", positionals.slice(1))));
     const file = fileOf("backup", positionals);
-    return await done(save(await logIn(options), file));
+    return await done(save(await selectNode(options), file));
   },
 };
 

@@ -28,12 +28,12 @@ const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
  */
 const SYNC_STEP_BYTES = 4 * 1024 * 1024;
 
-export function described({ id, bytes }: BackupReader, { takenAt, nodeId }: BackupHeader): string {
+export function describeBackup({ id, bytes }: BackupReader, { takenAt, nodeId }: BackupHeader): string {
   return `backup ${id}, ${approximateBytes(bytes)}, taken ${takenAt} at node ${nodeId}`;
 }
 
 /** Yields the contents of a backup file, or of standard input if `file` is `-`. */
-export async function* inputOf(file: string): AsyncIterable<Uint8Array> {
+export async function* readBackupInput(file: string): AsyncIterable<Uint8Array> {
   if (file === "-" && process.stdin.isTTY)
     throw new ConfigError("- reads the backup from standard input, but nothing is piped into it");
   try {
@@ -44,7 +44,7 @@ export async function* inputOf(file: string): AsyncIterable<Uint8Array> {
 }
 
 export async function verify(file: string): Promise<void> {
-  await print(`intact: ${await checked(inputOf(file))}\n`);
+  await print(`intact: ${await checked(readBackupInput(file))}\n`);
 }
 
 export async function save(base: URL, file: string): Promise<void> {
@@ -72,12 +72,12 @@ async function checked(chunks: AsyncIterable<Uint8Array>): Promise<string> {
   const reader = new BackupReader(chunks);
   const header = await reader.header();
   await reader.files();
-  return `${described(reader, header)}, complete through event id ${header.eventId}`;
+  return `${describeBackup(reader, header)}, complete through event id ${header.eventId}`;
 }
 
 async function* download(base: URL, write: WriteBytes): AsyncIterable<Uint8Array> {
   try {
-    const request = { method: "POST", path: "backup", answerMsMax: limits.backupStallMs } as const;
+    const request = { method: "POST", path: "backup", responseMsMax: limits.backupStallMs } as const;
     const { body } = await withRetryAfter(() => open(base, request));
     for await (const chunk of body) {
       await write(chunk);

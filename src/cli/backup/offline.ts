@@ -8,7 +8,7 @@ import { recoverDirectory, type Survivor } from "../../services/backup/recover.j
 import { restoreInto } from "../../services/backup/restore.js";
 import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, print } from "../base/output.js";
-import { described, inputOf } from "./files.js";
+import { describeBackup, readBackupInput } from "./files.js";
 
 const HOUR_MS = 3_600_000;
 
@@ -32,11 +32,11 @@ export function retentionAdvice(ageMs: number): string {
 }
 
 export async function runRestore(root: string, file: string): Promise<void> {
-  const reader = new BackupReader(inputOf(file));
+  const reader = new BackupReader(readBackupInput(file));
   const header = await reader.header();
   const contents = await restoreInto(root, reader, header);
   await print(
-    `restored ${described(reader, header)}, into ${root}\n${contentsLine(contents)}\n` +
+    `restored ${describeBackup(reader, header)}, into ${root}\n${contentsLine(contents)}\n` +
       retentionAdvice(systemClock.nowMs() - contents.timeMs) +
       "With --initial-cluster, first restore the same file for every node of the list.\n",
   );

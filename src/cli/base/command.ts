@@ -2,8 +2,8 @@
 
 import { ConfigError } from "../../base/errors.js";
 import { inColumns } from "../../config/columns.js";
-import { type Advice, type FlagShape, parseFlags } from "../../config/flags.js";
-import { checkValue, type Kind, toggle, warningOf } from "../../config/kinds.js";
+import { type FlagHints, type FlagShape, parseFlags } from "../../config/flags.js";
+import { checkValue, type SettingKind, toggle, warningOf } from "../../config/kinds.js";
 import { note, noteWarning } from "./output.js";
 
 export interface CliCommand {
@@ -39,7 +39,7 @@ export interface Verbs {
 
 /** The definition of one command-line flag. */
 export interface Option<Value> {
-  readonly kind: Kind<Value>;
+  readonly kind: SettingKind<Value>;
   readonly help: string;
   /** The title of a help section that starts with this flag. */
   readonly heading?: string;
@@ -58,7 +58,7 @@ export const jsonOption: Option<boolean> = {
 };
 
 /** Defines a flag that may be given several times, and whose values are collected in a list. */
-export function repeatable<Value>(kind: Kind<Value>, help: string): Option<readonly Value[]> {
+export function repeatable<Value>(kind: SettingKind<Value>, help: string): Option<readonly Value[]> {
   const schema = kind.schema.transform((value) => [value]);
   return { kind: { ...kind, schema, format: String }, help, isRepeatable: true };
 }
@@ -77,7 +77,7 @@ export interface Arguments<Table extends Options> {
   readonly positionals: readonly string[];
 }
 
-const NODE_ADVICE: Advice = [
+const NODE_ADVICE: FlagHints = [
   [["cafile", "cacert", "capath", "tls-ca"], "did you mean --ca?"],
   [["insecure"], "the server's certificate is always checked: --ca FILE trusts a private or self-signed one"],
   [["u", "username"], "did you mean --user?"],
@@ -104,7 +104,7 @@ export function shapesOf(table: Options): ReadonlyMap<string, FlagShape> {
 export function readArguments<const Table extends Options>(
   argv: readonly string[],
   table: Table,
-  advice: Advice = [],
+  advice: FlagHints = [],
 ): Arguments<Table> {
   const { flags, positionals } = parseFlags(argv, shapesOf(table), [...advice, ...NODE_ADVICE]);
   const options: Record<string, unknown> = {};

@@ -1,6 +1,6 @@
 /** Formats a node's JSON response for display in a terminal. */
 
-import { formatBytes, formatDurationMs } from "../../config/units.js";
+import { formatDurationMs, formatExactBytes } from "../../config/units.js";
 import { oneLine } from "./output.js";
 
 /** The names of the fields that contain timestamps, in milliseconds since the Unix epoch. */
@@ -10,11 +10,11 @@ const TIMES: ReadonlySet<string> = new Set(["createdAt", "since", "endsAt", "at"
  * Formats an object as one `name: value` line per field. Nested fields get dotted names, such as
  * `retention.age`.
  */
-export function described(fields: object, prefix = ""): string {
+export function formatFields(fields: object, prefix = ""): string {
   return Object.entries(fields)
     .map(([name, value]) => {
       if (typeof value === "object" && value !== null && !Array.isArray(value)) {
-        return described(value, `${prefix}${name}.`);
+        return formatFields(value, `${prefix}${name}.`);
       }
       return `${prefix}${name.replace(/Ms$/, "")}: ${valueText(name, value)}\n`;
     })
@@ -22,7 +22,7 @@ export function described(fields: object, prefix = ""): string {
 }
 
 function valueText(name: string, value: unknown): string {
-  if (typeof value === "number" && /bytes$/i.test(name)) return formatBytes(value);
+  if (typeof value === "number" && /bytes$/i.test(name)) return formatExactBytes(value);
   if (typeof value === "number" && name === "ageMs") return formatDurationMs(value);
   if (typeof value === "number" && TIMES.has(name)) return timeText(value);
   return typeof value === "string" ? oneLine(value) : JSON.stringify(value);

@@ -26,18 +26,18 @@ export async function askHidden(questions: readonly string[]): Promise<readonly 
   }
   const terminal = new ReadStream(descriptor).setRawMode(true).setEncoding("utf8");
   const keys = keysOf(terminal);
-  const answers: string[] = [];
+  const entries: string[] = [];
   try {
     for (const question of questions) {
       writeSync(descriptor, `${oneLine(question)}: `);
-      const answer = await lineOf(keys).finally(() => writeSync(descriptor, "\n"));
-      if (answer === CTRL_C) {
+      const entry = await lineOf(keys).finally(() => writeSync(descriptor, "\n"));
+      if (entry === CTRL_C) {
         terminal.setRawMode(false);
         process.exit(INTERRUPTED);
       }
-      answers.push(answer);
+      entries.push(entry);
     }
-    return answers;
+    return entries;
   } finally {
     terminal.setRawMode(false).destroy();
   }

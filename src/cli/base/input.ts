@@ -14,7 +14,7 @@ export interface Input {
  * Opens a file, or standard input if `path` is undefined. Throws `ClientFailure` with the code `input_failed`
  * if the file cannot be read.
  */
-export function inputOf(path: string | undefined): Input {
+export function openInput(path: string | undefined): Input {
   const descriptor = path === undefined ? process.stdin.fd : opened(path);
   const found = fstatSync(descriptor);
   return {

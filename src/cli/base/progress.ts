@@ -12,9 +12,9 @@ const ESTIMATE_AFTER_MS = 1_000;
  * The number of messages published so far, and the completed fraction of the work (0 to 1, or `null` if the
  * total is unknown).
  */
-export interface Progress {
+export interface PublishProgress {
   readonly published: number;
-  readonly share: number | null;
+  readonly fraction: number | null;
 }
 
 /**
@@ -22,11 +22,11 @@ export interface Progress {
  * terminal.
  */
 export class ProgressLine {
-  readonly #progress: () => Progress;
+  readonly #progress: () => PublishProgress;
   readonly #timer: NodeJS.Timeout | undefined;
   readonly #begunMs = performance.now();
 
-  constructor(progress: () => Progress) {
+  constructor(progress: () => PublishProgress) {
     this.#progress = progress;
     if (process.stderr.isTTY) this.#timer = setInterval(() => this.#show(), SHOWN_EVERY_MS).unref();
   }
@@ -57,12 +57,12 @@ export class ProgressLine {
  * Formats the progress line: the message count and rate, plus a bar and the remaining time if the total is
  * known.
  */
-export function progressText({ published, share }: Progress, elapsedMs: number): string {
+export function progressText({ published, fraction }: PublishProgress, elapsedMs: number): string {
   const rate = formatNumber(Math.round((published * 1_000) / Math.max(elapsedMs, 1)));
   const done = `${formatNumber(published)} published, ${rate}/s`;
-  if (share === null) return done;
-  const filled = Math.min(BAR_WIDTH, Math.round(share * BAR_WIDTH));
+  if (fraction === null) return done;
+  const filled = Math.min(BAR_WIDTH, Math.round(fraction * BAR_WIDTH));
   const bar = `[${"#".repeat(filled)}${" ".repeat(BAR_WIDTH - filled)}]`;
-  if (share === 0 || share >= 1 || elapsedMs < ESTIMATE_AFTER_MS) return `${bar} ${done}`;
-  return `${bar} ${done}, ${formatSpan((elapsedMs / share) * (1 - share))} to go`;
+  if (fraction === 0 || fraction >= 1 || elapsedMs < ESTIMATE_AFTER_MS) return `${bar} ${done}`;
+  return `${bar} ${done}, ${formatSpan((elapsedMs / fraction) * (1 - fraction))} to go`;
 }

@@ -5,7 +5,7 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import { usableCores } from "../../base/runtime/cores.js";
 import { givenMemory } from "../../base/runtime/given-memory.js";
-import { sizedStart } from "../../base/runtime/sized-start.js";
+import { tuneStartupOptions } from "../../base/runtime/sized-start.js";
 
 /**
  * The type of `process.execve`, available since Node 22.15. The call keeps the process id, and closes all
@@ -21,14 +21,14 @@ type Execve = (file: string, argv: readonly string[], env: NodeJS.ProcessEnv) =>
 const TIES = /--inspect|--(?:experimental-)?permission|AUTHBIND_LIB|\/(?:dev|proc\/self)\/fd\//;
 
 /**
- * Replaces this process with one that has the Node.js options from `sizedStart`. Returns only if the options
+ * Replaces this process with one that has the Node.js options from `tuneStartupOptions`. Returns only if the options
  * are already set or the process cannot be replaced. Call it before using any standard stream, because that
  * changes the stream's mode.
  */
 export function restartSized(): void {
   const { execve } = process as { execve?: Execve };
   const { execPath, execArgv, argv, env } = process;
-  const start = sizedStart(
+  const start = tuneStartupOptions(
     { execArgv, env },
     givenMemory(),
     usableCores(),

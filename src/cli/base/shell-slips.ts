@@ -6,6 +6,6 @@
 export const QUOTING_HINT =
   "for $SYS topics put the filter in single quotes: '$SYS/#'; the same goes for '$alarms/#'";
 
-export function mayHaveLostItsDollar(filter: string): boolean {
+export function looksShellExpanded(filter: string): boolean {
   return /^\/(#$|broker\/)/.test(filter);
 }

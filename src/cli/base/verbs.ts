@@ -4,7 +4,7 @@
  */
 
 import { ConfigError } from "../../base/errors.js";
-import type { Advice } from "../../config/flags.js";
+import type { FlagHints } from "../../config/flags.js";
 import { suggestion } from "../../config/nearest.js";
 import { type CliCommand, type Given, type Options, optionsHelp, readArguments } from "./command.js";
 
@@ -34,7 +34,7 @@ interface VerbCommand<Table extends Options, Target> extends Pick<CliCommand, "n
   readonly verbs: NoInfer<Readonly<Record<string, Verb<Given<Table>, Target>>>>;
   /** The help text between the summary and the list of flags. */
   readonly help: string;
-  readonly advice?: Advice;
+  readonly advice?: FlagHints;
   /**
    * Validates the command line, and throws `ConfigError` if it is invalid. Runs before `target`, which may
    * prompt for a password.

@@ -149,11 +149,11 @@ async function write(
 ): Promise<void> {
   const authority = readAuthority(directory);
   const stem = stemOf(directory, "user" in holder ? holder.user : undefined);
-  const kept = readKey(stem);
-  const key = kept ?? newKey(authority.key.asymmetricKeyType === "rsa");
+  const existingKey = readKey(stem);
+  const key = existingKey ?? newKey(authority.key.asymmetricKeyType === "rsa");
   const { issue } = await import("./issue.js");
   const pem = await issue(authority, holder, key, days);
-  writePair(stem, pem, kept === undefined ? key : undefined);
+  writePair(stem, pem, existingKey === undefined ? key : undefined);
   const names = "user" in holder ? [holder.user, ...holder.groups.map((group) => `@${group}`)] : holder.names;
   const { validTo } = new X509Certificate(pem);
   await say(

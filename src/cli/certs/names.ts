@@ -8,7 +8,7 @@ import { domainToASCII } from "node:url";
 import { isGroupName, isUserName } from "../../base/access/check.js";
 import { BUILT_IN_GROUPS } from "../../base/access/model.js";
 import { ConfigError } from "../../base/errors.js";
-import { groupOf, listOf } from "../access/names.js";
+import { groupOf, splitCommaList } from "../access/names.js";
 import { oneLine } from "../base/output.js";
 
 /** The maximum number of characters in a certificate's CN or O attribute (RFC 5280, A.1). */
@@ -68,7 +68,7 @@ export function checkUser(name: string): void {
  * invalid or built-in group.
  */
 export function clientGroups(list: string): readonly string[] {
-  return [...new Set(listOf(list).map(groupOf))].map((group) => {
+  return [...new Set(splitCommaList(list).map(groupOf))].map((group) => {
     if (BUILT_IN_GROUPS.includes(group))
       throw new ConfigError(`flag --groups: a certificate cannot confer ${group}; name a group of your own`);
     const name = group.slice(1);

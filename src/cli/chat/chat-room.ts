@@ -6,15 +6,21 @@ import { connect } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
 import mqtt, { type IClientOptions, type MqttClient, type Packet } from "mqtt";
-import { GRACE_SECONDS, hereTopic, type Said, saidIn, saidTopic } from "../../../clients/chat/words.js";
+import {
+  type ChatMessage,
+  GRACE_SECONDS,
+  hereTopic,
+  parseChatMessage,
+  saidTopic,
+} from "../../../clients/chat/words.js";
 import { ClientFailure } from "../base/failure.js";
-import { isRefusal, mqttRefusal, proofFor } from "../remote/identity.js";
+import { credentialsFor, isAuthFailure, mqttAuthFailure } from "../remote/identity.js";
 import { clientTls } from "../tls/client-tls.js";
 import { endpointOf } from "../tls/endpoint.js";
 import { tlsCause } from "../tls/tls-failure.js";
 
 export interface RoomEvents {
-  readonly said: (said: Said) => void;
+  readonly said: (said: ChatMessage) => void;
   /** Called with a user's name and presence payload when a presence message arrives. */
   readonly here: (name: string, word: string) => void;
   readonly connected: (isConnected: boolean) => void;
@@ -67,12 +73,12 @@ export class ChatRoom {
   static async enter(options: RoomOptions, events: RoomEvents, isPresent = true): Promise<ChatRoom> {
     const client = clientOf(options, isPresent);
     client.on("message", (topic, payload) => tell(options.room, topic, payload.toString("utf8"), events));
-    const refused = refusalOf(client, options.room);
+    const refused = rejectWhenDenied(client, options.room);
     try {
       await Promise.race([refused, connected(client, options.urls)]);
     } catch (failure) {
       client.end(true);
-      if (!isPresent || !isRefusal(failure) || failure.code === "login_failed") throw failure;
+      if (!isPresent || !isAuthFailure(failure) || failure.code === "login_failed") throw failure;
       return await ChatRoom.enter(options, events, false);
     }
     const room = new ChatRoom(client, options, events, refused);
@@ -95,7 +101,7 @@ export class ChatRoom {
    * Publishes a chat message, and resolves when it is committed. While the client is disconnected, messages
    * are queued in order.
    */
-  async say(said: Said): Promise<void> {
+  async say(said: ChatMessage): Promise<void> {
     const topic = saidTopic(this.#options.room);
     const heard = this.#client.publishAsync(topic, JSON.stringify(said), { qos: 1 });
     this.#unacknowledged.add(heard);
@@ -159,10 +165,10 @@ export class ChatRoom {
   };
 }
 
-function refusalOf(client: MqttClient, room: string): Promise<never> {
+function rejectWhenDenied(client: MqttClient, room: string): Promise<never> {
   return new Promise((_, reject) => {
     client.on("packetreceive", (packet) => {
-      const refusal = mqttRefusal(
+      const refusal = mqttAuthFailure(
         // Ignore the result for the second filter (presence), because the chat works without the list of
         // participants.
         packet.cmd === "suback" ? ({ ...packet, granted: packet.granted.slice(0, 1) } as Packet) : packet,
@@ -204,9 +210,11 @@ function clientOf(options: RoomOptions, isPresent: boolean): MqttClient {
   let tries = 0;
   return new mqtt.MqttClient(
     (client) => {
-      const { url, mqtt: login } = proofFor(new URL(options.urls[tries % options.urls.length] ?? ""));
+      const { url, mqtt: credentials } = credentialsFor(
+        new URL(options.urls[tries % options.urls.length] ?? ""),
+      );
       tries += 1;
-      Object.assign(client.options, login);
+      Object.assign(client.options, credentials);
       const endpoint = endpointOf(url);
       return url.protocol === "mqtts:"
         ? connectTls({ ...endpoint, ...clientTls().options })
@@ -239,6 +247,6 @@ function tell(room: string, topic: string, payload: string, { said, here }: Room
     here(topic.slice(hereTopic(room, "").length), payload);
     return;
   }
-  const word = saidIn(payload);
+  const word = parseChatMessage(payload);
   if (word !== null) said(word);
 }

@@ -3,7 +3,14 @@
 import { userInfo } from "node:os";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
-import { LAST_MESSAGES, People, type Said, Seen, saidIn, saidTopic } from "../../../clients/chat/words.js";
+import {
+  type ChatMessage,
+  DuplicateFilter,
+  LAST_MESSAGES,
+  People,
+  parseChatMessage,
+  saidTopic,
+} from "../../../clients/chat/words.js";
 import type { Query } from "../../../clients/js/src/address.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { escaped } from "../../../common/format.js";
@@ -15,7 +22,7 @@ import { note, oneLine } from "../base/output.js";
 import { call } from "../remote/api.js";
 import { topicPath, urlOption } from "../remote/http.js";
 import { actAs } from "../remote/identity.js";
-import { nodeOptions, targetOf } from "../remote/log-in.js";
+import { nodeOptions, resolveNodeTarget } from "../remote/log-in.js";
 import { chooseTls } from "../tls/client-tls.js";
 import type { ChatRoom, RoomOptions } from "./chat-room.js";
 
@@ -63,7 +70,7 @@ ${optionsHelp(options)}`,
     const { options: given, positionals } = readArguments(argv, options);
     const [room, extra] = positionals;
     if (room === undefined || extra !== undefined) throw new ConfigError("chat takes one ROOM");
-    const { base, mqtt, identity } = await targetOf(given);
+    const { base, mqtt, identity } = await resolveNodeTarget(given);
     const name = given.name ?? (identity.by === "password" ? identity.user : userName());
     for (const [what, level] of [
       ["ROOM", room],
@@ -116,19 +123,24 @@ function mqttUrls(list: string): readonly string[] {
  * Returns a chat room's most recent messages, or an empty list if the room is new or a request fails. Follows
  * pagination, because an older node returns the whole history.
  */
-async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
-  const get = <Answer extends object>(rest: string, query: Query = {}): Promise<Answer> =>
-    call(base, `GET ${topicPath(saidTopic(room), rest)}`, {}, { query, answerMsMax: HISTORY_SILENCE_MS_MAX });
+async function saidBefore(base: URL, room: string): Promise<readonly ChatMessage[]> {
+  const get = <Body extends object>(rest: string, query: Query = {}): Promise<Body> =>
+    call(
+      base,
+      `GET ${topicPath(saidTopic(room), rest)}`,
+      {},
+      { query, responseMsMax: HISTORY_SILENCE_MS_MAX },
+    );
   try {
     // Make a linearizable read first, so that the node is up to date. The history route does not wait for the
     // node to catch up.
     await get("");
-    let said: readonly Said[] = [];
+    let said: readonly ChatMessage[] = [];
     let after: string | undefined;
     do {
       const query = { limit: HISTORY_PAGE, after, last: after === undefined ? HISTORY_MESSAGES : undefined };
       const { messages, next }: Wire.HistoryPage = await get("/messages", query);
-      const page = messages.flatMap(({ payload }) => saidIn(String(payload)) ?? []);
+      const page = messages.flatMap(({ payload }) => parseChatMessage(String(payload)) ?? []);
       said = [...said.slice(-HISTORY_PAGE), ...page];
       after = typeof next === "string" ? next : undefined;
     } while (after !== undefined);
@@ -141,7 +153,7 @@ async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
 /** The chat's terminal interface: shows participants and messages, and reads the input line. */
 class ChatTerminal {
   readonly #name: string;
-  readonly #seen = new Seen();
+  readonly #seen = new DuplicateFilter();
   readonly #people = new People((name, isHere) => {
     if (name !== this.#name) this.#show(`* ${name} ${isHere ? "is here" : "has left"}`);
     else if (isHere) this.#onListed();
@@ -160,8 +172,8 @@ class ChatTerminal {
   async run(options: RoomOptions, history: URL): Promise<void> {
     // Import lazily, so that other commands start without loading the MQTT library.
     const { ChatRoom } = await import("./chat-room.js");
-    const meanwhile: Said[] = [];
-    let hear = (said: Said): void => void meanwhile.push(said);
+    const meanwhile: ChatMessage[] = [];
+    let hear = (said: ChatMessage): void => void meanwhile.push(said);
     const listed = new Promise<boolean>((resolve) => {
       this.#onListed = () => resolve(true);
     });
@@ -210,11 +222,11 @@ class ChatTerminal {
     lines.close();
   }
 
-  #hear(said: Said): void {
+  #hear(said: ChatMessage): void {
     if (this.#seen.isNew(said)) this.#tell(said);
   }
 
-  #tell({ from, text: words }: Said): void {
+  #tell({ from, text: words }: ChatMessage): void {
     this.#show(`${from}: ${words}`);
   }
 

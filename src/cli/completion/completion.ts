@@ -15,7 +15,7 @@ import { suggestion } from "../../config/nearest.js";
 import type { CliCommand } from "../base/command.js";
 import { print } from "../base/output.js";
 import { call } from "../remote/api.js";
-import { logIn, type NodeOptions } from "../remote/log-in.js";
+import { type NodeOptions, selectNode } from "../remote/log-in.js";
 import { escapedForBash, splitLine, type TypedLine } from "./shell-words.js";
 
 /** The exit code that asks the shell to complete file names. */
@@ -248,8 +248,13 @@ async function namesAt(
 ): Promise<readonly string[]> {
   const all = { consistency: "local", limit: limits.listLimitMax, prefix: prefix || undefined };
   const query = Object.fromEntries(Object.entries(all).filter(([name]) => takes.includes(name)));
-  const asked = { query, answerMsMax: SILENCE_MS_MAX };
-  const page = await call<Pick<Wire.TopicPage, "next">>(await logIn(given, false), `GET ${path}`, {}, asked);
+  const asked = { query, responseMsMax: SILENCE_MS_MAX };
+  const page = await call<Pick<Wire.TopicPage, "next">>(
+    await selectNode(given, false),
+    `GET ${path}`,
+    {},
+    asked,
+  );
   // Offer nothing if the list is incomplete. The shell would insert a common prefix that the missing names
   // may not have.
   if (page.next) return [];

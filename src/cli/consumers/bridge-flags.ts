@@ -8,7 +8,7 @@ import * as z from "zod";
 import type { ConsumerSettings } from "../../../clients/js/src/consumer-types.js";
 import { ConfigError } from "../../base/errors.js";
 import { yamlText } from "../../config/encoding.js";
-import { type Kind, oneOf, path, printable, seconds, text, toggle } from "../../config/kinds.js";
+import { oneOf, path, printable, type SettingKind, seconds, text, toggle } from "../../config/kinds.js";
 import {
   certificatesIn,
   keyIn,
@@ -17,7 +17,7 @@ import {
 } from "../../services/security/certificate-files.js";
 import { type Given, repeatable } from "../base/command.js";
 
-export function isBrokerAddress(address: string | undefined): boolean {
+export function isBridgeDestination(address: string | undefined): boolean {
   return address !== undefined && !/^\s*https?:/i.test(address);
 }
 
@@ -43,7 +43,7 @@ function mappingOf(written: unknown): unknown {
   };
 }
 
-function mapping(): Kind<object> {
+function mapping(): SettingKind<object> {
   const expected = `'PATTERN out|in|both LOCAL REMOTE', with both prefixes or none, and "" for an empty one`;
   const error = { error: `must be ${expected}` };
   const prefix = z.string().optional();
@@ -127,7 +127,7 @@ export const bridgeSettings = {
 };
 
 /** Maps each bridge flag to its field in the consumer settings. */
-export const BRIDGE_FIELDS = {
+export const BRIDGE_FLAG_FIELDS = {
   prefix: "prefix",
   "local-prefix": "localPrefix",
   in: "in",
@@ -156,7 +156,10 @@ type Flags = Given<typeof bridgeSettings>;
  * or invalid.
  */
 export async function bridgeBodyOf(given: Flags): Promise<ConsumerSettings> {
-  const fields = Object.entries(BRIDGE_FIELDS).map(([flag, field]) => [field, given[flag as keyof Flags]]);
+  const fields = Object.entries(BRIDGE_FLAG_FIELDS).map(([flag, field]) => [
+    field,
+    given[flag as keyof Flags],
+  ]);
   const { "remote-password-file": passwordFile } = given;
   const ca = await fileOf(given, "remote-ca");
   const cert = await fileOf(given, "remote-cert");

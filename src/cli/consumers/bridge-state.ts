@@ -20,7 +20,7 @@ const UNUSED: ReadonlySet<string> = new Set(["body", "order", "backoffSeconds", 
 
 type Bridge = Consumer & Required<Pick<Consumer, "link">>;
 
-export function isBridge(consumer: Consumer): consumer is Bridge {
+export function hasBridgeLink(consumer: Consumer): consumer is Bridge {
   return Boolean(consumer.link);
 }
 
@@ -33,7 +33,7 @@ export async function awaitLink(base: URL, changed: Bridge): Promise<Bridge> {
     await wait(POLL_MS);
     // Ignore polling errors: the change is already committed, so they must not fail the command.
     const now = await consumers.get(changed.name).catch(() => bridge);
-    if (isBridge(now)) bridge = now;
+    if (hasBridgeLink(now)) bridge = now;
   }
   return bridge;
 }

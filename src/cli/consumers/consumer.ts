@@ -10,20 +10,20 @@ import { consumerPath } from "../../../clients/js/src/pulling.js";
 import { shaped } from "../../../clients/js/src/shape.js";
 import { ConfigError } from "../../base/errors.js";
 import { textOf } from "../../base/runtime/http-request.js";
-import type { Advice } from "../../config/flags.js";
+import type { FlagHints } from "../../config/flags.js";
 import { oneOf, text, time, toggle } from "../../config/kinds.js";
 import { type CliCommand, flagsOf, type Given, jsonOption, repeatable } from "../base/command.js";
-import { described } from "../base/describe.js";
+import { formatFields } from "../base/describe.js";
 import { note, print, report } from "../base/output.js";
-import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
+import { looksShellExpanded, QUOTING_HINT } from "../base/shell-slips.js";
 import { type Verb, verbCommand } from "../base/verbs.js";
 import { call, clientOf, rowsOf } from "../remote/api.js";
 import { jsonOf, open, withRetryAfter } from "../remote/http.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
-import { BRIDGE_FIELDS, isBrokerAddress } from "./bridge-flags.js";
-import { awaitLink, bridgeColumns, isBridge, noteLink, shownBridge } from "./bridge-state.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { BRIDGE_FLAG_FIELDS, isBridgeDestination } from "./bridge-flags.js";
+import { awaitLink, bridgeColumns, hasBridgeLink, noteLink, shownBridge } from "./bridge-state.js";
 import { discard, listJobs, redrive, showJob } from "./jobs.js";
-import { bodyOf, settings } from "./settings.js";
+import { consumerBodyOf, settings } from "./settings.js";
 
 /** Maps each name that `--unset` accepts to the consumer field that it clears. */
 const REMOVABLE = {
@@ -36,7 +36,7 @@ const REMOVABLE = {
   backoff: "backoffSeconds",
   "give-up": "giveUpSeconds",
   filters: "filters",
-  ...BRIDGE_FIELDS,
+  ...BRIDGE_FLAG_FIELDS,
 } as const;
 type Removable = keyof typeof REMOVABLE;
 
@@ -62,7 +62,7 @@ const options = {
 type ConsumerOptions = Given<typeof options>;
 type Run = Verb<ConsumerOptions>["run"];
 
-const ADVICE: Advice = [
+const ADVICE: FlagHints = [
   [["t", "topic", "filter", "filters"], "the filters are arguments: jangada consumer add jobs 'jobs/#'"],
   [["webhook", "endpoint", "push"], "did you mean --to?"],
   [["max-deliver", "retries"], "did you mean --max-attempts?"],
@@ -127,21 +127,21 @@ export const consumer: CliCommand = verbCommand({
   help: USAGE,
   advice: ADVICE,
   check(verb, args, given) {
-    if (verb === "add" && args.length === 1 && !isBrokerAddress(given.to?.[0]))
+    if (verb === "add" && args.length === 1 && !isBridgeDestination(given.to?.[0]))
       throw new ConfigError("consumer add needs CONSUMER FILTER...");
   },
-  target: logIn,
+  target: selectNode,
 });
 
 /**
  * Prints the result of a change to a consumer. A new webhook secret is the only text on standard output, so
  * that a script can capture it.
  */
-async function reportChange(given: ConsumerOptions, answer: Consumer, line: string): Promise<void> {
-  const { secret } = answer;
+async function reportChange(given: ConsumerOptions, response: Consumer, line: string): Promise<void> {
+  const { secret } = response;
   if (typeof secret === "string" && given.json !== true)
     note(`${line}. Give this secret to the receiver; it is not shown again`);
-  await report(given, answer, [typeof secret === "string" ? secret : line]);
+  await report(given, response, [typeof secret === "string" ? secret : line]);
 }
 
 /**
@@ -151,12 +151,12 @@ async function reportChange(given: ConsumerOptions, answer: Consumer, line: stri
 async function reportSettings(
   base: URL,
   given: ConsumerOptions,
-  answer: Consumer,
+  response: Consumer,
   line: string,
 ): Promise<void> {
-  if (!isBridge(answer)) return reportChange(given, answer, line);
+  if (!hasBridgeLink(response)) return reportChange(given, response, line);
   if (given.json !== true) await print(`${line}\n`);
-  const bridge = await awaitLink(base, answer);
+  const bridge = await awaitLink(base, response);
   if (given.json === true) await report(given, bridge, []);
   await noteLink(bridge, given.json === true);
 }
@@ -166,17 +166,17 @@ async function add(
   [name = "", ...filters]: readonly string[],
   given: ConsumerOptions,
 ): Promise<void> {
-  if (filters.some(mayHaveLostItsDollar)) note(`warning: ${QUOTING_HINT}`);
-  const content = json({ filters, from: given.from, ...(await bodyOf(given)) });
+  if (filters.some(looksShellExpanded)) note(`warning: ${QUOTING_HINT}`);
+  const content = json({ filters, from: given.from, ...(await consumerBodyOf(given)) });
   // Use the low-level `open`, because only the HTTP status says whether the consumer was created or replaced.
   const { head, body } = await withRetryAfter(() =>
     open(base, { method: "PUT", path: consumerPath(name), ...content }),
   );
-  const answer = shaped<Consumer>(jsonOf(await textOf(body)), CONSUMER);
+  const response = shaped<Consumer>(jsonOf(await textOf(body)), CONSUMER);
   const isNew = head.statusCode === 201;
   if (!isNew && given.from !== undefined)
     note(`${name} exists and keeps its place, whatever --from says; jangada consumer seek moves it`);
-  await reportSettings(base, given, answer, isNew ? `added ${name}` : `replaced the settings of ${name}`);
+  await reportSettings(base, given, response, isNew ? `added ${name}` : `replaced the settings of ${name}`);
 }
 
 async function set(
@@ -185,7 +185,7 @@ async function set(
   given: ConsumerOptions,
 ): Promise<void> {
   const change: Record<string, unknown> = {
-    ...(await bodyOf(given)),
+    ...(await consumerBodyOf(given)),
     ...(filters.length > 0 && { filters }),
   };
   for (const flag of new Set(given.unset)) {
@@ -203,20 +203,22 @@ async function list(base: URL, _args: readonly string[], given: ConsumerOptions)
   for await (const row of rowsOf<Consumer>(base, { path: "consumers" }, CONSUMER)) {
     const { name, state, filters, to, lag, open: opened, dead } = row;
     const counts = [`lag ${lag}`, `open ${opened}`, `dead ${dead}`];
-    const way = isBridge(row) ? bridgeColumns(row) : [typeof to === "string" ? `pushed to ${to}` : "pulled"];
+    const way = hasBridgeLink(row)
+      ? bridgeColumns(row)
+      : [typeof to === "string" ? `pushed to ${to}` : "pulled"];
     await report(given, row, [[name, state, ...counts, filters.join(" "), ...way]]);
   }
 }
 
 async function show(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
-  const answer = await clientOf(base).consumers.get(name);
-  await report(given, answer, described(isBridge(answer) ? shownBridge(answer) : answer));
+  const response = await clientOf(base).consumers.get(name);
+  await report(given, response, formatFields(hasBridgeLink(response) ? shownBridge(response) : response));
 }
 
 function pausing(paused: boolean): Run {
   return async (base, [name = ""], given) => {
-    const answer = await clientOf(base).consumers.change(name, { paused });
-    await report(given, answer, [`${paused ? "paused" : "resumed"} ${name}`]);
+    const response = await clientOf(base).consumers.change(name, { paused });
+    await report(given, response, [`${paused ? "paused" : "resumed"} ${name}`]);
   };
 }
 
@@ -225,14 +227,14 @@ async function seek(
   [name = "", place = ""]: readonly string[],
   given: ConsumerOptions,
 ): Promise<void> {
-  const answer = await clientOf(base).consumers.change(name, { seek: place });
-  await report(given, answer, [`moved ${name} to ${place}`]);
+  const response = await clientOf(base).consumers.change(name, { seek: place });
+  await report(given, response, [`moved ${name} to ${place}`]);
 }
 
 async function rotate(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
   const body = { graceSeconds: given.grace };
-  const answer = await call<Consumer>(base, `POST ${consumerPath(name, "/rotate")}`, CONSUMER, { body });
-  await reportChange(given, answer, `rotated the secret of ${name}`);
+  const response = await call<Consumer>(base, `POST ${consumerPath(name, "/rotate")}`, CONSUMER, { body });
+  await reportChange(given, response, `rotated the secret of ${name}`);
 }
 
 async function remove(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {

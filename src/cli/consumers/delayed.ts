@@ -3,13 +3,13 @@
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { ConfigError } from "../../base/errors.js";
 import { printable, toggle } from "../../config/kinds.js";
-import { formatBytes } from "../../config/units.js";
+import { formatExactBytes } from "../../config/units.js";
 import { type CliCommand, type Given, jsonOption } from "../base/command.js";
 import { timeText } from "../base/describe.js";
 import { counted, report } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
 import { call, rowsOf } from "../remote/api.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
 
 /**
  * The timeout for `delayed clear`. It is long because cancelling a million messages takes a thousand commits.
@@ -33,7 +33,7 @@ const options = {
 
 type DelayedOptions = Given<typeof options>;
 
-export const delayed: CliCommand = verbCommand({
+export const delayedCommand: CliCommand = verbCommand({
   name: "delayed",
   usage: "delayed ls|rm|clear [TOPIC KEY]",
   summary: "list and cancel delayed messages and schedules",
@@ -52,7 +52,7 @@ export const delayed: CliCommand = verbCommand({
     if (verb === "clear" && args.length === 0 && given.of === undefined)
       throw new ConfigError("delayed clear needs FILTER or --of USER; the filter '#' stands for all topics");
   },
-  target: logIn,
+  target: selectNode,
 });
 
 export function cancelDelayed(base: URL, topic: string, key: string): Promise<object> {
@@ -66,7 +66,7 @@ async function list(base: URL, [filter]: readonly string[], given: DelayedOption
     const { topic, key, due, bytes, user, every, cron, zone, stopped } = row;
     // Filter here too, because an older node ignores the `stopped` query parameter.
     if (given.stopped && !stopped) continue;
-    const cells = [topic, key, timeText(due), formatBytes(bytes)];
+    const cells = [topic, key, timeText(due), formatExactBytes(bytes)];
     if (user) cells.push(`user ${user}`);
     if (every) cells.push(`every ${every}`);
     if (cron) cells.push(`cron ${cron} (${zone})`);
@@ -93,8 +93,8 @@ async function remove(
 
 async function clear(base: URL, [filter]: readonly string[], given: DelayedOptions): Promise<void> {
   const query = { topic: filter, user: given.of, preview: String(!given.yes) };
-  const asked = { query, answerMsMax: CLEARING_MS_MAX };
-  const answer = await call<Wire.ClearedDelayed>(base, "DELETE delayed/all", { messages: "number" }, asked);
-  const all = `${counted(answer.messages, "delayed message")} (${formatBytes(answer.bytes)})`;
-  await report(given, answer, [given.yes ? `cancelled ${all}` : `nothing cancelled: --yes cancels ${all}`]);
+  const asked = { query, responseMsMax: CLEARING_MS_MAX };
+  const response = await call<Wire.ClearedDelayed>(base, "DELETE delayed/all", { messages: "number" }, asked);
+  const all = `${counted(response.messages, "delayed message")} (${formatExactBytes(response.bytes)})`;
+  await report(given, response, [given.yes ? `cancelled ${all}` : `nothing cancelled: --yes cancels ${all}`]);
 }

@@ -4,7 +4,7 @@ import { JOB } from "../../../clients/js/src/consumers.js";
 import { consumerPath } from "../../../clients/js/src/pulling.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { ConfigError } from "../../base/errors.js";
-import { described, timeText } from "../base/describe.js";
+import { formatFields, timeText } from "../base/describe.js";
 import { counted, report } from "../base/output.js";
 import type { Verb } from "../base/verbs.js";
 import { call, clientOf, rowsOf } from "../remote/api.js";
@@ -13,7 +13,7 @@ import { call, clientOf, rowsOf } from "../remote/api.js";
  * Request options with a long timeout, because the node may scan a million dead letters to find one by
  * message id.
  */
-const SEARCH = { answerMsMax: 120_000 } as const;
+const SEARCH = { responseMsMax: 120_000 } as const;
 const ACT = { ...SEARCH, body: {} } as const;
 
 type Run = Verb<{ readonly json?: boolean; readonly all?: boolean }>["run"];
@@ -44,7 +44,7 @@ export const showJob: Run = async (base, [name = "", id = ""], given) => {
   const { message, preview: _part, ...rest } = job;
   const { id: _id, topic: _topic, ...own } = message;
   const set = Object.entries({ ...rest, ...own }).filter(([, value]) => value !== null);
-  await report(given, job, described(Object.fromEntries(set)));
+  await report(given, job, formatFields(Object.fromEntries(set)));
 };
 
 export const redrive: Run = async (base, [name = "", ...ids], given) => {
@@ -67,6 +67,6 @@ export const discard: Run = async (base, [name = "", ...ids], given) => {
   }
   if (ids.length > 0) return;
   const path = consumerPath(name, "/discard");
-  const answer = await call<Wire.Discarded>(base, `POST ${path}`, { discarded: "number" }, ACT);
-  await report(given, answer, [`discarded ${counted(answer.discarded, "dead letter")}`]);
+  const response = await call<Wire.Discarded>(base, `POST ${path}`, { discarded: "number" }, ACT);
+  await report(given, response, [`discarded ${counted(response.discarded, "dead letter")}`]);
 };

@@ -3,14 +3,14 @@
 import * as z from "zod";
 import type { ConsumerSettings } from "../../../clients/js/src/consumer-types.js";
 import { limits } from "../../base/limits/limits.js";
-import { count, type Kind, oneOf, printable, seconds, times } from "../../config/kinds.js";
+import { count, oneOf, printable, type SettingKind, seconds, times } from "../../config/kinds.js";
 import { type Given, repeatable } from "../base/command.js";
-import { bridgeBodyOf, bridgeSettings, isBrokerAddress } from "./bridge-flags.js";
+import { bridgeBodyOf, bridgeSettings, isBridgeDestination } from "./bridge-flags.js";
 import { headerSettings, headersOf } from "./headers.js";
 
 const WAIT_SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 
-function rate(): Kind<number> {
+function rate(): SettingKind<number> {
   const expected = "a number of messages a second above 0, such as 100 or 0.5";
   const error = { error: `must be ${expected}` };
   const read = (written: unknown): number =>
@@ -27,7 +27,7 @@ function rate(): Kind<number> {
  * Returns the value type of `--to`, which only requires a URL scheme. The node validates the rest, and its
  * error does not reveal a password in the URL.
  */
-function destination(): Kind<string> {
+function destination(): SettingKind<string> {
   const expected =
     "a URL that begins with http:// or https:// for a webhook, or with mqtt://, mqtts://, ws:// or wss:// for a bridge";
   const schema = z.string().regex(/^\s*[a-z][a-z\d+.-]*:\/\//i, { error: `must be ${expected}` });
@@ -87,11 +87,11 @@ export const settings = {
  * Converts the flags to consumer settings. Flags that were not given become `undefined`, which JSON
  * serialization omits.
  */
-export async function bodyOf(given: Given<typeof settings>): Promise<ConsumerSettings> {
+export async function consumerBodyOf(given: Given<typeof settings>): Promise<ConsumerSettings> {
   const [to, ...fallbacks] = given.to ?? [];
   return {
     to,
-    ...((isBrokerAddress(to) || fallbacks.length > 0) && { fallbacks }),
+    ...((isBridgeDestination(to) || fallbacks.length > 0) && { fallbacks }),
     ...(await bridgeBodyOf(given)),
     body: given.body,
     headers: await headersOf(given),

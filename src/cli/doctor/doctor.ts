@@ -13,9 +13,9 @@ import { joinPeer } from "../../config/peer-address.js";
 import { type CliCommand, optionsHelp, readArguments, shapesOf } from "../base/command.js";
 import { oneLine, print } from "../base/output.js";
 import { nodeUrl, urlOption } from "../remote/http.js";
-import { actAs, isRefusal } from "../remote/identity.js";
+import { actAs, isAuthFailure } from "../remote/identity.js";
 import { runningNode } from "../remote/local-nodes.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
 import { clusterOf } from "../remote/node-facts.js";
 import { nodeConfig, settingOptions } from "../serve/serve.js";
 import { caFile, tlsOptions } from "../tls/client-tls.js";
@@ -87,7 +87,7 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     remoteOptions,
   ).options;
   if (given.url !== undefined) {
-    const base = await logIn(given);
+    const base = await selectNode(given);
     yield* await certificateAt(base);
     if (checksData) yield* examineFilesAt(base);
     yield* await examineNode(base);
@@ -115,17 +115,18 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
   // Drop the TLS flags for plain HTTP requests instead of rejecting them, because they may be meant only for
   // checking the certificate files.
   const { ca, cert, "cert-key": key, ...plain } = given;
-  if (checksData) yield* examineDirectory(config.dataDir, (url) => logIn({ ...plain, url }));
-  if (own !== null) yield* await examineNode(await logIn({ ...plain, url: own.href }), config.host);
+  if (checksData) yield* examineDirectory(config.dataDir, (url) => selectNode({ ...plain, url }));
+  if (own !== null) yield* await examineNode(await selectNode({ ...plain, url: own.href }), config.host);
   else if (process.env["JANGADA_URL"]) {
-    const named = await logIn(nodeUrl(undefined).protocol === "https:" ? given : plain);
+    const named = await selectNode(nodeUrl(undefined).protocol === "https:" ? given : plain);
     yield* await certificateAt(named);
     if (await runsAt(named)) yield* await examineNode(named);
   } else if (flags.every(({ name }) => name in remoteOptions)) {
     // Look the node up in its data directory, because it may have been started with flags that this command
     // was not given.
     const node = await runningNode(config.dataDir, joinPeer({ host: config.host, port: config.httpPort }));
-    if (node !== undefined) yield* await examineNode(await logIn({ ...plain, url: `http://${node.http}` }));
+    if (node !== undefined)
+      yield* await examineNode(await selectNode({ ...plain, url: `http://${node.http}` }));
   }
 }
 
@@ -160,6 +161,6 @@ async function ownNode({ host, httpPort, nodeId, tlsCert }: ServeConfig): Promis
 function runsAt(base: URL, nodeId?: string): Promise<boolean> {
   return clusterOf(base, true, PROBE_MS_MAX).then(
     (group) => nodeId === undefined || group.nodeId === nodeId,
-    (failure: unknown) => hasCode(failure, "not_ready") || isRefusal(failure),
+    (failure: unknown) => hasCode(failure, "not_ready") || isAuthFailure(failure),
   );
 }

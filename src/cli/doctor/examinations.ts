@@ -55,8 +55,8 @@ const memory: Examination = async () => [memoryFinding(givenMemory())];
 
 export function memoryFinding(given: GivenMemory): Finding {
   const { totalBytes, heapBytes } = given;
-  const room = approximateBytes(memoryLimitOf(given));
-  const text = `${approximateBytes(totalBytes)} of memory, a heap of ${approximateBytes(heapBytes)}: ${room} for state and clients`;
+  const capacity = approximateBytes(memoryLimitOf(given));
+  const text = `${approximateBytes(totalBytes)} of memory, a heap of ${approximateBytes(heapBytes)}: ${capacity} for state and clients`;
   if (heapBytes > totalBytes)
     return warning(
       `${text}; the node may be killed for lack of memory before it collects garbage: lower --max-old-space-size to half the memory`,
@@ -140,7 +140,7 @@ async function existing(directory: string): Promise<string> {
   return isThere || dirname(directory) === directory ? directory : existing(dirname(directory));
 }
 
-const room: Examination = async ({ dataDir, retentionBytes, sessionBacklogBytes, snapshotLogBytes }) => {
+const capacity: Examination = async ({ dataDir, retentionBytes, sessionBacklogBytes, snapshotLogBytes }) => {
   const directory = await existing(resolve(dataDir));
   const free = (await diskSpace(directory))?.freeBytes;
   if (free === undefined) return [warning(`the file system of ${directory} does not report its free space`)];
@@ -231,6 +231,6 @@ export const EXAMINATIONS: readonly Examination[] = [
   clock,
   ports,
   files,
-  room,
+  capacity,
   disk,
 ];

@@ -3,7 +3,7 @@
  * docker/alerts.yml.
  */
 
-import { type Figures, figuresOf, quantileOf, sumOf } from "../../../clients/figures.js";
+import { type MetricsSample, parseMetrics, quantileOf, sumOf } from "../../../clients/figures.js";
 import { JangadaError } from "../../../clients/js/src/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
@@ -16,8 +16,8 @@ const LAG_ENTRIES_MAX = 10_000;
 const APPEND_MS_MAX = 100;
 const LOOP_LAG_MS_MAX = 250;
 const CLOCK_OFFSET_MS_MAX = 5_000;
-const FILES_SHARE_MAX = 0.8;
-const MEMORY_SHARE_MAX = 0.8;
+const FILES_RATIO_MAX = 0.8;
+const MEMORY_RATIO_MAX = 0.8;
 
 /**
  * Checks the health of the node at `base`. A node that is unreachable or still starting is reported as a
@@ -30,20 +30,20 @@ export async function examineNode(
   try {
     const group = await clusterOf(base, true);
     const facts = await nodeFacts(base);
-    const figures = await metricsOf(base);
+    const metrics = await metricsOf(base);
     const version = facts.version === undefined ? "" : `, version ${facts.version}`;
     // Detect an edge, which has no disk to check. Its cluster status comes from its member, so `group.nodeId`
     // is not the edge's name.
-    const isEdge = figures.sums.has("jangada_edge_has_member");
+    const isEdge = metrics.sums.has("jangada_edge_has_member");
     const name = isEdge ? facts.nodeId : group.nodeId;
     return [
       good(`${isEdge ? "edge" : "node"} ${name} runs at ${base.origin}${version}`),
       ...groupFindings(group),
       accessFinding(await isOpen(base), host),
-      ...(isEdge ? [] : [...storageFindings(facts, figures), ...damageFindings(figures)]),
+      ...(isEdge ? [] : [...storageFindings(facts, metrics), ...damageFindings(metrics)]),
       ...(await overviewFindings(base)),
-      ...memoryFindings(figures),
-      ...loadFindings(figures),
+      ...memoryFindings(metrics),
+      ...loadFindings(metrics),
     ];
   } catch (failure) {
     if (!(failure instanceof JangadaError)) throw failure;
@@ -92,10 +92,13 @@ function groupFindings({ leaderId, members, commitIndex, appliedIndex }: Wire.Cl
   ];
 }
 
-function storageFindings({ diskFull, durability }: Partial<Wire.Node>, figures: Figures): readonly Finding[] {
-  const stored = `${formatBytes(sumOf(figures, "jangada_store_bytes"))} of messages stored`;
-  const appendMs = quantileOf(figuresOf("", 0), figures, "jangada_log_append_seconds", 0.99) ?? 0;
-  const lost = sumOf(figures, "jangada_session_messages_lost_total");
+function storageFindings(
+  { diskFull, durability }: Partial<Wire.Node>,
+  metrics: MetricsSample,
+): readonly Finding[] {
+  const stored = `${formatBytes(sumOf(metrics, "jangada_store_bytes"))} of messages stored`;
+  const appendMs = quantileOf(parseMetrics("", 0), metrics, "jangada_log_append_seconds", 0.99) ?? 0;
+  const lost = sumOf(metrics, "jangada_session_messages_lost_total");
   const findings = [
     judged(diskFull !== true, stored, "the disk is full and writes are refused; make room", "bad"),
     judged(
@@ -109,8 +112,8 @@ function storageFindings({ diskFull, durability }: Partial<Wire.Node>, figures: 
       "raise --session-backlog-bytes, or end unused sessions",
     ),
   ];
-  const postponed = sumOf(figures, "jangada_retention_postponed_messages");
-  const leftMs = sumOf(figures, "jangada_retention_postponed_seconds") * 1_000;
+  const postponed = sumOf(metrics, "jangada_retention_postponed_messages");
+  const leftMs = sumOf(metrics, "jangada_retention_postponed_seconds") * 1_000;
   if (postponed > 0)
     findings.push(
       bad(
@@ -121,9 +124,9 @@ function storageFindings({ diskFull, durability }: Partial<Wire.Node>, figures: 
   return findings;
 }
 
-function damageFindings(figures: Figures): readonly Finding[] {
-  const damaged = sumOf(figures, "jangada_damaged_files");
-  const replaced = sumOf(figures, "jangada_damaged_files_replaced_total");
+function damageFindings(metrics: MetricsSample): readonly Finding[] {
+  const damaged = sumOf(metrics, "jangada_damaged_files");
+  const replaced = sumOf(metrics, "jangada_damaged_files_replaced_total");
   const findings: Finding[] = [];
   if (damaged > 0)
     findings.push(bad(`damaged files: ${damaged}; jangada damage ls names them and the remedy`));
@@ -132,27 +135,27 @@ function damageFindings(figures: Figures): readonly Finding[] {
   return findings;
 }
 
-function memoryFindings(figures: Figures): readonly Finding[] {
-  const used = sumOf(figures, "jangada_memory_used_bytes");
-  const limit = sumOf(figures, "jangada_memory_limit_bytes");
+function memoryFindings(metrics: MetricsSample): readonly Finding[] {
+  const used = sumOf(metrics, "jangada_memory_used_bytes");
+  const limit = sumOf(metrics, "jangada_memory_limit_bytes");
   // Skip the check for an older node, which does not export these metrics.
   if (limit === 0) return [];
   const text = `state and clients take ${formatBytes(used)} of ${formatBytes(limit)}`;
   const advice = "delete topics or sessions, or give the node more memory";
-  return [judged(used <= MEMORY_SHARE_MAX * limit, text, advice, used < limit ? "warning" : "bad")];
+  return [judged(used <= MEMORY_RATIO_MAX * limit, text, advice, used < limit ? "warning" : "bad")];
 }
 
-function loadFindings(figures: Figures): readonly Finding[] {
-  const figure = (name: string): number => sumOf(figures, name);
-  const loopMs = figure("nodejs_eventloop_lag_p99_seconds") * 1_000;
-  const offsetMs = Math.abs(figure("jangada_wall_clock_offset_seconds")) * 1_000;
-  const behind = figure("jangada_subscriptions_behind");
-  const files = figure("process_open_fds");
-  const filesMax = figure("process_max_fds");
+function loadFindings(metrics: MetricsSample): readonly Finding[] {
+  const metric = (name: string): number => sumOf(metrics, name);
+  const loopMs = metric("nodejs_eventloop_lag_p99_seconds") * 1_000;
+  const offsetMs = Math.abs(metric("jangada_wall_clock_offset_seconds")) * 1_000;
+  const behind = metric("jangada_subscriptions_behind");
+  const files = metric("process_open_fds");
+  const filesMax = metric("process_max_fds");
   const findings = [
     judged(
       behind === 0,
-      `clients connected: ${formatNumber(figure("jangada_connections"))}`,
+      `clients connected: ${formatNumber(metric("jangada_connections"))}`,
       `subscriptions that are catching up: ${formatNumber(behind)}`,
     ),
     judged(
@@ -172,7 +175,7 @@ function loadFindings(figures: Figures): readonly Finding[] {
   if (filesMax > 0)
     findings.push(
       judged(
-        files <= FILES_SHARE_MAX * filesMax,
+        files <= FILES_RATIO_MAX * filesMax,
         `${files} of ${filesMax} file descriptors in use`,
         "raise ulimit -n",
       ),

@@ -12,7 +12,7 @@ export const importCommand: CliCommand = verbCommand({
   // Import the implementation lazily, so that other commands start without loading it.
   target: () => import("./move.js"),
   verbs: {
-    mosquitto: { takes: ["FILE"], run: ({ moveIn }, [path = ""], given) => moveIn(path, given) },
+    mosquitto: { takes: ["FILE"], run: ({ migrate }, [path = ""], given) => migrate(path, given) },
   },
   help: `The command reads mosquitto.conf, with its include_dir, and writes a settings file for
 jangada serve --config.

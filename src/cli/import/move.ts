@@ -12,21 +12,21 @@ import { withHome } from "../../config/paths.js";
 import { ClientFailure } from "../base/failure.js";
 import { counted, note, noteWarning, oneLine, print } from "../base/output.js";
 import { DEFAULT_DIRECTORY, namedDirectory, runningNode } from "../remote/local-nodes.js";
-import { logIn } from "../remote/log-in.js";
-import { bringAccess } from "./bring/bring-access.js";
-import { bringBridges } from "./bring/bring-bridges.js";
-import { bringRetained, warningsOf } from "./bring/bring-retained.js";
-import { diallingOf, oldAddress } from "./bring/old-broker.js";
+import { selectNode } from "../remote/log-in.js";
+import { applyAccess } from "./bring/bring-access.js";
+import { applyBridges } from "./bring/bring-bridges.js";
+import { applyRetained, missingRetainedWarnings } from "./bring/bring-retained.js";
+import { dialOptionsOf, oldAddress } from "./bring/old-broker.js";
 import { type Retained, readRetained } from "./bring/read-retained.js";
-import { Run } from "./bring/run.js";
+import { ImportRun } from "./bring/run.js";
 import { UnusableFile } from "./conf/paths.js";
 import { type Conf, readConf } from "./conf/read-conf.js";
 import type { ImportOptions } from "./options.js";
-import { configOf, errorCount, type Plan, planOf } from "./plan/plan.js";
-import { reportOf, summaryOf } from "./report.js";
-import { dataDirIn, type SettingsFile, settingsFileOf, writeSettings } from "./settings-file.js";
+import { errorCount, type Plan, parseServeConfig, planOf } from "./plan/plan.js";
+import { formatImportReport, summaryOf } from "./report.js";
+import { dataDirIn, type SettingsFile, settingsFileOf, writeSettingsFile } from "./settings-file.js";
 
-interface Move {
+interface Migration {
   readonly given: ImportOptions;
   readonly isDry: boolean;
   readonly plan: Plan;
@@ -39,7 +39,7 @@ const say = (...lines: readonly string[]): Promise<void> =>
   print(lines.map((line) => `${oneLine(line)}\n`).join(""));
 
 /** Runs the import for the mosquitto.conf at `path`, and resolves with the exit code. */
-export async function moveIn(path: string, given: ImportOptions): Promise<number> {
+export async function migrate(path: string, given: ImportOptions): Promise<number> {
   const isDry = given["dry-run"] === true;
   const from = given.from === undefined ? undefined : oldAddress(given.from, given);
   const conf = confAt(path, given);
@@ -47,8 +47,8 @@ export async function moveIn(path: string, given: ImportOptions): Promise<number
   const named = await namedDirectory(given["data-dir"], given.config);
   const directory = resolve(named ?? withHome(dataDirIn(out) ?? DEFAULT_DIRECTORY));
   const plan = planOf(conf, directory);
-  if (isDry) await say(...reportOf(plan, true));
-  else for (const line of reportOf(plan, false)) process.stderr.write(`${line}\n`);
+  if (isDry) await say(...formatImportReport(plan, true));
+  else for (const line of formatImportReport(plan, false)) process.stderr.write(`${line}\n`);
   await say(summaryOf(plan));
   if (errorCount(plan) > 0)
     throw new ClientFailure(
@@ -56,7 +56,7 @@ export async function moveIn(path: string, given: ImportOptions): Promise<number
       `nothing was imported: fix the ${counted(errorCount(plan), "error")} above, and run this again`,
     );
   const file = settingsFileOf(out, plan.settings);
-  const move = {
+  const migration = {
     given,
     isDry,
     plan,
@@ -64,14 +64,14 @@ export async function moveIn(path: string, given: ImportOptions): Promise<number
     file,
     retained: from && (await retainedAt(from, given, plan)),
   };
-  if (!isDry) writeSettings(file);
-  await sayOfSettings(move);
+  if (!isDry) writeSettingsFile(file);
+  await sayOfSettings(migration);
   const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
   // Do not try the default address, so that passwords are sent only to a node that the user has named.
   const node = hasUrl ? undefined : await runningNode(directory, "");
-  if (hasUrl || node !== undefined) return await bring(move, node && `http://${node.http}`, false);
-  if (from !== undefined && !isDry) return await bringToDirectory(move);
-  await sayWithoutNode(move);
+  if (hasUrl || node !== undefined) return await applyToNode(migration, node && `http://${node.http}`, false);
+  if (from !== undefined && !isDry) return await applyToDirectory(migration);
+  await sayWithoutNode(migration);
   return 0;
 }
 
@@ -92,14 +92,14 @@ function confAt(path: string, given: ImportOptions): Conf {
 }
 
 async function retainedAt(from: URL, given: ImportOptions, plan: Plan): Promise<Retained> {
-  const dialling = await diallingOf(from, given, plan);
+  const dialling = await dialOptionsOf(from, given, plan);
   const retained = await readRetained(dialling);
   await say(`read ${counted(retained.messages.length, "retained message")} from ${from.host}`);
-  for (const warning of warningsOf(plan, dialling.username, retained)) noteWarning(warning);
+  for (const warning of missingRetainedWarnings(plan, dialling.username, retained)) noteWarning(warning);
   return retained;
 }
 
-async function sayOfSettings({ file: { path, state, text, lacks }, isDry }: Move): Promise<void> {
+async function sayOfSettings({ file: { path, state, text, lacks }, isDry }: Migration): Promise<void> {
   if (state === "new" || state === "outdated")
     await (isDry
       ? say(
@@ -119,26 +119,26 @@ async function sayOfSettings({ file: { path, state, text, lacks }, isDry }: Move
 }
 
 /** Returns the command line that completes the import after mosquitto has been stopped. */
-function lastCommand({ plan, given }: Move): string {
+function lastCommand({ plan, given }: Migration): string {
   const flags = (["mosquitto-version", "out", "config", "data-dir"] as const).flatMap((name) =>
     given[name] === undefined ? [] : [`--${name}`, quoted(given[name])],
   );
   return ["jangada import mosquitto", quoted(plan.conf.path), ...flags].join(" ");
 }
 
-async function sayWithoutNode(move: Move): Promise<void> {
-  const { plan, directory, file, isDry } = move;
+async function sayWithoutNode(migration: Migration): Promise<void> {
+  const { plan, directory, file, isDry } = migration;
   const count = (op: string): number => plan.rules?.changes.filter((one) => one.op === op).length ?? 0;
   const start = `jangada serve --config ${quoted(file.path)}`;
-  if (plan.logins.isOpen && plan.bridges.length === 0)
+  if (plan.auth.isOpen && plan.bridges.length === 0)
     return isDry ? undefined : await say(`next: stop mosquitto, and run ${start}`);
   const parts = `${counted(count("set-user"), "user")}, ${counted(count("grant"), "grant")} and ${counted(plan.bridges.length, "bridge")}`;
   if (isDry) return await say(`would bring ${parts} to a node`);
   await say(
     `${parts} are not imported yet: no node runs with ${directory}, and --url names none`,
-    `next: stop mosquitto, run ${start}, and then ${lastCommand(move)}`,
+    `next: stop mosquitto, run ${start}, and then ${lastCommand(migration)}`,
   );
-  if (!plan.logins.isOpen && isLoopback(String(plan.settings.get("host"))))
+  if (!plan.auth.isOpen && isLoopback(String(plan.settings.get("host"))))
     note(
       "warning: until that second import, the node lets every client on this machine do everything; with --from the users are there before it starts",
     );
@@ -148,9 +148,9 @@ async function sayWithoutNode(move: Move): Promise<void> {
  * Imports into the data directory by running a temporary node in this process. The node listens on free
  * loopback ports, because mosquitto still occupies the configured ones.
  */
-async function bringToDirectory(move: Move): Promise<number> {
-  const { file, directory } = move;
-  const config = configOf(file.text, file.path);
+async function applyToDirectory(migration: Migration): Promise<number> {
+  const { file, directory } = migration;
+  const config = parseServeConfig(file.text, file.path);
   if (!config.singleNode)
     throw new ConfigError(
       `${file.path} is for a node of a cluster; start the cluster, and name a node with --url`,
@@ -168,28 +168,37 @@ async function bringToDirectory(move: Move): Promise<number> {
   };
   const { startNode } = await import("../../node/node.js");
   const node = await startNode({ ...config, ...local }, { logger: silentLogger });
-  const code = await bring(move, `http://${node.http}`, true).finally(() => node.stop());
-  const last = move.plan.bridges.length > 0 ? `, and start the bridges with ${lastCommand(move)}` : "";
+  const code = await applyToNode(migration, `http://${node.http}`, true).finally(() => node.stop());
+  const last =
+    migration.plan.bridges.length > 0 ? `, and start the bridges with ${lastCommand(migration)}` : "";
   await say(`next: stop mosquitto, run jangada serve --config ${quoted(file.path)}${last}`);
   return code;
 }
 
-async function bring(move: Move, url: string | undefined, isOwnNode: boolean): Promise<number> {
-  const { given, plan, retained, file } = move;
-  const base = await logIn({ ...given, "data-dir": move.directory, ...(url !== undefined && { url }) });
-  const run = new Run(base, move.isDry, given.replace === true);
+async function applyToNode(
+  migration: Migration,
+  url: string | undefined,
+  isOwnNode: boolean,
+): Promise<number> {
+  const { given, plan, retained, file } = migration;
+  const base = await selectNode({
+    ...given,
+    "data-dir": migration.directory,
+    ...(url !== undefined && { url }),
+  });
+  const run = new ImportRun(base, migration.isDry, given.replace === true);
   // Import retained messages before the bridges, so that they are not forwarded to remote brokers that
   // already have them.
-  if (retained !== undefined) await bringRetained(run, plan, retained.messages);
-  const isWaiting = await bringBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
+  if (retained !== undefined) await applyRetained(run, plan, retained.messages);
+  const isWaiting = await applyBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
   // Import access rules last. The first user turns on authentication, which locks this command out unless it
   // can read the data directory.
-  await bringAccess(run, plan.logins);
+  await applyAccess(run, plan.auth);
   if (!run.hasChanged && !run.hasFailed && (file.state === "current" || file.state === "edited"))
     await say("nothing to change");
   if (isWaiting && !isOwnNode)
     await say(
-      `bridges stay paused while mosquitto has their client ids; stop it, and start them with ${lastCommand(move)}, or with jangada consumer resume NAME`,
+      `bridges stay paused while mosquitto has their client ids; stop it, and start them with ${lastCommand(migration)}, or with jangada consumer resume NAME`,
     );
   return run.hasFailed ? 1 : 0;
 }

@@ -90,7 +90,7 @@ export function settingsFileOf(path: string, settings: Settings): SettingsFile {
 }
 
 /** Writes the settings file if it is new or outdated. Throws `ClientFailure` if the write fails. */
-export function writeSettings({ path, state, text }: SettingsFile): void {
+export function writeSettingsFile({ path, state, text }: SettingsFile): void {
   if (state === "current" || state === "edited") return;
   // Write to a temporary file and rename it. Later imports would mistake a truncated file for an edited one
   // and never replace it.

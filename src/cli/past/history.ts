@@ -8,7 +8,7 @@ import { print } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
 import { sendTo } from "../remote/api.js";
 import { missingFeature } from "../remote/http-failure.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
 import { noteGap } from "../sub/stream.js";
 import { LETTERS_HELP, linesAs } from "../sub/sub-lines.js";
 import { rangeFlags } from "./range-flags.js";
@@ -48,7 +48,7 @@ ${LETTERS_HELP}`,
     refuseTogether(given, ["since", "last"], "after");
     refuseTogether(given, ["json"], "format");
     const lineOf = linesAs(given.format ?? (given.json ? "json" : "payload"), process.stdout.isTTY);
-    const base = await logIn(given);
+    const base = await selectNode(given);
     const records = historyRecords(
       (path, query) => sendTo(base)({ method: "GET", path, query }),
       filters.length === 1 ? String(filters[0]) : filters,

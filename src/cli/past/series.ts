@@ -8,14 +8,14 @@ import { ConfigError } from "../../base/errors.js";
 import { isWildcard } from "../../base/topic-names/topic-name.js";
 import { oneOf, printable, toggle } from "../../config/kinds.js";
 import { zoneNamed } from "../../config/zone.js";
-import { cellsOf, csvText, figuresOf } from "../../store/series/csv.js";
+import { cellsOf, csvText, seriesColumnsOf } from "../../store/series/csv.js";
 import { LocalTime } from "../../store/series/local-time.js";
 import { KINDS } from "../../store/series/points.js";
 import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
 import { counted, note, oneLine, print, table } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
 import { sendTo } from "../remote/api.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
 import { rangeFlags } from "./range-flags.js";
 
 const options = {
@@ -68,7 +68,7 @@ function linesOf(found: Series | SeriesList): readonly Line[] {
 }
 
 function textOf(found: Series | SeriesList, { kind = "reading", sum = false, zone, csv }: Flags): string {
-  const figures = figuresOf(kind, sum);
+  const figures = seriesColumnsOf(kind, sum);
   const local = new LocalTime(zone === undefined ? null : zoneNamed(zone));
   const titles = [...("series" in found ? ["topic", "field"] : []), "time", ...figures];
   const short = (value = 0): number => Number(value.toPrecision(TABLE_DIGITS));
@@ -118,7 +118,7 @@ ${optionsHelp(options)}`,
     ]);
     checkCount("series", takes, positionals);
     if (given.csv && given.json) throw new ConfigError("flag --csv: not together with --json");
-    const found = await ask(await logIn(given), positionals, given);
+    const found = await ask(await selectNode(given), positionals, given);
     await print(given.json ? `${JSON.stringify(found)}\n` : textOf(found, given));
     const lines = linesOf(found);
     for (const text of lines.length === 0 ? ["no topic matches"] : lines.flatMap(notesOf)) note(text);

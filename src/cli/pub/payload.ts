@@ -2,11 +2,11 @@
 
 import { ConfigError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
-import type { Advice } from "../../config/flags.js";
-import { inputOf, readAll } from "../base/input.js";
+import type { FlagHints } from "../../config/flags.js";
+import { openInput, readAll } from "../base/input.js";
 
 /** Returns hints for users who pass the topic or message with another tool's flags, such as `-t` and `-m`. */
-export function argumentAdvice(command: string): Advice {
+export function argumentAdvice(command: string): FlagHints {
   return [
     [
       ["t", "topic", "m", "message", "payload", "d", "data"],
@@ -35,7 +35,7 @@ export function topicAndMessage(
   return [topic, message];
 }
 
-export async function payloadOf(
+export async function readPayloadArgument(
   command: string,
   message: string | undefined,
   file: string | undefined,
@@ -43,5 +43,5 @@ export async function payloadOf(
   if (message !== undefined && message !== "-") return Buffer.from(message);
   if (message === undefined && file === undefined && process.stdin.isTTY)
     throw new ConfigError(`${command} needs a MESSAGE, a --file, or - to read standard input`);
-  return await readAll(inputOf(file).bytes, limits.batchBytesMax);
+  return await readAll(openInput(file).bytes, limits.batchBytesMax);
 }

@@ -117,7 +117,7 @@ export function checkCombination(given: PubOptions): void {
   }
 }
 
-export function conditionOf(given: PubOptions): Conditional | undefined {
+export function conditionFromFlags(given: PubOptions): Conditional | undefined {
   if (given["if-absent"]) return { ifVersion: null };
   if (given["if-present"]) return { ifVersion: "*" };
   // Strip the quotes from a version that was copied from an ETag header.

@@ -9,13 +9,13 @@ import { shaped } from "../../../clients/js/src/shape.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
-import { type Input, inputOf, type LineBatch, lineBatches } from "../base/input.js";
+import { type Input, type LineBatch, lineBatches, openInput } from "../base/input.js";
 import { note } from "../base/output.js";
 import { ProgressLine } from "../base/progress.js";
 import { isWorthRetrying } from "../remote/http-failure.js";
 import { RECORDS_MAX, RecordRequests } from "./pub-records.js";
-import { eventIdIn, type Publisher, type Step } from "./publisher.js";
-import { isUtf8Text, plainLines } from "./saved-lines.js";
+import { eventIdIn, type PublishStep, type TopicPublisher } from "./publisher.js";
+import { isUtf8Text, normalizeLines } from "./saved-lines.js";
 
 /** A line-based input format of `jangada pub`, and how its lines are published. */
 export interface LineKind {
@@ -27,12 +27,12 @@ export interface LineKind {
    * first line that has not been handled yet.
    */
   readonly publish: (
-    publisher: Publisher,
+    publisher: TopicPublisher,
     batches: AsyncIterable<LineBatch>,
     nextKey: () => string,
-  ) => AsyncIterable<Step>;
+  ) => AsyncIterable<PublishStep>;
   /** Formats one response from the node as a line of output. */
-  readonly output: (answer: object) => string;
+  readonly output: (response: object) => string;
 }
 
 /**
@@ -67,11 +67,11 @@ export const PAYLOADS: LineKind = {
         isText = false;
         note("the input is not UTF-8 text and is published byte for byte; if it is text, save it as UTF-8");
       }
-      yield { lines, answers: [await publisher.post({ body, headers }, nextKey())] };
+      yield { lines, responses: [await publisher.post({ body, headers }, nextKey())] };
     }
   },
-  output(answer) {
-    const batch = shaped<Wire.PublishedBatch>(answer, {
+  output(response) {
+    const batch = shaped<Wire.PublishedBatch>(response, {
       count: "number",
       firstId: "string",
       lastId: "string",
@@ -114,13 +114,13 @@ export interface LinesRequest {
  * rule (see pub-records.ts).
  */
 export async function publishLines(
-  publisher: Publisher,
+  publisher: TopicPublisher,
   kind: LineKind,
   { file, skip: askedSkip, key, isAgain, json = false, retain = false }: LinesRequest,
 ): Promise<void> {
   const skip = askedSkip ?? 0;
-  const input = inputOf(file);
-  const plain = plainLines(input);
+  const input = openInput(file);
+  const plain = normalizeLines(input);
   const batches = lineBatches(plain.bytes, {
     linesMax: kind.linesMax,
     bytesMax: BATCH_BYTES_MAX,
@@ -159,7 +159,9 @@ export async function publishLines(
       }
       wasRetained ||= step.wasRetained === true;
       done.published += step.lines;
-      const output = step.answers.map((answer) => (json ? JSON.stringify(answer) : kind.output(answer)));
+      const output = step.responses.map((response) =>
+        json ? JSON.stringify(response) : kind.output(response),
+      );
       await progress.printAbove(`${output.join("\n")}\n`);
       done.lines += step.lines;
     }
@@ -226,7 +228,7 @@ interface Done {
 function progressOf(done: Readonly<Done>, input: Input): ProgressLine {
   return new ProgressLine(() => ({
     published: done.published,
-    share: input.length ? Math.min(done.inputBytes / input.length, 1) : null,
+    fraction: input.length ? Math.min(done.inputBytes / input.length, 1) : null,
   }));
 }
 

@@ -11,7 +11,7 @@ import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
 import { ClientFailure } from "../base/failure.js";
 import type { LineBatch } from "../base/input.js";
-import type { Publisher, Step } from "./publisher.js";
+import type { PublishStep, TopicPublisher } from "./publisher.js";
 import { type Post, postOf, type Unpublishable, withOwnTime } from "./records.js";
 
 export const RECORDS_MAX = 2_048;
@@ -20,12 +20,12 @@ const SIZES = Array.from({ length: Math.log2(RECORDS_MAX) + 1 }, (_, halvings) =
 
 const CONFLICT = "idempotency_conflict";
 /** Error codes for which a smaller batch may succeed. */
-const OF_CONTENT = [CONFLICT, "invalid_request", "payload_too_large", "retained_full", "http_413"];
+const CONTENT_ERRORS = [CONFLICT, "invalid_request", "payload_too_large", "retained_full", "http_413"];
 /**
  * Error codes that mean the batch route is unavailable, because the node is too old or a proxy blocks unknown
  * paths.
  */
-const OF_ROUTE = ["not_found", "http_403", "http_404", "http_405"];
+const ROUTE_ERRORS = ["not_found", "http_403", "http_404", "http_405"];
 const LINE_FEED = 0x0a;
 
 interface Line {
@@ -38,13 +38,13 @@ interface Line {
 }
 
 export class RecordRequests {
-  readonly #publisher: Publisher;
+  readonly #publisher: TopicPublisher;
   readonly #nextKey: () => string;
   readonly #waiting: Line[] = [];
   /** The number of upcoming requests that try a single record first, instead of the largest batch. */
   #singles = 0;
 
-  constructor(publisher: Publisher, nextKey: () => string) {
+  constructor(publisher: TopicPublisher, nextKey: () => string) {
     this.#publisher = publisher;
     this.#nextKey = nextKey;
   }
@@ -53,7 +53,7 @@ export class RecordRequests {
    * Publishes the records in order, and yields a step for each request or skipped line. Throws
    * `ClientFailure` on an error.
    */
-  async *publish(batches: AsyncIterable<LineBatch>): AsyncGenerator<Step> {
+  async *publish(batches: AsyncIterable<LineBatch>): AsyncGenerator<PublishStep> {
     let conflict: ClientFailure | undefined;
     for await (const { body } of batches) {
       this.#waiting.push(...linesOf(body));
@@ -75,16 +75,16 @@ export class RecordRequests {
     return this.#waiting.length >= RECORDS_MAX || bytes >= limits.batchBytesMax;
   }
 
-  async #step({ post }: Line): Promise<Step> {
+  async #step({ post }: Line): Promise<PublishStep> {
     if (post instanceof ClientFailure) throw post;
     if ("unfit" in post) {
       this.#waiting.shift();
       return post;
     }
-    const answers = await this.#postMost(post);
-    const sent = this.#waiting.splice(0, answers.length);
+    const responses = await this.#postMost(post);
+    const sent = this.#waiting.splice(0, responses.length);
     const wasRetained = sent.some((line) => "body" in line.post && line.post.wasRetained);
-    return { lines: answers.length, answers, wasRetained };
+    return { lines: responses.length, responses, wasRetained };
   }
 
   /**
@@ -100,18 +100,18 @@ export class RecordRequests {
     for (const size of sizes) {
       try {
         if (size > 1) return await this.#postMany(size);
-        const answer = await this.#publisher.post(first, this.#nextKey());
+        const response = await this.#publisher.post(first, this.#nextKey());
         // Larger batches conflicted, so an earlier run sent this record alone. It probably sent the next
         // records singly too.
         if (refusal?.code === CONFLICT) this.#singles = this.#waiting.length;
-        return [answer];
+        return [response];
       } catch (failure) {
         if (!(failure instanceof ClientFailure)) throw failure;
-        if (size > 1 && OF_ROUTE.includes(failure.code)) {
+        if (size > 1 && ROUTE_ERRORS.includes(failure.code)) {
           this.#singles = Number.POSITIVE_INFINITY;
           return [await this.#publisher.post(first, this.#nextKey())];
         }
-        if (size > 1 ? !OF_CONTENT.includes(failure.code) : failure.code !== CONFLICT) throw failure;
+        if (size > 1 ? !CONTENT_ERRORS.includes(failure.code) : failure.code !== CONFLICT) throw failure;
         refusal = failure;
       }
     }
@@ -121,8 +121,8 @@ export class RecordRequests {
   async #postMany(size: number): Promise<readonly object[]> {
     const body = Buffer.concat(this.#waiting.slice(0, size).map(({ bytes }) => bytes));
     const headers = { "content-type": "application/x-ndjson" };
-    const answer = await this.#publisher.post({ body, headers }, this.#nextKey(), "/records");
-    const { topic, ids, firstOffset, timestamp } = shaped<Wire.PublishedRecords>(answer, { ids: "array" });
+    const response = await this.#publisher.post({ body, headers }, this.#nextKey(), "/records");
+    const { topic, ids, firstOffset, timestamp } = shaped<Wire.PublishedRecords>(response, { ids: "array" });
     if (ids.length !== size) throw new ClientFailure("bad_answer", `the response does not have ${size} ids`);
     return ids.map((id, nth) => ({ topic, id, offset: firstOffset + nth, timestamp }));
   }

@@ -4,7 +4,12 @@
  */
 
 import type { Query } from "../../../clients/js/src/address.js";
-import { checkDelays, checkMarks, delayedIn, isScheduled } from "../../../clients/js/src/delays.js";
+import {
+  checkDelaySupport,
+  checkEventSupport,
+  delayedIn,
+  isScheduled,
+} from "../../../clients/js/src/delays.js";
 import {
   commit,
   onlyResult,
@@ -14,17 +19,17 @@ import {
 import { isPatch, PATCH_RULE, sendPatch } from "../../../clients/js/src/values.js";
 import { ConfigError } from "../../base/errors.js";
 import { systemRandom } from "../../base/runtime/random.js";
-import type { Advice } from "../../config/flags.js";
+import type { FlagHints } from "../../config/flags.js";
 import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
 import { timeText } from "../base/describe.js";
 import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, oneLine, print } from "../base/output.js";
 import { cancelDelayed } from "../consumers/delayed.js";
-import { logIn } from "../remote/log-in.js";
-import { argumentAdvice, payloadOf, topicAndMessage } from "./payload.js";
+import { selectNode } from "../remote/log-in.js";
+import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./payload.js";
 import {
   checkCombination,
-  conditionOf,
+  conditionFromFlags,
   idempotencyKeyOf,
   isDelayed,
   linesOf,
@@ -32,10 +37,10 @@ import {
   type PubOptions,
 } from "./pub-flags.js";
 import { publishLines, resumeAdvice } from "./pub-lines.js";
-import { askingAgain, eventIdIn, Publisher } from "./publisher.js";
+import { eventIdIn, retryingSender, TopicPublisher } from "./publisher.js";
 import { NDJSON, type Post } from "./records.js";
 
-const ADVICE: Advice = [
+const ADVICE: FlagHints = [
   ...argumentAdvice("pub"),
   [["if-match"], "did you mean --if-version?"],
   [["if-none-match"], "did you mean --if-absent?"],
@@ -76,28 +81,32 @@ ${optionsHelp(options)}`,
     if (lines !== null && message !== undefined && message !== "-")
       throw new ConfigError(`flag --${lines.flag}: reads standard input or --file, so there is no MESSAGE`);
     const givenKey = idempotencyKeyOf(given, lines);
-    const base = await logIn(given);
-    const publisher = new Publisher(base, topic, queryOf(lines === null ? given : { ...given, end: false }));
+    const base = await selectNode(given);
+    const publisher = new TopicPublisher(
+      base,
+      topic,
+      queryOf(lines === null ? given : { ...given, end: false }),
+    );
     const key = givenKey ?? systemRandom.tag(KEY_LENGTH);
     deferOutputErrors();
     if (given.event !== undefined || given.end === true)
-      await checkMarks((unused) => cancelDelayed(base, topic, unused));
+      await checkEventSupport((unused) => cancelDelayed(base, topic, unused));
     if (lines !== null) {
       await publishLines(publisher, lines, { ...given, key, isAgain: givenKey !== undefined });
       // Send the end marker as a separate empty message, because a piped line is published before it is known
       // to be the last.
-      const ending = new Publisher(base, topic, { end: true });
+      const ending = new TopicPublisher(base, topic, { end: true });
       if (given.end === true) await publishOne(ending, Buffer.alloc(0), `${key}-end`, given);
-    } else if (given.patch || conditionOf(given) || isScheduled(given)) {
-      const payload = await payloadOf("pub", message, given.file);
+    } else if (given.patch || conditionFromFlags(given) || isScheduled(given)) {
+      const payload = await readPayloadArgument("pub", message, given.file);
       if (given.patch && !isPatch(payload))
         throw new ConfigError(`flag --patch: ${PATCH_RULE}; --retain without --patch replaces it`);
       await report(patchOrCommit(base, topic, payload, key, given), key, given);
     } else if (isDelayed(given)) {
-      const payload = await payloadOf("pub", message, given.file);
-      await checkDelays((unused) => cancelDelayed(base, topic, unused));
+      const payload = await readPayloadArgument("pub", message, given.file);
+      await checkDelaySupport((unused) => cancelDelayed(base, topic, unused));
       await publishOne(publisher, payload, key, given);
-    } else await publishOne(publisher, await payloadOf("pub", message, given.file), key, given);
+    } else await publishOne(publisher, await readPayloadArgument("pub", message, given.file), key, given);
     return 0;
   },
 };
@@ -118,10 +127,10 @@ async function patchOrCommit(
   idempotencyKey: string,
   given: PubOptions,
 ): Promise<object> {
-  const ask = askingAgain(base);
+  const ask = retryingSender(base);
   const { expires: expiresSeconds, "content-type": contentType } = given;
   const shared = {
-    ...conditionOf(given),
+    ...conditionFromFlags(given),
     ...(expiresSeconds !== undefined && { expiresSeconds }),
     idempotencyKey,
   };
@@ -134,7 +143,7 @@ async function patchOrCommit(
 }
 
 async function publishOne(
-  publisher: Publisher,
+  publisher: TopicPublisher,
   payload: Uint8Array,
   key: string,
   given: PubOptions,
@@ -149,14 +158,15 @@ async function publishOne(
  * safely.
  */
 async function report(publishing: Promise<object>, key: string, given: PubOptions): Promise<void> {
-  const answer = await publishing.catch((failure: unknown) => {
+  const response = await publishing.catch((failure: unknown) => {
     if (!(failure instanceof ClientFailure && failure.mayBeDone)) throw failure;
     const advice = isDelayed(given)
       ? `the same command with --idempotency-key ${key} publishes nothing twice`
       : resumeAdvice(0, key);
     throw new ClientFailure(failure.code, `${failure.message}; ${advice}`);
   });
-  const waiting = isDelayed(given) ? delayedIn(answer) : undefined;
-  if (given.json === true) await print(`${JSON.stringify(answer)}\n`);
-  else await print(`${waiting ? `${oneLine(waiting.key)}\t${timeText(waiting.due)}` : eventIdIn(answer)}\n`);
+  const waiting = isDelayed(given) ? delayedIn(response) : undefined;
+  if (given.json === true) await print(`${JSON.stringify(response)}\n`);
+  else
+    await print(`${waiting ? `${oneLine(waiting.key)}\t${timeText(waiting.due)}` : eventIdIn(response)}\n`);
 }

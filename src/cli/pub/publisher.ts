@@ -11,7 +11,7 @@ import type * as Wire from "../../../clients/js/src/wire.js";
 import { type Clock, systemClock } from "../../base/runtime/clock.js";
 import { ClientFailure } from "../base/failure.js";
 import { note } from "../base/output.js";
-import { ATTEMPTS_MAX, askOnce, topicPath } from "../remote/http.js";
+import { ATTEMPTS_MAX, requestOnce, topicPath } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 import type { Post, Unpublishable } from "./records.js";
 
@@ -19,15 +19,15 @@ import type { Post, Unpublishable } from "./records.js";
  * The result of one publishing step: either some published lines with the node's responses, or one skipped
  * line. `wasRetained` is true if any of the published records had the retain flag.
  */
-export type Step =
-  | { readonly lines: number; readonly answers: readonly object[]; readonly wasRetained?: boolean }
+export type PublishStep =
+  | { readonly lines: number; readonly responses: readonly object[]; readonly wasRetained?: boolean }
   | Unpublishable;
 
-export class Publisher {
+export class TopicPublisher {
   readonly #base: URL;
   readonly #topic: string;
   readonly #query: Query;
-  readonly #retries = new Retries(systemClock, noteAway);
+  readonly #retries = new PublishRetries(systemClock, noteAway);
 
   constructor(base: URL, topic: string, query: Query) {
     this.#base = base;
@@ -43,7 +43,7 @@ export class Publisher {
     const path = topicPath(this.#topic, part);
     const headers = headersOf({ ...texts, "idempotency-key": key });
     const request = { method: "POST", path, query: this.#query, headers, body } as const;
-    return shaped(await this.#retries.run(() => askOnce(this.#base, request)), {});
+    return shaped(await this.#retries.run(() => requestOnce(this.#base, request)), {});
   }
 }
 
@@ -51,8 +51,8 @@ export class Publisher {
  * Returns a function that sends `@jangada/client` requests with retries. Use it only for requests that have
  * an idempotency key.
  */
-export function askingAgain(base: URL): Ask {
-  return (asked) => new Retries(systemClock, noteAway).run(() => askOnce(base, asked));
+export function retryingSender(base: URL): Ask {
+  return (asked) => new PublishRetries(systemClock, noteAway).run(() => requestOnce(base, asked));
 }
 
 function noteAway({ message }: Error): void {
@@ -83,10 +83,10 @@ const AWAY_MS_MAX = 60_000;
  * The retry policy of `jangada pub`. It gives up early on a node that has never responded, and otherwise
  * keeps retrying long enough to outlast a restart.
  */
-export class Retries {
+export class PublishRetries {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #onAway: (failure: Error) => void;
-  #hasAnswered = false;
+  #hasResponded = false;
 
   /**
    * `onAway` is called at most once per request, when a node that has responded before remains unavailable.
@@ -107,22 +107,22 @@ export class Retries {
         const nowMs = this.#clock.monotonicMs();
         // Restart the time limit after rate limiting, which is not an outage and may last any length of time.
         if (firstFailureMs === undefined || failure.code === "rate_limited") firstFailureMs = nowMs;
-        const isInTime = this.#hasAnswered
+        const isInTime = this.#hasResponded
           ? nowMs - firstFailureMs < AWAY_MS_MAX
           : nowMs - firstFailureMs < TRYING_MS_MAX && attempt < ATTEMPTS_MAX;
-        if (!isInTime || !isWorthRetrying(failure, this.#hasAnswered)) return undefined;
-        if (this.#hasAnswered && attempt === 2) this.#onAway(failure);
+        if (!isInTime || !isWorthRetrying(failure, this.#hasResponded)) return undefined;
+        if (this.#hasResponded && attempt === 2) this.#onAway(failure);
         return retryWaitMs(attempt, failure.retryAfterMs);
       },
       unknownOutcome: (last, { code, message }) =>
         new ClientFailure(code, `${message}; the last try: ${last.code}`),
     });
-    this.#hasAnswered = true;
+    this.#hasResponded = true;
     return result;
   }
 }
 
 /** Returns the event id in a publish response. Throws `bad_answer` if the response has none. */
-export function eventIdIn(answer: object): string {
-  return shaped<Wire.Published>(answer, { id: "string" }).id;
+export function eventIdIn(response: object): string {
+  return shaped<Wire.Published>(response, { id: "string" }).id;
 }

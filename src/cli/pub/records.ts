@@ -75,8 +75,8 @@ export function withOwnTime(line: Uint8Array): Uint8Array {
   const record = recordIn(Buffer.from(line).toString());
   const { timestamp, userProperties: pairs = [] } = record;
   const hasTime = typeof timestamp === "number" || typeof timestamp === "string";
-  const hasRoom = Array.isArray(pairs) && pairs.length < limits.userPropertiesMax;
-  if (!hasTime || !hasRoom || pairs.some((pair) => textsOf(pair)[0] === TIME_PROPERTY)) return line;
+  const hasCapacity = Array.isArray(pairs) && pairs.length < limits.userPropertiesMax;
+  if (!hasTime || !hasCapacity || pairs.some((pair) => textsOf(pair)[0] === TIME_PROPERTY)) return line;
   const userProperties = [...pairs, [TIME_PROPERTY, String(timestamp)]];
   return Buffer.from(`${JSON.stringify({ ...record, userProperties })}\n`);
 }

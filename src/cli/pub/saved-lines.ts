@@ -23,7 +23,7 @@ const HEAD_BYTES_MAX = limits.payloadBytesMax;
  * Returns `input` converted to UTF-8 with LF line endings. Its length is estimated from the part read so far.
  * Reading invalid UTF-16 throws `ClientFailure` with the code `input_failed`.
  */
-export function plainLines(input: Input): Input {
+export function normalizeLines(input: Input): Input {
   const bytes = { read: 0, given: 0 };
   async function* counted(chunks: Chunks, side: keyof typeof bytes): Chunks {
     for await (const chunk of chunks) {

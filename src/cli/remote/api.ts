@@ -18,14 +18,14 @@ import type * as Wire from "../../../clients/js/src/wire.js";
 import { limits } from "../../base/limits/limits.js";
 import { approximateBytes } from "../../config/units.js";
 import { ClientFailure } from "../base/failure.js";
-import { askOnce, withRetryAfter } from "./http.js";
+import { requestOnce, withRetryAfter } from "./http.js";
 
 /**
  * Returns the function through which `@jangada/client` sends requests to the node at `base`. It retries when
  * the node asks the client to wait.
  */
 export function sendTo(base: URL): Send {
-  return (request) => withRetryAfter(() => askOnce(base, request));
+  return (request) => withRetryAfter(() => requestOnce(base, request));
 }
 
 type Client = Pick<
@@ -54,25 +54,25 @@ interface CallOptions {
    * A custom response timeout. If it is set, the request is sent only once, even if the node asks for a
    * retry.
    */
-  readonly answerMsMax?: number | undefined;
+  readonly responseMsMax?: number | undefined;
 }
 
 /**
  * Calls an API route and returns its JSON response. `shape` lists fields that every release returns, to
  * detect a server that is not a Jangada node. Throws `JangadaError` on failure.
  */
-export async function call<Answer extends object>(
+export async function call<Body extends object>(
   base: URL,
   route: `${Request["method"]} ${string}`,
-  shape: NoInfer<Partial<Shape<Answer>>> = {},
-  { query = {}, body, answerMsMax }: CallOptions = {},
-): Promise<Answer> {
+  shape: NoInfer<Partial<Shape<Body>>> = {},
+  { query = {}, body, responseMsMax }: CallOptions = {},
+): Promise<Body> {
   const [method, path] = route.split(" ") as [Request["method"], string];
   const request = { method, path, query, ...(body && contentOf(body)) };
-  const answer =
-    answerMsMax === undefined ? sendTo(base)(request) : askOnce(base, { ...request, answerMsMax });
+  const response =
+    responseMsMax === undefined ? sendTo(base)(request) : requestOnce(base, { ...request, responseMsMax });
   const withoutBody = method === "DELETE" ? {} : undefined;
-  return shaped<Answer>((await answer) ?? withoutBody, shape);
+  return shaped<Body>((await response) ?? withoutBody, shape);
 }
 
 /** Serializes a JSON request body to a `Buffer`, which keeps a large access document off the heap. */

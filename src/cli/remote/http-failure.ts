@@ -10,7 +10,7 @@ import {
   retryAfterMsIn,
 } from "../../../clients/js/src/errors.js";
 import { fullJitterMs } from "../../../clients/js/src/retry.js";
-import { type HttpAnswer, SilenceError, textOf } from "../../base/runtime/http-request.js";
+import { type HttpResponse, SilenceError, textOf } from "../../base/runtime/http-request.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import { tlsCause } from "../tls/tls-failure.js";
@@ -25,7 +25,7 @@ const NOT_HTTP = /^HPE_/;
  */
 export function connectionFailure(thrown: unknown, url: URL): unknown {
   if (!(thrown instanceof Error) || thrown.name === "AbortError") return thrown;
-  if (thrown instanceof SilenceError) return silenceOf(url);
+  if (thrown instanceof SilenceError) return timeoutFailure(url);
   const cause: NodeJS.ErrnoException = thrown;
   const { code = "", syscall } = cause;
   // A host name with several addresses fails with an `AggregateError` when none of them can be reached.
@@ -51,7 +51,7 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
 }
 
 /** Returns the error for a node that does not respond in time. */
-export function silenceOf({ origin }: URL): ClientFailure {
+export function timeoutFailure({ origin }: URL): ClientFailure {
   const said = `${origin} accepts connections, but the node there does not respond; is it stopped, or overloaded?`;
   return new ClientFailure("no_answer", said, { retryable: true });
 }
@@ -60,7 +60,7 @@ export function silenceOf({ origin }: URL): ClientFailure {
  * Converts an HTTP error response to a `ClientFailure` with the node's error code. Throws `SilenceError` if
  * reading the body times out.
  */
-export async function problemOf({ head, body }: HttpAnswer): Promise<ClientFailure> {
+export async function failureOfResponse({ head, body }: HttpResponse): Promise<ClientFailure> {
   const { statusCode = 0, statusMessage, headers } = head;
   const text = await textOf(body).catch((error: unknown) => {
     if (error instanceof SilenceError) throw error;
@@ -160,9 +160,9 @@ export function inCommandWords(text: string, retryAfterMs: number | undefined): 
  * Returns whether a retry may succeed. An unreachable node is retried only if it has responded before,
  * because otherwise the address is probably wrong.
  */
-export function isWorthRetrying(failure: unknown, hasAnswered: boolean): boolean {
+export function isWorthRetrying(failure: unknown, hasResponded: boolean): boolean {
   if (!(failure instanceof ClientFailure)) return false;
-  return failure.retryable || (hasAnswered && failure.code === "unreachable");
+  return failure.retryable || (hasResponded && failure.code === "unreachable");
 }
 
 const FIRST_WAIT_MS_MAX = 500;

@@ -9,14 +9,14 @@ import {
 import type { Request } from "../../../clients/js/src/exchange.js";
 import { retrying } from "../../../clients/js/src/retry.js";
 import { isNewWarning, WARNING_HEADER } from "../../../clients/js/src/warnings.js";
-import { type HttpAnswer, type HttpRequest, sendRequest, textOf } from "../../base/runtime/http-request.js";
+import { type HttpRequest, type HttpResponse, sendRequest, textOf } from "../../base/runtime/http-request.js";
 import { checkValue, httpUrl } from "../../config/kinds.js";
 import type { Option } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, noteWarning } from "../base/output.js";
 import { clientTls } from "../tls/client-tls.js";
-import { connectionFailure, problemOf, retryWaitMs, withUpgradeAdvice } from "./http-failure.js";
-import { proofFor } from "./identity.js";
+import { connectionFailure, failureOfResponse, retryWaitMs, withUpgradeAdvice } from "./http-failure.js";
+import { credentialsFor } from "./identity.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
 /**
@@ -61,7 +61,7 @@ export type NodeRequest = Omit<Request, "body"> & Pick<HttpRequest, "body">;
  * Sends a request once and returns the parsed JSON response, or `undefined` for an empty response to a method
  * other than GET.
  */
-export async function askOnce(base: URL, request: NodeRequest): Promise<unknown> {
+export async function requestOnce(base: URL, request: NodeRequest): Promise<unknown> {
   const text = await textOf((await open(base, request)).body);
   return text === "" && request.method !== "GET" ? undefined : jsonOf(text);
 }
@@ -83,10 +83,10 @@ export function withRetryAfter<Result>(task: () => Promise<Result>): Promise<Res
 
 /**
  * Sends a request once, and resolves when the headers of a successful response arrive. Both this call and
- * reading the body throw `ClientFailure`, with the code `no_answer` if no data arrives for `answerMsMax`.
+ * reading the body throw `ClientFailure`, with the code `no_answer` if no data arrives for `responseMsMax`.
  */
-export async function open(base: URL, request: NodeRequest): Promise<HttpAnswer> {
-  const { path, query, signal, answerMsMax: silenceMsMax = SILENCE_MS_MAX, ...parts } = request;
+export async function open(base: URL, request: NodeRequest): Promise<HttpResponse> {
+  const { path, query, signal, responseMsMax: silenceMsMax = SILENCE_MS_MAX, ...parts } = request;
   try {
     return await openAt(addressAt(base, path, query), { ...parts, ...(signal && { signal }), silenceMsMax });
   } catch (failure) {
@@ -97,24 +97,24 @@ export async function open(base: URL, request: NodeRequest): Promise<HttpAnswer>
   }
 }
 
-async function openAt(url: URL, asked: HttpRequest): Promise<HttpAnswer> {
-  const proof = proofFor(url);
+async function openAt(url: URL, asked: HttpRequest): Promise<HttpResponse> {
+  const proof = credentialsFor(url);
   const fail = (cause: unknown): never => {
     throw connectionFailure(cause, url);
   };
-  const answer = await sendRequest(proof.url, {
+  const response = await sendRequest(proof.url, {
     ...asked,
     headers: { ...asked.headers, ...proof.headers },
     httpsAgent: clientTls().agent,
     hasLocalSecret: proof.isLocal,
   }).catch(fail);
-  const { statusCode = 0, headers } = answer.head;
+  const { statusCode = 0, headers } = response.head;
   const warning = headers[WARNING_HEADER]?.toString();
   if (isNewWarning(warning)) noteWarning(warning);
-  if (statusCode < 300) return { head: answer.head, body: withFailures(answer.body, url) };
-  const problem = await problemOf(answer).catch(fail);
+  if (statusCode < 300) return { head: response.head, body: withFailures(response.body, url) };
+  const problem = await failureOfResponse(response).catch(fail);
   // Retry if the local secret has changed, which means that the node started while the request was in flight.
-  if (statusCode === 401 && proofFor(url).mqtt.password !== proof.mqtt.password)
+  if (statusCode === 401 && credentialsFor(url).mqtt.password !== proof.mqtt.password)
     return await openAt(url, asked);
   throw problem;
 }
@@ -128,10 +128,10 @@ async function* withFailures(body: AsyncIterable<Buffer>, url: URL): AsyncGenera
 }
 
 /** Parses a response body as a JSON object. Throws `ClientFailure` if it is anything else. */
-export function jsonOf(answer: string): object {
+export function jsonOf(response: string): object {
   let value: unknown;
   try {
-    value = JSON.parse(answer);
+    value = JSON.parse(response);
   } catch {
     throw new ClientFailure("bad_answer", "the response is not JSON");
   }

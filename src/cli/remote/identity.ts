@@ -10,7 +10,7 @@ import { ClientFailure } from "../base/failure.js";
 import { clientTls } from "../tls/client-tls.js";
 import { localSecretFor } from "./local-nodes.js";
 
-export type Identity =
+export type CliCredentials =
   | { readonly by: "password"; readonly user: string; readonly password: string }
   | { readonly by: "token"; readonly token: string }
   /** Authenticates with a ticket that is already part of the URL. */
@@ -21,14 +21,14 @@ export type Identity =
    */
   | { readonly by: "directory"; readonly directory: string };
 
-let identity: Identity | undefined;
+let identity: CliCredentials | undefined;
 
 /** Sets the credentials for all subsequent requests. */
-export function actAs(chosen: Identity): void {
+export function actAs(chosen: CliCredentials): void {
   identity = chosen;
 }
 
-export interface Proof {
+export interface ConnectionCredentials {
   /** The URL to connect to, with any user name and password removed. */
   readonly url: URL;
   readonly headers: Readonly<Record<string, string>>;
@@ -41,7 +41,7 @@ export interface Proof {
  * Returns the credentials to send to the URL `asked`. A user name and password in the URL take precedence,
  * because a proxy may require them and there is only one Authorization header.
  */
-export function proofFor(asked: URL): Proof {
+export function credentialsFor(asked: URL): ConnectionCredentials {
   const url = new URL(asked);
   url.username = "";
   url.password = "";
@@ -61,7 +61,7 @@ export function proofFor(asked: URL): Proof {
 /**
  * Returns credentials for HTTP Basic authentication (RFC 7617), and the same user name and password for MQTT.
  */
-function basic(url: URL, username: string, password: string): Proof {
+function basic(url: URL, username: string, password: string): ConnectionCredentials {
   const authorization = `Basic ${Buffer.from(`${username}:${password}`).toString("base64")}`;
   return { url, headers: { authorization }, mqtt: { username, password }, isLocal: false };
 }
@@ -70,7 +70,7 @@ function basic(url: URL, username: string, password: string): Proof {
  * Returns credentials for a bearer token. MQTT gets a placeholder user name, which the node ignores, because
  * the MQTT library sends no password without one.
  */
-function bearer(url: URL, password: string): Proof {
+function bearer(url: URL, password: string): ConnectionCredentials {
   const headers = { authorization: `Bearer ${password}` };
   return { url, headers, mqtt: { username: "jangada-cli", password }, isLocal: false };
 }
@@ -78,7 +78,7 @@ function bearer(url: URL, password: string): Proof {
 const REFUSALS: ReadonlySet<string> = new Set(["login_required", "login_failed", "not_authorized"]);
 
 /** Returns whether `failure` is an authentication or authorization error. */
-export function isRefusal(failure: unknown): failure is ClientFailure {
+export function isAuthFailure(failure: unknown): failure is ClientFailure {
   return failure instanceof ClientFailure && REFUSALS.has(failure.code);
 }
 
@@ -113,7 +113,7 @@ const NOT_AUTHORIZED = 0x87;
  * Returns a `ClientFailure` if `packet` is a CONNACK or SUBACK that reports an authentication or
  * authorization error. `what` names the denied action in the message.
  */
-export function mqttRefusal(
+export function mqttAuthFailure(
   packet: Packet,
   what: string,
   { password }: IClientOptions,

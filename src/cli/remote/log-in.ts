@@ -8,7 +8,7 @@ import { ClientFailure } from "../base/failure.js";
 import { askHidden } from "../base/hidden-input.js";
 import { chooseTls, tlsOptions } from "../tls/client-tls.js";
 import { DEFAULT_URL, nodeUrl, urlOption } from "./http.js";
-import { actAs, type Identity } from "./identity.js";
+import { actAs, type CliCredentials } from "./identity.js";
 import { DEFAULT_DIRECTORY, localNodes, namedDirectory, runningNode } from "./local-nodes.js";
 
 export const nodeOptions = {
@@ -34,15 +34,15 @@ export interface Target {
   readonly base: URL;
   /** The node's `mqtt://host:port` URL, if its addresses were read from the data directory. */
   readonly mqtt: string | undefined;
-  readonly identity: Identity;
+  readonly identity: CliCredentials;
 }
 
 /**
  * Sets the credentials and TLS options for all later requests, and returns the node's HTTP URL. Throws
  * `ConfigError` for invalid flags, and `ClientFailure` if no node is found.
  */
-export async function logIn(given: NodeOptions, mayAsk = true): Promise<URL> {
-  const { base, identity } = await targetOf(given, mayAsk);
+export async function selectNode(given: NodeOptions, mayAsk = true): Promise<URL> {
+  const { base, identity } = await resolveNodeTarget(given, mayAsk);
   await chooseTls(given, base.protocol === "https:");
   actAs(identity);
   return base;
@@ -52,7 +52,7 @@ export async function logIn(given: NodeOptions, mayAsk = true): Promise<URL> {
  * Determines the node's addresses and the credentials to use. Without `--url` or `JANGADA_URL`, the addresses
  * come from the data directory.
  */
-export async function targetOf(given: NodeOptions, mayAsk = true): Promise<Target> {
+export async function resolveNodeTarget(given: NodeOptions, mayAsk = true): Promise<Target> {
   const named = await namedDirectory(given["data-dir"], given.config);
   const directory = named ?? DEFAULT_DIRECTORY;
   const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
@@ -86,7 +86,7 @@ function variable(name: string): string | undefined {
   return process.env[name]?.replace(/[\r\n]+$/, "") || undefined;
 }
 
-async function namedIdentity(flag: string | undefined, mayAsk: boolean): Promise<Identity | undefined> {
+async function namedIdentity(flag: string | undefined, mayAsk: boolean): Promise<CliCredentials | undefined> {
   const user = flag ?? variable("JANGADA_USER");
   const token = flag === undefined ? variable("JANGADA_TOKEN") : undefined;
   if (token !== undefined) {

@@ -1,6 +1,6 @@
 /** Queries for node and cluster status that several commands share. */
 
-import { type Figures, figuresOf } from "../../../clients/figures.js";
+import { type MetricsSample, parseMetrics } from "../../../clients/figures.js";
 import { hasCode } from "../../../clients/js/src/errors.js";
 import { rowsIn } from "../../../clients/js/src/managing.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
@@ -13,7 +13,7 @@ import { open, withRetryAfter } from "./http.js";
  * Returns `null` for a `not_found` error, which means that an older node lacks the route. Rethrows other
  * errors.
  */
-export function unlessOlder(failure: unknown): null {
+export function nullIfNotFound(failure: unknown): null {
   if (hasCode(failure, "not_found")) return null;
   throw failure;
 }
@@ -34,7 +34,7 @@ export function nodeFacts(base: URL): Promise<Partial<Wire.Node>> {
  * counts as open.
  */
 export async function isOpen(base: URL): Promise<boolean> {
-  return (await call<Wire.Identity>(base, "GET login").catch(unlessOlder))?.open !== false;
+  return (await call<Wire.Identity>(base, "GET login").catch(nullIfNotFound))?.open !== false;
 }
 
 /**
@@ -42,15 +42,15 @@ export async function isOpen(base: URL): Promise<boolean> {
  */
 export async function clusterOf(base: URL, local: boolean, answerMsMax?: number): Promise<Wire.Cluster> {
   const query = consistencyOf({ local });
-  const cluster = await call<Wire.Cluster>(base, "GET cluster", {}, { query, answerMsMax });
+  const cluster = await call<Wire.Cluster>(base, "GET cluster", {}, { query, responseMsMax: answerMsMax });
   if (typeof cluster.nodeId !== "string")
     throw new ClientFailure("bad_answer", `the server at ${base.origin} is not a Jangada node`);
   return { ...cluster, members: rowsIn<Wire.Member>(cluster, "members", { id: "string" }) };
 }
 
-export async function metricsOf(base: URL): Promise<Figures> {
+export async function metricsOf(base: URL): Promise<MetricsSample> {
   const { body } = await withRetryAfter(() => open(base, { method: "GET", path: "metrics" }));
-  return figuresOf(await textOf(body), Date.now());
+  return parseMetrics(await textOf(body), Date.now());
 }
 
 /**

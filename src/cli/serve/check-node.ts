@@ -9,21 +9,21 @@ import { escaped } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
 import { type Logger, silentLogger } from "../../base/runtime/logger.js";
 import type { ServeConfig } from "../../config/config.js";
-import { loadAndCheck, warnOfChoices } from "../../node/launch.js";
+import { loadAndCheck, logConfigWarnings } from "../../node/launch.js";
 import { oneLine } from "../base/output.js";
 
 /**
  * Checks whether the node would start. Returns exit code 0 if so, and 1 otherwise. Throws `ConfigError` in
  * the same cases as `runNode`.
  */
-export async function checkNode(config: ServeConfig, warnings: readonly string[]): Promise<number> {
+export async function runStartupCheck(config: ServeConfig, warnings: readonly string[]): Promise<number> {
   // Call `process.exit` on a signal, so that the exit handler deletes the temporary copy of the state, which
   // contains signing keys.
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
     process.on(signal, () => process.exit(128 + constants.signals[signal]));
   const warn = (facts: object, text: string): void => say("hm  ", withFacts(text, facts));
   const logger: Logger = { ...silentLogger, warn, error: warn };
-  warnOfChoices(config, logger, warnings);
+  logConfigWarnings(config, logger, warnings);
   try {
     const { isInUse } = await loadAndCheck(config, logger, (text) => say("ok  ", text));
     const when = isInUse ? " once the one that runs in its data directory has stopped" : "";

@@ -12,7 +12,7 @@ import { systemClock } from "../../base/runtime/clock.js";
 import { createLogger, keepingEscapes, type Logger, type LogLevel } from "../../base/runtime/logger.js";
 import { keepTickShape } from "../../base/runtime/tick-shape.js";
 import type { ServeConfig } from "../../config/config.js";
-import { loadAndStart, warnOfChoices } from "../../node/launch.js";
+import { loadAndStart, logConfigWarnings } from "../../node/launch.js";
 import { StoppedEarly } from "../../node/lifecycle.js";
 import type { RunningNode, StartOptions } from "../../node/node.js";
 import type { ServedCertificate } from "../../services/security/served-certificate.js";
@@ -38,7 +38,7 @@ export async function runNode(config: ServeConfig, warnings: readonly string[] =
   const log = await loggerFor(config.logLevel);
   const death = dieOnUncaught(loud);
   const { stopping, onCertificate } = handleSignals(loud, log);
-  warnOfChoices(config, log, warnings);
+  logConfigWarnings(config, log, warnings);
 
   const starting = loadAndStart(config, { logger: log, stopAsked: stopping, onCertificate });
   // Prevent an unhandled rejection if a stop is requested during startup. Startup errors are reported below.
@@ -74,14 +74,14 @@ interface Signals extends Required<Pick<StartOptions, "onCertificate">> {
 
 function handleSignals(loud: Logger, log: Logger): Signals {
   // Log the outcome of a signal at every level except `silent`, because the operator is waiting for it.
-  const answers = log.audit ?? log;
+  const signalLog = log.audit ?? log;
   let onCertificate: Signals["onCertificate"] = () => undefined;
   const certificate = new Promise<ServedCertificate | null>((resolve) => {
     onCertificate = resolve;
   });
-  ignoreUserSignals(answers);
+  ignoreUserSignals(signalLog);
   exitDespiteClosedTerminal();
-  const reload = (): void => void certificate.then((served) => reloadTls(served, answers));
+  const reload = (): void => void certificate.then((served) => reloadTls(served, signalLog));
   return { stopping: firstStopSignal(loud, reload), onCertificate };
 }
 

@@ -52,7 +52,7 @@ ${settingsHelp()}`,
       return 0;
     }
     if (check !== undefined && checkValue(checkOptions.check.kind, check.value, "flag --check"))
-      return await (await import("./check-node.js")).checkNode(config, warnings);
+      return await (await import("./check-node.js")).runStartupCheck(config, warnings);
     const { runNode } = await import("./run-node.js");
     return await runNode(config, warnings);
   },

@@ -4,15 +4,15 @@
  */
 
 import { setMaxListeners } from "node:events";
-import { Crew } from "../../../clients/js/src/crew.js";
-import { GIVE_BACK } from "../../../clients/js/src/leases.js";
+import { PullCoordinator } from "../../../clients/js/src/crew.js";
+import { RELEASE } from "../../../clients/js/src/leases.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
 import { type Ending, type JobCommand, mayBeSignalled } from "./job-command.js";
 import type { JobReplies } from "./job-replies.js";
-import { answer, jobsOf, nameOf, type Work } from "./jobs.js";
-import { NotStarted, whyNotStarted } from "./not-started.js";
+import { acknowledgeJob, describeJob, jobsOf, type Work } from "./jobs.js";
+import { StartFailures, whyNotStarted } from "./not-started.js";
 
 /**
  * Signals within this interval count as one. Under npm, one Ctrl-C arrives twice: from the terminal and from
@@ -30,7 +30,7 @@ const OTHER_PULLS_MS = 1_000;
  * A job that is set aside because its command could not be started. Its `jobs` iterator stays suspended,
  * which keeps the job's lease alive.
  */
-interface Kept {
+interface DeferredJob {
   readonly job: HeldJob;
   readonly ending: Ending;
   readonly jobs: AsyncGenerator<HeldJob>;
@@ -46,14 +46,14 @@ export class Worker {
   readonly #command: JobCommand;
   readonly #replies: JobReplies | null;
   readonly #stopping = new AbortController();
-  readonly #crew = new Crew();
-  readonly #notStarted = new NotStarted<Kept>();
+  readonly #crew = new PullCoordinator();
+  readonly #notStarted = new StartFailures<DeferredJob>();
   #verdict: NodeJS.Timeout | undefined;
   #left: number;
   #signals = 0;
   #signalledMs = Number.NEGATIVE_INFINITY;
   #failure: unknown;
-  #isLastAnswerTaken = true;
+  #isLastAckConfirmed = true;
 
   constructor(work: Work, command: JobCommand, replies: JobReplies | null = null) {
     this.#replies = replies;
@@ -74,10 +74,10 @@ export class Worker {
     await Promise.all(loops);
     clearTimeout(this.#verdict);
     this.#command.close();
-    await this.#giveBackKept();
+    await this.#giveBackDeferred();
     for (const signal of SIGNALS) process.off(signal, this.#onSignal);
     if (this.#failure !== undefined) throw this.#failure;
-    return this.#isLastAnswerTaken ? 0 : 1;
+    return this.#isLastAckConfirmed ? 0 : 1;
   }
 
   /** Pulls and runs jobs one at a time, so that no job is queued here while another worker is idle. */
@@ -89,21 +89,23 @@ export class Worker {
       const job = next.value;
       clearTimeout(this.#verdict);
       const replies = this.#repliesTo(job);
-      const refusal = await replies?.refusalOf(job);
+      const refusal = await replies?.checkResponseTopic(job);
       if (refusal) {
-        note(`${nameOf(job)}: ${oneLine(refusal)}`);
-        this.#isLastAnswerTaken = await answer(job, { outcome: "retry", reason: refusal });
+        note(`${describeJob(job)}: ${oneLine(refusal)}`);
+        this.#isLastAckConfirmed = await acknowledgeJob(job, { outcome: "retry", reason: refusal });
         continue;
       }
       const ending = await this.#command.run(job, this.#stopping.signal, replies !== null);
       const isStarted = whyNotStarted(ending) === undefined;
       if (isStarted || this.#notStarted.blames(job.record.id)) {
         const blamed = isStarted && this.#signals === 0 ? this.#notStarted.hasRun() : [];
-        const answered = this.#answer(job, ending);
+        const acknowledged = this.#acknowledge(job, ending);
         await Promise.all(
-          blamed.map((kept) => this.#answer(kept.job, kept.ending).then(() => kept.jobs.return(null))),
+          blamed.map((deferred) =>
+            this.#acknowledge(deferred.job, deferred.ending).then(() => deferred.jobs.return(null)),
+          ),
         );
-        this.#isLastAnswerTaken = await answered;
+        this.#isLastAckConfirmed = await acknowledged;
         continue;
       }
       job.setAside();
@@ -115,7 +117,10 @@ export class Worker {
   }
 
   #jobs(): AsyncGenerator<HeldJob> {
-    return jobsOf(this.#work, () => 1, this.#stopping.signal, { crew: this.#crew, onEmpty: this.#onEmpty });
+    return jobsOf(this.#work, () => 1, this.#stopping.signal, {
+      coordinator: this.#crew,
+      onEmpty: this.#onEmpty,
+    });
   }
 
   /**
@@ -123,21 +128,24 @@ export class Worker {
    * show that it works.
    */
   readonly #onEmpty = (): void => {
-    if (!this.#notStarted.hasKeptJobs) return;
+    if (!this.#notStarted.hasDeferredJobs) return;
     clearTimeout(this.#verdict);
     this.#verdict = setTimeout(() => {
-      if (this.#notStarted.hasKeptJobs && this.#command.running === 0) this.#stopping.abort();
+      if (this.#notStarted.hasDeferredJobs && this.#command.running === 0) this.#stopping.abort();
     }, OTHER_PULLS_MS);
   };
 
-  async #giveBackKept(): Promise<void> {
-    const kept = this.#notStarted.take();
-    const [first] = kept;
+  async #giveBackDeferred(): Promise<void> {
+    const deferred = this.#notStarted.take();
+    const [first] = deferred;
     if (first === undefined) return;
-    const which = kept.length === 1 ? `The job (${nameOf(first.job)}) was` : `${kept.length} jobs were`;
+    const which =
+      deferred.length === 1 ? `The job (${describeJob(first.job)}) was` : `${deferred.length} jobs were`;
     const text = `the command of --exec cannot be started: ${whyNotStarted(first.ending)}. ${which} given back`;
     this.#fail(new ClientFailure("exec_failed", text));
-    await Promise.all(kept.map(({ job, jobs }) => answer(job, GIVE_BACK).then(() => jobs.return(null))));
+    await Promise.all(
+      deferred.map(({ job, jobs }) => acknowledgeJob(job, RELEASE).then(() => jobs.return(null))),
+    );
   }
 
   /**
@@ -149,26 +157,27 @@ export class Worker {
     return this.#left >= 0;
   }
 
-  async #answer(job: HeldJob, ending: Ending): Promise<boolean> {
+  async #acknowledge(job: HeldJob, ending: Ending): Promise<boolean> {
     const replies = this.#repliesTo(job);
     if ("status" in ending && ending.status === 0) {
       const { output = null } = ending;
-      if (replies === null) return answer(job, { outcome: "done" });
+      if (replies === null) return acknowledgeJob(job, { outcome: "done" });
       if (output === null) return this.#failRequest(job, replies, "its output is too long for a reply");
       const isSent = await replies.send(job, output);
-      return (await answer(job, { outcome: "done" })) && isSent;
+      return (await acknowledgeJob(job, { outcome: "done" })) && isSent;
     }
     if (job.lost.aborted) {
-      note(`${nameOf(job)}: its lease was lost, so its command was ended`);
+      note(`${describeJob(job)}: its lease was lost, so its command was ended`);
       return true;
     }
     // Give the job back instead of failing it if the command was interrupted by the shutdown. A service
     // manager signals the commands together with the worker.
-    if (this.#signals > 1 || (this.#signals > 0 && mayBeSignalled(ending))) return answer(job, GIVE_BACK);
+    if (this.#signals > 1 || (this.#signals > 0 && mayBeSignalled(ending)))
+      return acknowledgeJob(job, RELEASE);
     const reason = reasonOf(ending);
     if (replies !== null) return this.#failRequest(job, replies, reason);
-    note(`${nameOf(job)}: ${reason}`);
-    return answer(job, { outcome: "retry", reason });
+    note(`${describeJob(job)}: ${reason}`);
+    return acknowledgeJob(job, { outcome: "retry", reason });
   }
 
   /** Returns the reply sender for a job, or `null` if the job has no response topic or `--respond` is off. */
@@ -181,9 +190,9 @@ export class Worker {
    * told that it failed.
    */
   async #failRequest(job: HeldJob, replies: JobReplies, reason: string): Promise<boolean> {
-    note(`${nameOf(job)}: ${reason}`);
+    note(`${describeJob(job)}: ${reason}`);
     const isSent = await replies.fail(job, `the responder's command failed: ${reason}`);
-    return (await answer(job, { outcome: "done" })) && isSent;
+    return (await acknowledgeJob(job, { outcome: "done" })) && isSent;
   }
 
   readonly #fail = (failure: unknown): void => {

@@ -10,10 +10,10 @@ import { isTopicFilter } from "../../base/topic-names/topic-name.js";
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import { SILENCE_MS_MAX } from "../remote/http.js";
-import { mqttRefusal, proofFor } from "../remote/identity.js";
+import { credentialsFor, mqttAuthFailure } from "../remote/identity.js";
 import { nodeFacts } from "../remote/node-facts.js";
 import { clientTls } from "../tls/client-tls.js";
-import type { Subscriber } from "./stream.js";
+import type { SubscriptionHandlers } from "./stream.js";
 
 /** The lowest reason code that indicates a failure (MQTT 5.0, 2.4). */
 const FIRST_FAILURE_CODE = 0x80;
@@ -25,7 +25,7 @@ const FIRST_FAILURE_CODE = 0x80;
 export async function followSys(
   base: URL,
   filters: readonly string[],
-  { signal, onMessage, onDrop }: Subscriber,
+  { signal, onMessage, onDrop }: SubscriptionHandlers,
 ): Promise<void> {
   const invalid = filters.find((filter) => !isTopicFilter(filter));
   if (invalid !== undefined)
@@ -35,7 +35,7 @@ export async function followSys(
   }
   if (signal.aborted) return;
   const asked = addressAt(base, "mqtt");
-  const { url, headers, mqtt: login, isLocal } = proofFor(asked);
+  const { url, headers, mqtt: credentials, isLocal } = credentialsFor(asked);
   const client = mqtt.connect({
     // Pass the URL through options. The library would parse a URL string with `url.parse()`, for which Node
     // 24 prints a warning.
@@ -47,9 +47,9 @@ export async function followSys(
     resubscribe: false,
     // The HTTP credentials are only for a proxy. The node authenticates the CONNECT packet.
     wsOptions: { headers: isLocal ? {} : headers, ...clientTls().options },
-    ...(login as IClientOptions),
+    ...(credentials as IClientOptions),
   });
-  client.on("reconnect", () => Object.assign(client.options, proofFor(asked).mqtt));
+  client.on("reconnect", () => Object.assign(client.options, credentialsFor(asked).mqtt));
   const ended = new Promise<void>((resolve, reject) => {
     let wasConnected = false;
     let reason = "a proxy in front of the node has to pass WebSockets on";
@@ -68,7 +68,7 @@ export async function followSys(
       client.subscribe([...filters]);
     });
     client.on("packetreceive", (packet) => {
-      const refusal = packet.cmd === "connack" && mqttRefusal(packet, "the connection", client.options);
+      const refusal = packet.cmd === "connack" && mqttAuthFailure(packet, "the connection", client.options);
       if (refusal) reject(refusal);
       if (packet.cmd !== "suback") return;
       const refused = filters.find((_, at) => Number(packet.granted[at]) >= FIRST_FAILURE_CODE);
@@ -84,7 +84,7 @@ export async function followSys(
     // slow reader.
     client.handleMessage = ({ topic, payload }, next) => {
       const record = { topic, timestamp: Date.now(), payload: payload.toString() };
-      onMessage(record).then((answer) => (answer === "end" ? resolve() : next()), reject);
+      onMessage(record).then((result) => (result === "end" ? resolve() : next()), reject);
     };
   });
   try {

@@ -42,7 +42,7 @@ const SIGNAL_LAG_MS = 250;
  * the running program, and continues if that succeeds, unless a pipeline or substitution could hide a
  * failure.
  */
-function patient(command: string): string {
+function withSignalTrap(command: string): string {
   return `trap '${HIDES_A_STATUS.test(command) ? "" : "[ $? = 0 ] || "}exit 143' ${SIGNALS}; ${command}`;
 }
 
@@ -71,16 +71,18 @@ export function checkSyntax(command: string): void {
 }
 
 /**
- * Returns the environment for job commands. Unless `passesLogin` is set, omits the worker's `JANGADA_*`
+ * Returns the environment for job commands. Unless `passesCredentials` is set, omits the worker's `JANGADA_*`
  * variables (except `JANGADA_CA`), because they contain credentials or paths to secrets.
  */
-export function environmentOf(base: URL, consumer: string, passesLogin: boolean): NodeJS.ProcessEnv {
+export function environmentOf(base: URL, consumer: string, passesCredentials: boolean): NodeJS.ProcessEnv {
   const url = new URL(base);
-  if (!passesLogin) {
+  if (!passesCredentials) {
     url.username = "";
     url.password = "";
   }
-  const kept = Object.entries(process.env).filter(([name]) => passesLogin || !/^JANGADA_(?!CA$)/i.test(name));
+  const kept = Object.entries(process.env).filter(
+    ([name]) => passesCredentials || !/^JANGADA_(?!CA$)/i.test(name),
+  );
   return {
     ...Object.fromEntries(kept),
     JANGADA_URL: url.href.replace(/\/$/, ""),
@@ -185,7 +187,10 @@ export class JobCommand {
       // and can finish.
       const child = IS_WINDOWS
         ? spawn(this.#command, { ...options, shell: true })
-        : spawn(SHELL, ["-c", WRAPPER, "jangada", patient(this.#command)], { ...options, detached: true });
+        : spawn(SHELL, ["-c", WRAPPER, "jangada", withSignalTrap(this.#command)], {
+            ...options,
+            detached: true,
+          });
       const end = (ending: Ending): void => {
         child.stdin?.destroy();
         child.stdout?.destroy();

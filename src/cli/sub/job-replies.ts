@@ -9,7 +9,7 @@ import { ERROR_PROPERTY } from "../../../clients/js/src/requesting.js";
 import { note, oneLine } from "../base/output.js";
 import { sendTo } from "../remote/api.js";
 import { topicPath } from "../remote/http.js";
-import { nameOf } from "./jobs.js";
+import { describeJob } from "./jobs.js";
 
 export class JobReplies {
   readonly #base: URL;
@@ -26,7 +26,7 @@ export class JobReplies {
    * Returns why a request's response topic is not allowed, or `null` if it is. The check is needed because
    * the caller chooses the topic, but the reply is published with the worker's permissions.
    */
-  async refusalOf({ record }: HeldJob): Promise<string | null> {
+  async checkResponseTopic({ record }: HeldJob): Promise<string | null> {
     try {
       await this.#topics.of(new TopicMessage(record), this.#allowed ? { replyTopics: this.#allowed } : {});
       return null;
@@ -67,7 +67,7 @@ export class JobReplies {
       return true;
     } catch (failure) {
       note(
-        `${nameOf(job)}: the reply failed: ${oneLine(failure instanceof Error ? failure.message : String(failure))}`,
+        `${describeJob(job)}: the reply failed: ${oneLine(failure instanceof Error ? failure.message : String(failure))}`,
       );
       return false;
     }

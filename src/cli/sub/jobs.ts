@@ -4,20 +4,20 @@
  */
 
 import type { JangadaError } from "../../../clients/js/src/errors.js";
-import { type Answer, GIVE_BACK } from "../../../clients/js/src/leases.js";
+import { type JobAck, RELEASE } from "../../../clients/js/src/leases.js";
 import { json } from "../../../clients/js/src/managing.js";
-import { consumerPath, type HeldJob, type JobSource, pulling } from "../../../clients/js/src/pulling.js";
+import { consumerPath, type HeldJob, type JobSource, pullJobs } from "../../../clients/js/src/pulling.js";
 import { retrying } from "../../../clients/js/src/retry.js";
 import { note, oneLine } from "../base/output.js";
-import { askOnce, SILENCE_MS_MAX } from "../remote/http.js";
+import { requestOnce, SILENCE_MS_MAX } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 
 /**
  * How long one round of retries for an acknowledgement lasts. After a stop request, there is one last round
  * with the shorter limit below.
  */
-const ANSWER_MS_MAX = 60_000;
-const STOPPING_ANSWER_MS_MAX = 3_000;
+const ACK_MS_MAX = 60_000;
+const STOPPING_ACK_MS_MAX = 3_000;
 
 export interface Work {
   readonly base: URL;
@@ -34,58 +34,65 @@ export function jobsOf(
   { base, consumer }: Work,
   max: () => number,
   signal: AbortSignal,
-  shared: Pick<JobSource, "crew" | "onEmpty"> = {},
+  shared: Pick<JobSource, "coordinator" | "onEmpty"> = {},
 ): AsyncGenerator<HeldJob> {
   const path = consumerPath(consumer);
-  let hasAnswered = false;
+  let hasResponded = false;
   const source: JobSource = {
     ...shared,
     async pull(wait) {
       const query = { max: max(), wait };
       const answerMsMax = wait * 1_000 + SILENCE_MS_MAX;
-      return askOnce(base, { method: "POST", path: `${path}/pull`, query, signal, answerMsMax });
+      return requestOnce(base, {
+        method: "POST",
+        path: `${path}/pull`,
+        query,
+        signal,
+        responseMsMax: answerMsMax,
+      });
     },
     async ack(acks, extension) {
       const startMs = performance.now();
-      const { signal: ackSignal, answerMsMax = SILENCE_MS_MAX } = extension ?? {};
-      const request = { path: `${path}/ack`, ...json(acks), signal: ackSignal, answerMsMax };
+      const { signal: ackSignal, responseMsMax = SILENCE_MS_MAX } = extension ?? {};
+      const request = { path: `${path}/ack`, ...json(acks), signal: ackSignal, responseMsMax };
       const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
-        const isInTime =
-          performance.now() - startMs < (signal.aborted ? STOPPING_ANSWER_MS_MAX : ANSWER_MS_MAX);
+        const isInTime = performance.now() - startMs < (signal.aborted ? STOPPING_ACK_MS_MAX : ACK_MS_MAX);
         return isInTime && isWorthRetrying(failure, true)
-          ? Math.min(retryWaitMs(attempt, failure.retryAfterMs), extension?.pauseMsMax ?? ANSWER_MS_MAX)
+          ? Math.min(retryWaitMs(attempt, failure.retryAfterMs), extension?.pauseMsMax ?? ACK_MS_MAX)
           : undefined;
       };
-      return retrying(() => askOnce(base, { method: "POST", ...request }), { waitMs }, ackSignal);
+      return retrying(() => requestOnce(base, { method: "POST", ...request }), { waitMs }, ackSignal);
     },
     onOpen() {
-      hasAnswered = true;
+      hasResponded = true;
     },
     onLost(attempt, failure) {
-      if (!isWorthRetrying(failure, hasAnswered)) throw failure;
+      if (!isWorthRetrying(failure, hasResponded)) throw failure;
       note(`${oneLine(failure.message)}; trying again`);
       return retryWaitMs(attempt, failure.retryAfterMs);
     },
   };
-  return pulling(source, signal);
+  return pullJobs(source, signal);
 }
 
 /**
  * Reports a job's outcome to the node, and warns if the job may be redelivered. Resolves with whether a node
  * confirmed the request. Never rejects.
  */
-export async function answer(job: HeldJob, given: Answer): Promise<boolean> {
+export async function acknowledgeJob(job: HeldJob, given: JobAck): Promise<boolean> {
   try {
-    if (!(await job.answer(given)) && given !== GIVE_BACK)
-      note(`${nameOf(job)}: its lease had expired before the acknowledgement, so it may come again`);
+    if (!(await job.acknowledge(given)) && given !== RELEASE)
+      note(`${describeJob(job)}: its lease had expired before the acknowledgement, so it may come again`);
     return true;
   } catch (failure) {
     const reason = failure instanceof Error ? failure.message : String(failure);
-    note(`${nameOf(job)}: the acknowledgement was not confirmed, so it may come again: ${oneLine(reason)}`);
+    note(
+      `${describeJob(job)}: the acknowledgement was not confirmed, so it may come again: ${oneLine(reason)}`,
+    );
     return false;
   }
 }
 
-export function nameOf({ record, attempt }: HeldJob): string {
+export function describeJob({ record, attempt }: HeldJob): string {
   return oneLine(`message ${record.id} of ${record.topic}, attempt ${attempt}`);
 }

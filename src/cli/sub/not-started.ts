@@ -19,7 +19,7 @@ const CAUSES: ReadonlyMap<number, string> = new Map([
  */
 const BLAMED_MAX = 3;
 /** The number of consecutive jobs with a start failure after which the command is considered broken. */
-const KEPT_MAX = 100;
+const DEFERRED_MAX = 100;
 
 /** Returns why the command could not be started, or `undefined` if it did start. */
 export function whyNotStarted(ending: Ending): string | undefined {
@@ -27,20 +27,20 @@ export function whyNotStarted(ending: Ending): string | undefined {
   return "status" in ending ? CAUSES.get(ending.status) : undefined;
 }
 
-export class NotStarted<Job> {
+export class StartFailures<Job> {
   /**
    * The ids of the jobs that were blamed for a start failure since the command last ran, or `undefined` if it
    * has never run.
    */
   #blamed: Set<string> | undefined;
-  readonly #kept: Job[] = [];
+  readonly #deferred: Job[] = [];
 
-  get hasKeptJobs(): boolean {
-    return this.#kept.length > 0;
+  get hasDeferredJobs(): boolean {
+    return this.#deferred.length > 0;
   }
 
   get isCommandWrong(): boolean {
-    return this.#kept.length >= KEPT_MAX;
+    return this.#deferred.length >= DEFERRED_MAX;
   }
 
   /**
@@ -53,7 +53,7 @@ export class NotStarted<Job> {
   }
 
   keep(job: Job): void {
-    this.#kept.push(job);
+    this.#deferred.push(job);
   }
 
   /**
@@ -66,6 +66,6 @@ export class NotStarted<Job> {
   }
 
   take(): readonly Job[] {
-    return this.#kept.splice(0);
+    return this.#deferred.splice(0);
   }
 }

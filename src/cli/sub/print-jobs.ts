@@ -2,9 +2,9 @@
  * `jangada sub --consumer`: prints each job, and acknowledges it once its line has been written to standard
  * output.
  */
-import { GIVE_BACK } from "../../../clients/js/src/leases.js";
+import { RELEASE } from "../../../clients/js/src/leases.js";
 import { deferOutputErrors, printThrough } from "../base/output.js";
-import { answer, jobsOf, type Work } from "./jobs.js";
+import { acknowledgeJob, jobsOf, type Work } from "./jobs.js";
 import type { LineOf } from "./sub-lines.js";
 
 const PULL_MAX = 100;
@@ -18,17 +18,19 @@ export async function printJobs(work: Work, lineOf: LineOf, signal: AbortSignal)
   deferOutputErrors();
   let left = work.count;
   let code = 0;
-  let answered: Promise<void> = Promise.resolve();
+  let acknowledged: Promise<void> = Promise.resolve();
   for await (const job of jobsOf(work, () => Math.min(left, PULL_MAX), signal)) {
     const outcome = await printThrough(lineOf(job.record), signal);
     if (outcome === "failed") code = 1;
     // Do not await, so that the acknowledgements for one pull are batched in one request.
-    answered = answer(job, outcome === "written" ? { outcome: "done" } : GIVE_BACK).then((isTaken) => {
-      if (!isTaken) code = 1;
-    });
+    acknowledged = acknowledgeJob(job, outcome === "written" ? { outcome: "done" } : RELEASE).then(
+      (isTaken) => {
+        if (!isTaken) code = 1;
+      },
+    );
     left -= 1;
     if (outcome !== "written" || left === 0) break;
   }
-  await answered;
+  await acknowledged;
   return code;
 }

@@ -8,9 +8,9 @@ import type { Query } from "../../../clients/js/src/address.js";
 import { resuming } from "../../../clients/js/src/follow.js";
 import type { MessageRecord } from "../../../clients/js/src/message.js";
 import {
-  NOTHING_FOLLOWS,
   POSITION_HEADER,
   SILENCE_MS_MAX,
+  STREAM_ENDED_STATUS,
   STREAM_TYPES,
   startOf,
   streamParser,
@@ -37,7 +37,7 @@ import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 /** A message to print. The fields are optional because a `$SYS` message has no id or offset. */
 export type PrintedRecord = Partial<MessageRecord>;
 
-export interface Subscriber {
+export interface SubscriptionHandlers {
   /** Aborting ends the subscription without an error. */
   readonly signal: AbortSignal;
   /**
@@ -58,7 +58,7 @@ export interface StreamRoute {
   readonly query: Query;
 }
 
-export interface Asked {
+export interface FollowStreamOptions {
   readonly from: string | undefined;
   readonly retained: boolean;
   readonly more: StreamOptions;
@@ -71,11 +71,11 @@ export interface Asked {
  */
 export async function followStream(
   route: StreamRoute,
-  asked: Asked,
-  { signal, onMessage, onDrop }: Subscriber,
+  asked: FollowStreamOptions,
+  { signal, onMessage, onDrop }: SubscriptionHandlers,
 ): Promise<void> {
   const { from } = asked;
-  let hasAnswered = false;
+  let hasResponded = false;
   let lossless = from !== undefined;
   const items = resuming(
     cursorOf(from),
@@ -83,13 +83,13 @@ export async function followStream(
     {
       connect: async (cursor, retained) => connection(route, { ...asked, retained }, cursor, signal),
       onOpen() {
-        hasAnswered = true;
+        hasResponded = true;
       },
       onLost(attempt, failure) {
         // Retry `unsupported` if the stream worked before. During a rolling upgrade, a proxy may send the
         // next attempt to an upgraded node.
-        const isOneOld = hasAnswered && failure?.code === "unsupported";
-        if (failure !== undefined && !isOneOld && !isWorthRetrying(failure, hasAnswered)) throw failure;
+        const isOneOld = hasResponded && failure?.code === "unsupported";
+        if (failure !== undefined && !isOneOld && !isWorthRetrying(failure, hasResponded)) throw failure;
         const reason = failure?.code === "no_answer" ? "the node has gone silent" : failure?.message;
         onDrop(reason ?? "the node ended the stream", lossless);
         return retryWaitMs(attempt + 1, failure?.retryAfterMs);
@@ -117,7 +117,7 @@ export function streamRoute(base: URL, filters: readonly string[]): StreamRoute 
 
 async function* connection(
   route: StreamRoute,
-  { from, retained, more }: Asked,
+  { from, retained, more }: FollowStreamOptions,
   cursor: Cursor,
   signal: AbortSignal,
 ): AsyncGenerator<StreamItem> {
@@ -137,11 +137,11 @@ async function* connection(
       query: { ...route.query, ...query },
       headers,
       signal: over.signal,
-      answerMsMax: SILENCE_MS_MAX,
+      responseMsMax: SILENCE_MS_MAX,
     }).catch((failure: unknown) => {
       throw "ticket" in route.query ? ticketFailure(failure) : failure;
     });
-    if (head.statusCode === NOTHING_FOLLOWS) return yield { kind: "end" };
+    if (head.statusCode === STREAM_ENDED_STATUS) return yield { kind: "end" };
     checkApplied(query, head.headers[APPLIED_HEADER]?.toString());
     yield {
       kind: "open",

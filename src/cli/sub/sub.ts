@@ -1,9 +1,9 @@
 /** `jangada sub`: prints messages as payloads or records, across disconnections and restarts. */
 
-import { partsOf } from "../../../clients/js/src/tickets.js";
+import { parseTicket } from "../../../clients/js/src/tickets.js";
 import { ConfigError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
-import type { Advice } from "../../config/flags.js";
+import type { FlagHints } from "../../config/flags.js";
 import { count, printable, text, toggle, topicFilters } from "../../config/kinds.js";
 import {
   type CliCommand,
@@ -14,17 +14,17 @@ import {
   requireWith,
 } from "../base/command.js";
 import { endWithin, note, oneLine, print } from "../base/output.js";
-import { mayHaveLostItsDollar, QUOTING_HINT } from "../base/shell-slips.js";
+import { looksShellExpanded, QUOTING_HINT } from "../base/shell-slips.js";
 import { nodeUrl } from "../remote/http.js";
 import { actAs } from "../remote/identity.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
 import { chooseTls } from "../tls/client-tls.js";
 import { Worker } from "./exec-jobs.js";
 import { checkSyntax, environmentOf, JobCommand } from "./job-command.js";
 import { JobReplies } from "./job-replies.js";
 import { presenceFlags } from "./presence-flags.js";
 import { printJobs } from "./print-jobs.js";
-import { followStream, type StreamRoute, type Subscriber, streamRoute } from "./stream.js";
+import { followStream, type StreamRoute, type SubscriptionHandlers, streamRoute } from "./stream.js";
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
 
 /**
@@ -81,7 +81,7 @@ const options = {
 
 type SubOptions = Given<typeof options>;
 
-const ADVICE: Advice = [
+const ADVICE: FlagHints = [
   [["t", "topic", "filter"], "the topic is an argument: jangada sub 'room/#'"],
   [["v", "verbose"], "--format '%t %p' shows the topics"],
   [["from-beginning", "all", "earliest"], "did you mean --from earliest?"],
@@ -132,7 +132,7 @@ ${LETTERS_HELP}`,
       throw new ConfigError(
         "flag --from: earliest, or the id of an event; without it, what is published from now on",
       );
-    if (process.stderr.isTTY && filters.some(mayHaveLostItsDollar)) note(QUOTING_HINT);
+    if (process.stderr.isTTY && filters.some(looksShellExpanded)) note(QUOTING_HINT);
     const ended = new AbortController();
     const stop = (): void => {
       ended.abort();
@@ -145,8 +145,8 @@ ${LETTERS_HELP}`,
     const defaultFormat = process.stdout.isTTY && sys.length > 0 ? "%t %p" : "payload";
     const lineOf = linesAs(given.format ?? defaultFormat, process.stdout.isTTY);
     const ticket = given.ticket === undefined ? undefined : await ticketRoute(given.ticket, given);
-    const base = ticket?.base ?? (await logIn(given));
-    const subscriber: Subscriber = {
+    const base = ticket?.base ?? (await selectNode(given));
+    const subscriber: SubscriptionHandlers = {
       signal: ended.signal,
       onMessage: printer(lineOf, given.count ?? Number.POSITIVE_INFINITY),
       onDrop: (reason, lossless) => note(dropNote(reason, lossless)),
@@ -197,7 +197,7 @@ function checkFilters(filters: readonly string[], given: SubOptions): void {
 async function ticketRoute(ticket: string, given: SubOptions): Promise<StreamRoute> {
   if (!/^https?:.*[?&]ticket=/.test(ticket) || !URL.canParse(ticket))
     throw new ConfigError("flag --ticket: the whole address that jangada ticket prints, in quotes");
-  const { secret, node } = partsOf(ticket);
+  const { secret, node } = parseTicket(ticket);
   const base = given.url === undefined ? node : nodeUrl(given.url);
   await chooseTls(given, base.protocol === "https:");
   actAs({ by: "ticket" });
@@ -227,7 +227,7 @@ async function consume(consumer: string, filters: readonly string[], given: SubO
   const { exec } = given;
   if (exec !== undefined) checkSyntax(exec);
   const lineOf = linesAs(given.format ?? "payload", process.stdout.isTTY);
-  const base = await logIn(given);
+  const base = await selectNode(given);
   const work = { base, consumer, count: given.count ?? Number.POSITIVE_INFINITY };
   const ended = new AbortController();
   if (exec !== undefined) {
@@ -249,7 +249,7 @@ function dropNote(reason: string, lossless: boolean): string {
 }
 
 /** Returns a message handler that prints each message, and ends the subscription after `count` messages. */
-function printer(lineOf: LineOf, count: number): Subscriber["onMessage"] {
+function printer(lineOf: LineOf, count: number): SubscriptionHandlers["onMessage"] {
   let left = count;
   return async (record) => {
     // Decrement before awaiting the write, because the SSE and `$SYS` subscriptions share this counter.

@@ -1,7 +1,7 @@
 /** `jangada top`: shows a periodically refreshed view of the cluster and one node, until Ctrl-C. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Figures, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
+import { type MetricsSample, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
@@ -10,8 +10,8 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "../base
 import { print } from "../base/output.js";
 import { edgeTable, leaderLine, memberTable } from "../cluster.js";
 import { call } from "../remote/api.js";
-import { logIn, nodeOptions } from "../remote/log-in.js";
-import { clusterOf, metricsOf, unlessOlder } from "../remote/node-facts.js";
+import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { clusterOf, metricsOf, nullIfNotFound } from "../remote/node-facts.js";
 import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
 
 const options = {
@@ -42,7 +42,7 @@ ${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     if (positionals.length > 0) throw new ConfigError("top accepts only flags");
-    const base = await logIn(given);
+    const base = await selectNode(given);
     let before = await metricsOf(base);
     for (let looks = given.count ?? Number.POSITIVE_INFINITY; looks > 0; looks -= 1) {
       await sleep(given.every ?? EVERY_MS);
@@ -60,15 +60,15 @@ ${optionsHelp(options)}`,
 function overviewOf(base: URL): Promise<Wire.Overview | null> {
   const shape = { problems: "array", nodes: "array", topics: "array", publishers: "array" } as const;
   return call<Wire.Overview>(base, "GET overview", shape, { query: { since: Date.now() } }).catch(
-    unlessOlder,
+    nullIfNotFound,
   );
 }
 
 async function screenText(
   base: URL,
   { sort = "in", rows = ROWS }: Given<typeof options>,
-  before: Figures,
-  now: Figures,
+  before: MetricsSample,
+  now: MetricsSample,
 ): Promise<string> {
   const group = await clusterOf(base, true);
   const lines = rowsOf(before, now).map(
@@ -84,10 +84,10 @@ async function screenText(
 
 const NAME_WIDTH = 16;
 
-function rowsOf(before: Figures, now: Figures): readonly (readonly [string, ...string[]])[] {
+function rowsOf(before: MetricsSample, now: MetricsSample): readonly (readonly [string, ...string[]])[] {
   const rate = (name: string): string => `${formatNumber(rateOf(before, now, name))}/s`;
-  const within = (name: string, share: number): string => {
-    const ms = quantileOf(before, now, name, share);
+  const within = (name: string, quantile: number): string => {
+    const ms = quantileOf(before, now, name, quantile);
     return ms === null ? "-" : formatSpan(ms);
   };
   const timing = (name: string): string => `median ${within(name, 0.5)}, p99 ${within(name, 0.99)}`;

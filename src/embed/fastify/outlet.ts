@@ -27,11 +27,11 @@ export class FastifyOutlet extends NodeOutlet {
     this.#reply = reply;
   }
 
-  override get isAnswered(): boolean {
+  override get hasResponded(): boolean {
     return this.#reply.sent;
   }
 
-  override answer(status: number, head: Head): unknown {
+  override respond(status: number, head: Head): unknown {
     return this.#reply.code(status).headers(head).send();
   }
 

@@ -5,7 +5,7 @@
 import type { FastifyInstance, FastifyPluginAsync, FastifyReply, FastifyRequest } from "fastify";
 import { Jangada } from "jangada";
 import { type Broker, BrokerError, type BrokerOptions, startBroker } from "../server.js";
-import { isPassing } from "../streams/failures.js";
+import { isTransientFailure } from "../streams/failures.js";
 import { serveStream } from "../streams/serve.js";
 import { checkSecret } from "../streams/signed-ids.js";
 import type { Awaitable, StreamChoice } from "../streams/types.js";
@@ -21,7 +21,7 @@ const NAME = "jangada";
  * The timeout for verifying the credentials with the broker at startup. It is well below Fastify's
  * `pluginTimeout`.
  */
-const LOGIN_CHECK_MS = 3_000;
+const CREDENTIALS_CHECK_MS = 3_000;
 const NO_SSE =
   'this route has no reply.sse: run "npm install @fastify/sse", await app.register(fastifySSE) before you declare the route, and give the route the option sse: "only"';
 
@@ -38,8 +38,10 @@ async function register(app: FastifyInstance, options: JangadaOptions): Promise<
   const { url, token, user, password, secret, ...rest } = options;
   if (app.hasDecorator(NAME)) refuse("the plugin is registered twice: register it once, before its users");
   checkSecret(secret);
-  const login = { token, user, password };
-  const [stray] = Object.entries(url === undefined ? login : rest).filter(([, value]) => value !== undefined);
+  const credentials = { token, user, password };
+  const [stray] = Object.entries(url === undefined ? credentials : rest).filter(
+    ([, value]) => value !== undefined,
+  );
   if (stray !== undefined && url === undefined)
     refuse(`option ${stray[0]}: needs url, the address of the broker to log in at`);
   if (stray !== undefined)
@@ -47,7 +49,7 @@ async function register(app: FastifyInstance, options: JangadaOptions): Promise<
       `option ${stray[0]}: with url no broker is started, so only token, user, password and secret count`,
     );
   const broker = url === undefined ? await start(app, rest) : undefined;
-  const client = broker?.client ?? (await connect(app, [url ?? []].flat(), login));
+  const client = broker?.client ?? (await connect(app, [url ?? []].flat(), credentials));
   const streams: Streams = { secret, outlets: new Set(), isClosing: false };
   streamsOf.set(client, streams);
   app.decorate(NAME, Object.assign(client, { broker }));
@@ -92,13 +94,13 @@ async function start(app: FastifyInstance, options: BrokerOptions): Promise<Brok
 async function connect(
   app: FastifyInstance,
   nodes: readonly (string | URL)[],
-  login: Pick<ConnectOptions, "token" | "user" | "password">,
+  credentials: Pick<ConnectOptions, "token" | "user" | "password">,
 ): Promise<Jangada> {
-  const client = new Jangada(nodes, login);
+  const client = new Jangada(nodes, credentials);
   app.addHook("onClose", () => client.close());
-  const signal = AbortSignal.timeout(LOGIN_CHECK_MS);
+  const signal = AbortSignal.timeout(CREDENTIALS_CHECK_MS);
   await client.whoAmI({ signal }).catch((failure: unknown) => {
-    if (!isPassing(failure)) throw failure;
+    if (!isTransientFailure(failure)) throw failure;
     app.log.warn(
       { url: nodes.map(String) },
       "the broker does not answer; the app starts, and will try again",

@@ -2,7 +2,7 @@
 import type { JangadaError } from "jangada";
 
 /** How long a stream request waits for an unreachable broker before the subscriber is told to reconnect. */
-export const PATIENCE_MS = 5_000;
+export const BROKER_TIMEOUT_MS = 5_000;
 
 /**
  * Returns whether `failure` is a `JangadaError`, optionally with the given code. It avoids `instanceof`,
@@ -13,7 +13,7 @@ export function isJangadaError(failure: unknown, code?: string): failure is Jang
   return found?.name === "JangadaError" && (code === undefined || found.code === code);
 }
 
-export function isPassing(failure: unknown): failure is Error {
+export function isTransientFailure(failure: unknown): failure is Error {
   if (!isJangadaError(failure)) return (failure as Error | undefined)?.name === "TimeoutError";
   const { code, status = 0 } = failure;
   return (

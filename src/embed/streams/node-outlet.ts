@@ -1,8 +1,8 @@
 /** Writes an event stream to a response of Node's HTTP or HTTP/2 server. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { type Head, Outlet, STREAM_HEADERS } from "./outlet.js";
+import { EventStreamOutlet, type Head, STREAM_HEADERS } from "./outlet.js";
 
-export class NodeOutlet extends Outlet {
+export class NodeOutlet extends EventStreamOutlet {
   readonly #response: ServerResponse;
   readonly #isHttp1: boolean;
   /** Whether the response has closed, and no longer holds a connection. */
@@ -22,11 +22,11 @@ export class NodeOutlet extends Outlet {
     if (response.destroyed || request.socket?.destroyed) leave();
   }
 
-  get isAnswered(): boolean {
+  get hasResponded(): boolean {
     return this.#response.headersSent;
   }
 
-  answer(status: number, head: Head, body = ""): unknown {
+  respond(status: number, head: Head, body = ""): unknown {
     this.#response.writeHead(status, head);
     return this.#response.end(body);
   }
@@ -35,7 +35,7 @@ export class NodeOutlet extends Outlet {
     // Disable HTTP/1 keep-alive. Otherwise the client would keep reconnecting over the same connection to a
     // server that is shutting down, and prevent it from exiting.
     this.#response.writeHead(200, { ...STREAM_HEADERS, ...(this.#isHttp1 && { connection: "close" }) });
-    this.beat();
+    this.startHeartbeat();
   }
 
   protected send(text: string): boolean {

@@ -22,7 +22,7 @@ const RETRY_MS = 1_000;
 /** The interval between heartbeats. Proxies commonly close a connection after 30 or 60 idle seconds. */
 const HEARTBEAT_MS = 15_000;
 
-export abstract class Outlet {
+export abstract class EventStreamOutlet {
   /**
    * Whether `end` was called. It is already true during `open` if the stream ends before anything was
    * written.
@@ -31,13 +31,13 @@ export abstract class Outlet {
   readonly #over = new AbortController();
   #hasBegun = false;
   #isFull = false;
-  #onRoom: (() => void) | undefined;
+  #onDrain: (() => void) | undefined;
   #heartbeat: NodeJS.Timeout | undefined;
 
   /** Whether the app has already sent its own response to the request. */
-  abstract get isAnswered(): boolean;
+  abstract get hasResponded(): boolean;
   /** Sends a complete HTTP response instead of the event stream. */
-  abstract answer(status: number, head: Head, body?: string): unknown;
+  abstract respond(status: number, head: Head, body?: string): unknown;
   /** Sends the response headers of the event stream. */
   protected abstract open(): void;
   /**
@@ -67,13 +67,13 @@ export abstract class Outlet {
   refuse({ status = 500, code }: JangadaError, log: () => void): void {
     log();
     const head = { "content-type": "application/problem+json", "cache-control": "no-store" };
-    if (!this.isAnswered) this.answer(status, head, JSON.stringify({ status, code }));
+    if (!this.hasResponded) this.respond(status, head, JSON.stringify({ status, code }));
   }
 
   /** Writes text to the stream. The first call also sends the response headers, even if `text` is empty. */
   write(text: string): void {
     // Abandon the stream if the app has sent its own response meanwhile, for example after a timeout.
-    if (!this.#hasBegun && this.isAnswered) this.leave();
+    if (!this.#hasBegun && this.hasResponded) this.leave();
     if (this.signal.aborted) return;
     const all = this.#hasBegun ? text : this.#begin() + text;
     if (all !== "") this.#isFull = !this.send(all);
@@ -83,10 +83,10 @@ export abstract class Outlet {
    * Waits out backpressure: resolves when the client can accept more data or has disconnected. Returns
    * `undefined` if there is no need to wait.
    */
-  room(): Promise<void> | undefined {
+  waitForDrain(): Promise<void> | undefined {
     if (!this.#isFull) return undefined;
     return new Promise((resolve) => {
-      this.#onRoom = resolve;
+      this.#onDrain = resolve;
     });
   }
 
@@ -103,7 +103,7 @@ export abstract class Outlet {
 
   protected readonly drained = (): void => {
     this.#isFull = false;
-    this.#onRoom?.();
+    this.#onDrain?.();
   };
 
   protected leave(): void {
@@ -116,7 +116,7 @@ export abstract class Outlet {
    * Starts sending heartbeat comments to keep an idle connection open. The stream ends if `isRead` returns
    * false when a heartbeat is due.
    */
-  protected beat(isRead = (): boolean => true): void {
+  protected startHeartbeat(isRead = (): boolean => true): void {
     this.#heartbeat = setInterval(() => {
       if (!isRead()) this.end();
       else if (!this.#isFull) this.write(": heartbeat\n\n");

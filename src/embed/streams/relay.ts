@@ -5,7 +5,7 @@
 import { type Jangada, JangadaError, type OnInvalid, type TopicMessage } from "jangada";
 import { appEventText, eventText, recordEvent } from "./events.js";
 import { isJangadaError } from "./failures.js";
-import type { Outlet } from "./outlet.js";
+import type { EventStreamOutlet } from "./outlet.js";
 import { SECRET_TOPIC, type SignedIds } from "./signed-ids.js";
 import type { StreamOptions } from "./types.js";
 
@@ -23,7 +23,7 @@ const END_TO_COME = "~open";
 
 export interface RelayParts {
   readonly client: Jangada;
-  readonly outlet: Outlet;
+  readonly outlet: EventStreamOutlet;
   readonly ids: SignedIds;
   readonly note: (level: "warn" | "error", facts: Record<string, unknown>, text: string) => void;
   readonly filters: readonly string[];
@@ -65,12 +65,12 @@ function positionOf(cursor: string): number {
 
 async function startOf({ client, outlet, filters, options, newest }: RelayParts): Promise<string> {
   const { from, last, since } = options;
-  const isPast = (last ?? since) !== undefined && filters.length > 0;
+  const wantsHistory = (last ?? since) !== undefined && filters.length > 0;
   // Use the same precedence as a node: an event id in `from`, then `last` or `since`, then `earliest`.
-  if (from !== undefined && !(isPast && from === "earliest")) return from;
-  if (!isPast) return newest;
-  const past = await client.position(filters, { last, since, signal: outlet.signal });
-  return positionOf(past) < positionOf(newest) ? past : newest;
+  if (from !== undefined && !(wantsHistory && from === "earliest")) return from;
+  if (!wantsHistory) return newest;
+  const historyStart = await client.position(filters, { last, since, signal: outlet.signal });
+  return positionOf(historyStart) < positionOf(newest) ? historyStart : newest;
 }
 
 /**
@@ -110,7 +110,7 @@ async function follow(parts: RelayParts, start: string, opening: string): Promis
   for await (const message of messages) {
     if (!message.isRetained) id = ids.idOf(message.id);
     write(await textOf(parts, message, id));
-    await outlet.room();
+    await outlet.waitForDrain();
   }
   // Throw if the Jangada client was closed. That also ends the loop above, but must not be reported to the
   // subscriber as the end of the stream.

@@ -3,10 +3,10 @@ import { setMaxListeners } from "node:events";
 import { type Jangada, JangadaError } from "jangada";
 import type { BrokerLogger } from "../broker.js";
 import { log } from "../log.js";
-import { isJangadaError, isPassing, PATIENCE_MS } from "./failures.js";
-import { type Outlet, STREAM_HEADERS } from "./outlet.js";
+import { BROKER_TIMEOUT_MS, isJangadaError, isTransientFailure } from "./failures.js";
+import { type EventStreamOutlet, STREAM_HEADERS } from "./outlet.js";
 import { ENDED, type RelayParts, relay } from "./relay.js";
-import { checkSecret, keptSecret, SignedIds } from "./signed-ids.js";
+import { checkSecret, SignedIds, storedSecret } from "./signed-ids.js";
 import type { SigningOptions, StreamOptions } from "./types.js";
 
 export interface StreamRequest {
@@ -39,7 +39,7 @@ const warnedAtMs = new WeakMap<Jangada, Map<string, number>>();
 export async function serveStream(
   client: Jangada,
   request: StreamRequest,
-  outlet: Outlet,
+  outlet: EventStreamOutlet,
   choose: () => unknown,
   { secret: given, logger = console }: SigningOptions & { readonly logger?: BrokerLogger | undefined },
 ): Promise<void> {
@@ -54,8 +54,8 @@ export async function serveStream(
   };
   const fail = (failure: unknown): undefined => {
     if (outlet.signal.aborted) return;
-    if (!isPassing(failure) && !outlet.hasBegun) return void refuse(refusalOf(failure));
-    if (!isPassing(failure)) note("error", { err: failure }, "a stream has failed, and was ended");
+    if (!isTransientFailure(failure) && !outlet.hasBegun) return void refuse(toResponseError(failure));
+    if (!isTransientFailure(failure)) note("error", { err: failure }, "a stream has failed, and was ended");
     else if (!isJangadaError(failure, "client_closed")) onAway(failure.message);
     outlet.end();
   };
@@ -70,17 +70,17 @@ export async function serveStream(
 
   if (request.method === "HEAD") {
     await chosen();
-    return outlet.isAnswered ? undefined : void (await outlet.answer(200, STREAM_HEADERS));
+    return outlet.hasResponded ? undefined : void (await outlet.respond(200, STREAM_HEADERS));
   }
   if (outlet.signal.aborted) return;
   // Read the position before calling `choose`, so that the stream includes every message published while that
   // runs.
-  const position = client.position("#", { signal: AbortSignal.timeout(PATIENCE_MS) });
-  const known = await Promise.all([position, given ?? keptSecret(client)]).catch(fail);
+  const position = client.position("#", { signal: AbortSignal.timeout(BROKER_TIMEOUT_MS) });
+  const known = await Promise.all([position, given ?? storedSecret(client)]).catch(fail);
   if (known === undefined || outlet.signal.aborted) return;
   const [newest, secret] = known;
   const choice = await chosen();
-  if (outlet.isAnswered) return;
+  if (outlet.hasResponded) return;
   const options = optionsOf(choice);
   const filters = [options.topics].flat();
   const [, path, query] = /^(?:\w+:\/\/[^/?]*)?([^?]*)(.*)/s.exec(request.url) ?? [];
@@ -92,7 +92,7 @@ export async function serveStream(
   // Respond with 204 if there is nothing to stream, which stops browsers from reconnecting (WHATWG HTML,
   // 9.2.3).
   if (hasEnded || (filters.length === 0 && options.presence === undefined))
-    return void (await outlet.answer(204, { "cache-control": "no-store" }));
+    return void (await outlet.respond(204, { "cache-control": "no-store" }));
   if (options.signal?.aborted) return outlet.end();
   // Lift the listener limit, because Node 20 warns of a leak when more than ten streams share a signal.
   if (options.signal !== undefined) setMaxListeners(0, options.signal);
@@ -118,7 +118,7 @@ function optionsOf(choice: unknown): StreamOptions {
  * Returns the error to respond with when the broker rejects a stream, and rethrows any other failure. A 401
  * becomes 502: it concerns the app's credentials, but a page would mistake it for its own.
  */
-function refusalOf(failure: unknown): JangadaError {
+function toResponseError(failure: unknown): JangadaError {
   if (!isJangadaError(failure)) throw failure;
   if (failure.status !== 401) return failure;
   const message = "the broker has refused the app's credentials: check its token, or its user and password";

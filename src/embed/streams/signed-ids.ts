@@ -7,7 +7,7 @@ import { createHmac, randomBytes } from "node:crypto";
 import type { Jangada } from "jangada";
 import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { BrokerError } from "../broker.js";
-import { isJangadaError, PATIENCE_MS } from "./failures.js";
+import { BROKER_TIMEOUT_MS, isJangadaError } from "./failures.js";
 
 /** The topic whose retained message stores the signing secret for apps that do not configure their own. */
 export const SECRET_TOPIC = "jangada/fastify/secret";
@@ -16,7 +16,7 @@ const SECRET_LENGTH_MIN = 32;
  * How long the signing secret is cached. Rereading it lets all instances of an app agree again if it was
  * deleted.
  */
-const KEPT_MS = 10_000;
+const SECRET_CACHE_MS = 10_000;
 /** The length of an event id's signature in base64url characters, which is 96 bits. */
 const SIGNATURE_LENGTH = 16;
 
@@ -59,10 +59,10 @@ const readings = new WeakMap<Jangada, { readonly secret: Promise<string>; readon
  * Returns the signing secret stored in the broker, through a short-lived cache. A burst of subscribers, as
  * after an app restart, shares one request. Failures are not cached.
  */
-export function keptSecret(client: Jangada): Promise<string> {
+export function storedSecret(client: Jangada): Promise<string> {
   const last = readings.get(client);
-  if (last !== undefined && performance.now() - last.atMs < KEPT_MS) return last.secret;
-  const secret = readSecret(client, AbortSignal.timeout(PATIENCE_MS));
+  if (last !== undefined && performance.now() - last.atMs < SECRET_CACHE_MS) return last.secret;
+  const secret = readSecret(client, AbortSignal.timeout(BROKER_TIMEOUT_MS));
   readings.set(client, { secret, atMs: performance.now() });
   secret.catch(() => readings.delete(client));
   return secret;
@@ -71,7 +71,7 @@ export function keptSecret(client: Jangada): Promise<string> {
 /** Reads the signing secret from the broker, and creates it if it does not exist. */
 async function readSecret(client: Jangada, signal: AbortSignal): Promise<string> {
   const read = async (): Promise<string> => {
-    const fresh = (kept: unknown) => (isSecret(kept) ? undefined : randomBytes(32).toString("base64url"));
+    const fresh = (stored: unknown) => (isSecret(stored) ? undefined : randomBytes(32).toString("base64url"));
     return String((await client.update(SECRET_TOPIC, fresh, { signal })).value);
   };
   try {

@@ -1,12 +1,12 @@
 /** Writes an event stream to the body of a Fetch API `Response`. */
-import { type Head, Outlet, STREAM_HEADERS } from "./outlet.js";
+import { EventStreamOutlet, type Head, STREAM_HEADERS } from "./outlet.js";
 
 /** The maximum bytes buffered for a slow client, plus one event. Further messages wait at the broker. */
 const WAITING_BYTES_MAX = 64 * 1024;
 
-export class WebOutlet extends Outlet {
+export class WebOutlet extends EventStreamOutlet {
   readonly #give: (response: Response) => void;
-  #isAnswered = false;
+  #hasResponded = false;
   #body: ReadableStreamDefaultController<Uint8Array> | undefined;
   /**
    * The events written during this tick. They are enqueued as one chunk, because a chunk has more overhead
@@ -24,16 +24,16 @@ export class WebOutlet extends Outlet {
     if (request.signal.aborted) this.leave();
   }
 
-  get isAnswered(): boolean {
-    return this.#isAnswered;
+  get hasResponded(): boolean {
+    return this.#hasResponded;
   }
 
   give(response: Response): void {
-    this.#isAnswered = true;
+    this.#hasResponded = true;
     this.#give(response);
   }
 
-  answer(status: number, headers: Head, body?: string): void {
+  respond(status: number, headers: Head, body?: string): void {
     this.give(new Response(body ?? null, { status, headers }));
   }
 
@@ -58,7 +58,7 @@ export class WebOutlet extends Outlet {
     this.give(new Response(body, { headers }));
     // End the stream if nothing reads its body. If the app discards this response, the server never cancels
     // the body, and the subscription would leak.
-    this.beat(() => body.locked);
+    this.startHeartbeat(() => body.locked);
   }
 
   protected send(text: string): boolean {

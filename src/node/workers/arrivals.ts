@@ -6,7 +6,7 @@ import type { Server, Socket } from "node:net";
 import { assertInvariant } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { systemClock } from "../../base/runtime/clock.js";
-import type { Bound, HandedIn, PortName, PortUse } from "../../protocols/listen/sharing.js";
+import type { BoundAddress, ConnectionReceiver, PortName, PortUse } from "../../protocols/listen/sharing.js";
 import type { FromWorker } from "./messages.js";
 
 export type Tell = (message: FromWorker, then?: () => void, server?: Server) => void;
@@ -18,8 +18,8 @@ export type Tell = (message: FromWorker, then?: () => void, server?: Server) => 
 const REPORT_MS = 20;
 const FLOOD_REPORT_MS = 100;
 
-export class Arrivals implements HandedIn {
-  readonly #ports: ReadonlyMap<PortName, Bound>;
+export class Arrivals implements ConnectionReceiver {
+  readonly #ports: ReadonlyMap<PortName, BoundAddress>;
   readonly #tell: Tell;
   readonly #uses = new Map<PortName, PortUse>();
   /**
@@ -30,12 +30,12 @@ export class Arrivals implements HandedIn {
   #closed = 0;
   #isReportDue = false;
 
-  constructor(ports: ReadonlyMap<PortName, Bound>, tell: Tell) {
+  constructor(ports: ReadonlyMap<PortName, BoundAddress>, tell: Tell) {
     this.#ports = ports;
     this.#tell = tell;
   }
 
-  open(name: PortName, use: PortUse): Bound {
+  open(name: PortName, use: PortUse): BoundAddress {
     const bound = this.#ports.get(name);
     assertInvariant(bound !== undefined, "a worker has its node's ports");
     this.#uses.set(name, use);
@@ -64,14 +64,14 @@ export class Arrivals implements HandedIn {
     });
   }
 
-  giveBack(listener: number): void {
+  releaseAll(listener: number): void {
     const server = this.#borrowed.get(listener);
     this.#borrowed.delete(listener);
     if (server !== undefined) this.#tell({ kind: "returned", listener }, () => server.close(), server);
   }
 
   giveAllBack(): void {
-    for (const listener of [...this.#borrowed.keys()]) this.giveBack(listener);
+    for (const listener of [...this.#borrowed.keys()]) this.releaseAll(listener);
   }
 
   readonly #noteClosed = (): void => {

@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import type { Server, Socket } from "node:net";
 import { type Logger, parseLine } from "../../base/runtime/logger.js";
 import type { PortName } from "../../protocols/listen/sharing.js";
-import type { Taker } from "./dispatcher.js";
+import type { DispatchTarget } from "./dispatcher.js";
 import type { Borrower } from "./loan.js";
 import type { FromWorker, ToWorker } from "./messages.js";
 
@@ -21,7 +21,7 @@ export interface ChildOptions {
   readonly onTerminated: (child: Child) => void;
 }
 
-export class Child implements Taker, Borrower {
+export class Child implements DispatchTarget, Borrower {
   readonly name: string;
   readonly number: number;
   readonly ended: Promise<void>;
@@ -52,7 +52,9 @@ export class Child implements Taker, Borrower {
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
     this.#process = child;
-    child.on("message", (message: FromWorker, handle) => this.#heard(message, handle as Server | undefined));
+    child.on("message", (message: FromWorker, handle) =>
+      this.#handleMessage(message, handle as Server | undefined),
+    );
     this.ended = new Promise((resolve) => {
       const end = (reason: string): void => {
         this.reason ||= reason;
@@ -152,7 +154,7 @@ export class Child implements Taker, Borrower {
    * Handles an IPC message from the worker. Unknown messages are ignored, because Node.js sends its own under
    * `--watch`, and so may a preloaded module.
    */
-  #heard(message: FromWorker, server: Server | undefined): void {
+  #handleMessage(message: FromWorker, server: Server | undefined): void {
     if (message.kind === "counts") {
       this.#accepted = message.accepted;
       this.#balance = Object.values(message.accepted).reduce((sum, count) => sum + count, -message.closed);

@@ -5,10 +5,15 @@
 import type { Server, Socket } from "node:net";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import type { Bound, HandingOut, PortName, PortUse } from "../../protocols/listen/sharing.js";
+import type {
+  BoundAddress,
+  ConnectionDispatcher,
+  PortName,
+  PortUse,
+} from "../../protocols/listen/sharing.js";
 import { type Borrower, Loan } from "./loan.js";
 
-export interface Taker {
+export interface DispatchTarget {
   readonly isServing: boolean;
   /**
    * Whether the worker can be given another connection. False while the previous transfer is pending, for
@@ -34,11 +39,11 @@ interface Waiting {
  * How long connections wait for a worker before the main process serves them. This leaves time to replace a
  * worker, because clients of the main process are never moved to a worker later.
  */
-const PATIENCE_MS = 3_000;
+const WORKER_TIMEOUT_MS = 3_000;
 
-export class Dispatcher implements HandingOut {
-  readonly ports = new Map<PortName, Bound>();
-  readonly #takers: () => readonly (Taker & Borrower)[];
+export class Dispatcher implements ConnectionDispatcher {
+  readonly ports = new Map<PortName, BoundAddress>();
+  readonly #takers: () => readonly (DispatchTarget & Borrower)[];
   readonly #logger: Logger;
   /** The listening sockets that can be lent to workers, indexed by listener number. */
   readonly #loans: Loan[] = [];
@@ -52,15 +57,15 @@ export class Dispatcher implements HandingOut {
    * Whether the main process serves new connections itself, because no worker is serving or expected soon.
    */
   #isAlone = true;
-  #cancelPatience: Cancel | null = null;
+  #cancelTimeout: Cancel | null = null;
 
-  constructor(takers: () => readonly (Taker & Borrower)[], clock: Clock, logger: Logger) {
+  constructor(takers: () => readonly (DispatchTarget & Borrower)[], clock: Clock, logger: Logger) {
     this.#logger = logger;
     this.#takers = takers;
     this.#clock = clock;
   }
 
-  opened(name: PortName, bound: Bound, servers: readonly Server[], use: PortUse): void {
+  opened(name: PortName, bound: BoundAddress, servers: readonly Server[], use: PortUse): void {
     this.ports.set(name, bound);
     const shared = { port: name, use, workers: this.#takers, clock: this.#clock, logger: this.#logger };
     for (const server of servers)
@@ -92,7 +97,7 @@ export class Dispatcher implements HandingOut {
   close(): void {
     this.#phase = "closed";
     for (const loan of this.#loans) loan.close();
-    this.#cancelPatience?.();
+    this.#cancelTimeout?.();
     this.#dispatch();
   }
 
@@ -111,19 +116,19 @@ export class Dispatcher implements HandingOut {
     for (const { isServing } of this.#takers()) {
       if (!isServing) continue;
       this.#isAlone = false;
-      this.#cancelPatience?.();
-      this.#cancelPatience = null;
+      this.#cancelTimeout?.();
+      this.#cancelTimeout = null;
       return;
     }
     if (this.#isAlone) return;
-    this.#cancelPatience ??= this.#clock.after(PATIENCE_MS, () => {
+    this.#cancelTimeout ??= this.#clock.after(WORKER_TIMEOUT_MS, () => {
       this.#isAlone = true;
       this.#dispatch();
     });
   }
 
   #handOut(waiting: Waiting): boolean {
-    let best: Taker | undefined;
+    let best: DispatchTarget | undefined;
     for (const taker of this.#takers())
       if (taker.isServing && taker.isFree && (best === undefined || taker.connections < best.connections))
         best = taker;

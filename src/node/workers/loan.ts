@@ -41,11 +41,11 @@ const LOOKS_PER_SECOND = 1_000 / LOOK_MS;
 const FLOOD = 50;
 /**
  * The tolerated difference between two workers' connection counts. Workers stop accepting directly when the
- * difference exceeds both this number and the fraction `DRIFT_SHARE` of the higher count. They may resume
+ * difference exceeds both this number and the fraction `DRIFT_RATIO` of the higher count. They may resume
  * below half that threshold.
  */
 const DRIFT = 200;
-const DRIFT_SHARE = 0.15;
+const DRIFT_RATIO = 0.15;
 
 export class Loan {
   readonly #options: LoanOptions;
@@ -178,5 +178,5 @@ export class Loan {
 function driftOf(workers: readonly Borrower[]): number {
   const counts = workers.map(({ connections }) => connections);
   const most = Math.max(...counts);
-  return (most - Math.min(...counts)) / Math.max(DRIFT, DRIFT_SHARE * most);
+  return (most - Math.min(...counts)) / Math.max(DRIFT, DRIFT_RATIO * most);
 }

@@ -5,7 +5,7 @@
 import { X509Certificate } from "node:crypto";
 import { deserialize, serialize } from "node:v8";
 import type { ServeConfig } from "../../config/config.js";
-import type { Bound, PortName } from "../../protocols/listen/sharing.js";
+import type { BoundAddress, PortName } from "../../protocols/listen/sharing.js";
 import type { TlsService } from "../../protocols/listen/tls-service.js";
 import type { CertificatePair } from "../../services/security/certificate-files.js";
 import type { PrivateAddress } from "./private-port.js";
@@ -20,7 +20,7 @@ export interface SentTls {
   readonly material: TlsService["material"];
 }
 
-export interface Start {
+export interface WorkerStartParams {
   readonly name: string;
   readonly version: string;
   readonly config: ServeConfig;
@@ -28,7 +28,7 @@ export interface Start {
   readonly clusterSecret: Uint8Array | null;
   readonly hasLoginService: boolean;
   readonly member: PrivateAddress;
-  readonly ports: ReadonlyMap<PortName, Bound>;
+  readonly ports: ReadonlyMap<PortName, BoundAddress>;
   readonly tls: SentTls | null;
 }
 
@@ -36,11 +36,11 @@ export interface Start {
  * A value serialized to a string for IPC. The channel uses JSON, which would lose buffers, maps and
  * `Infinity`.
  */
-export type Packed<Value> = string & { readonly of?: Value };
+export type Serialized<Value> = string & { readonly of?: Value };
 
 export type ToWorker =
-  | { readonly kind: "start"; readonly start: Packed<Start> }
-  | { readonly kind: "tls"; readonly tls: Packed<SentTls> }
+  | { readonly kind: "start"; readonly start: Serialized<WorkerStartParams> }
+  | { readonly kind: "tls"; readonly tls: Serialized<SentTls> }
   /** Passes a client connection to the worker. The socket is attached to the message. */
   | { readonly kind: "connection"; readonly port: PortName; readonly waitedMs: number }
   /** Lets the worker accept connections directly. The listening server is attached to the message. */
@@ -64,12 +64,12 @@ export type FromWorker =
   | { readonly kind: "terminated" }
   | { readonly kind: "failed"; readonly reason: string; readonly stack?: string | undefined };
 
-export function pack<Value>(value: Value): Packed<Value> {
+export function serializeForIpc<Value>(value: Value): Serialized<Value> {
   return serialize(value).toString("base64");
 }
 
-export function unpack<Value>(packed: Packed<Value>): Value {
-  return deserialize(Buffer.from(packed, "base64"));
+export function deserializeFromIpc<Value>(serialized: Serialized<Value>): Value {
+  return deserialize(Buffer.from(serialized, "base64"));
 }
 
 export function sentTls({ certificate, material }: TlsService): SentTls {

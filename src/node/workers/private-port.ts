@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { systemClock } from "../../base/runtime/clock.js";
 import type { Purpose } from "../../replica/feed/net/proof.js";
-import { WaitingRoom } from "../../replica/feed/net/waiting-room.js";
+import { UnauthenticatedSockets } from "../../replica/feed/net/waiting-room.js";
 
 export interface PrivateAddress {
   readonly at: { readonly path: string } | { readonly host: string; readonly port: number };
@@ -33,7 +33,7 @@ export class PrivatePort {
   readonly #secret = randomBytes(SECRET_LENGTH / 2).toString("hex");
   readonly #server = createServer({ noDelay: true }, (socket) => this.#accept(socket));
   readonly #onProved: (purpose: PrivatePurpose, socket: Socket) => void;
-  readonly #unproved = new WaitingRoom(systemClock, UNPROVED);
+  readonly #unproved = new UnauthenticatedSockets(systemClock, UNPROVED);
 
   constructor(onProved: (purpose: PrivatePurpose, socket: Socket) => void) {
     this.#onProved = onProved;
@@ -66,12 +66,12 @@ export class PrivatePort {
       if (greeting === null) return;
       leave();
       socket.off("readable", read);
-      this.#judge(socket, greeting);
+      this.#authenticate(socket, greeting);
     };
     socket.on("error", () => undefined).on("readable", read);
   }
 
-  #judge(socket: Socket, greeting: Buffer): void {
+  #authenticate(socket: Socket, greeting: Buffer): void {
     const isProved =
       greeting.length === GREETING_BYTES &&
       timingSafeEqual(greeting.subarray(0, SECRET_LENGTH), Buffer.from(this.#secret));

@@ -2,7 +2,7 @@
 
 import { type GivenMemory, type MemoryBounds, memoryBounds } from "../../base/limits/limits.js";
 import { usableCores } from "../../base/runtime/cores.js";
-import { givenMemory, HEAP_SHARE } from "../../base/runtime/given-memory.js";
+import { givenMemory, WORKER_HEAP_RATIO } from "../../base/runtime/given-memory.js";
 import type { ServeConfig } from "../../config/config.js";
 
 const MIB = 1024 * 1024;
@@ -91,5 +91,5 @@ export function workerMemory(config: Pick<ServeConfig, "workers">): GivenMemory 
 }
 
 function workerHeapBytes(totalBytes: number): number {
-  return Math.max(HEAP_BYTES_MIN, HEAP_SHARE * totalBytes);
+  return Math.max(HEAP_BYTES_MIN, WORKER_HEAP_RATIO * totalBytes);
 }

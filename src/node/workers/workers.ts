@@ -16,7 +16,7 @@ import type { TlsService } from "../../protocols/listen/tls-service.js";
 import type { ProtocolServer } from "../../protocols/protocol-server.js";
 import { Child } from "./child.js";
 import { Dispatcher } from "./dispatcher.js";
-import { pack, sentTls } from "./messages.js";
+import { sentTls, serializeForIpc } from "./messages.js";
 import { type PrivateAddress, PrivatePort, type PrivatePurpose } from "./private-port.js";
 import { heapFlags, inheritedFlags, ownMemory, workerCount } from "./sizing.js";
 
@@ -42,7 +42,7 @@ export interface WorkersNode {
    * Otherwise returns `null`.
    */
   readonly obstacle: () => string | null;
-  readonly stopPatienceMs: number;
+  readonly stopTimeoutMs: number;
 }
 
 const START_POLL_MS = 5;
@@ -51,7 +51,7 @@ const WATCH_MS = 1_000;
  * The number of consecutive checks for which a worker may be disconnected from the main process before it is
  * killed as frozen. Its connection is closed after a few seconds of silence.
  */
-const UNFED_LOOKS_MAX = 5;
+const DISCONNECTED_CHECKS_MAX = 5;
 /**
  * The uptime after which a worker counts as stable. Workers that keep dying sooner are restarted with
  * exponential backoff.
@@ -75,11 +75,11 @@ export function workerFailed(worker: number, reason: string): FatalError {
   return new FatalError("worker_failed", text);
 }
 
-interface Place {
+interface WorkerSlot {
   child: Child;
   sinceMs: number;
   restarts: number;
-  unfedLooks: number;
+  disconnectedChecks: number;
   cancel: Cancel | null;
 }
 
@@ -88,7 +88,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
   readonly #options: WorkersOptions;
   readonly #port = new PrivatePort((purpose, socket) => this.#running?.node.accept(purpose, socket));
   /** The current process and restart state of each worker, keyed by worker number. */
-  readonly #places = new Map<number, Place>();
+  readonly #slots = new Map<number, WorkerSlot>();
   #running: { readonly node: WorkersNode; readonly address: PrivateAddress } | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
   #failure: Error | null = null;
@@ -102,7 +102,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     tls.onRenewed = () => {
       for (const child of this.#children())
         if (child.phase === "starting" || child.isServing)
-          child.tell({ kind: "tls", tls: pack(sentTls(tls)) });
+          child.tell({ kind: "tls", tls: serializeForIpc(sentTls(tls)) });
     };
   }
 
@@ -145,13 +145,13 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     this.#phase = "stopping";
     this.#cancelWatch?.();
     this.dispatcher.close();
-    for (const { cancel } of this.#places.values()) cancel?.();
+    for (const { cancel } of this.#slots.values()) cancel?.();
     for (const child of this.#children()) child.stop();
   }
 
   async stop(): Promise<void> {
     this.stopAccepting();
-    const cancel = clock.after(this.#running?.node.stopPatienceMs ?? 0, () => {
+    const cancel = clock.after(this.#running?.node.stopTimeoutMs ?? 0, () => {
       for (const child of this.#children().filter(({ phase }) => phase !== "ended")) {
         this.#options.logger.warn({ worker: child.number }, "a worker did not stop in time, and is killed");
         child.kill("it did not stop in time");
@@ -167,7 +167,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
     this.#children().flatMap(({ name, phase }) => (phase === "ended" ? [] : [name]));
 
   #children(): readonly Child[] {
-    return Array.from(this.#places.values(), ({ child }) => child);
+    return Array.from(this.#slots.values(), ({ child }) => child);
   }
 
   #fork(number: number, restarts: number): void {
@@ -182,7 +182,13 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
       onReturned: (listener, server) => this.dispatcher.returned(listener, server),
       onTerminated: (terminated) => clock.after(SAME_SIGNAL_MS, () => terminated.stop()),
     });
-    this.#places.set(number, { child, sinceMs: clock.monotonicMs(), restarts, unfedLooks: 0, cancel: null });
+    this.#slots.set(number, {
+      child,
+      sinceMs: clock.monotonicMs(),
+      restarts,
+      disconnectedChecks: 0,
+      cancel: null,
+    });
   }
 
   #changed(child: Child): void {
@@ -199,7 +205,7 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
         member: this.#running.address,
       };
       const { ports } = this.dispatcher;
-      child.tell({ kind: "start", start: pack({ ...start, ports, tls: tls && sentTls(tls) }) });
+      child.tell({ kind: "start", start: serializeForIpc({ ...start, ports, tls: tls && sentTls(tls) }) });
     } else if (child.phase === "ended") this.#ended(child);
     else if (child.isServing && this.#phase === "serving")
       logger.info({ worker, pid }, "a worker has started");
@@ -207,31 +213,31 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
   }
 
   #ended({ name, number: worker, pid, reason, stack, signal }: Child): void {
-    const place = this.#places.get(worker);
+    const slot = this.#slots.get(worker);
     this.#running?.node.end(name);
-    if (place === undefined || place.cancel !== null || this.#phase === "stopping") return;
+    if (slot === undefined || slot.cancel !== null || this.#phase === "stopping") return;
     // Fail startup if a worker exits, unless a termination signal killed it. Ctrl-C also reaches workers that
     // have no signal handlers yet, and the node is then about to stop anyway.
     if (this.#phase === "starting" && signal !== "SIGINT" && signal !== "SIGTERM" && signal !== "SIGHUP") {
       this.#failure ??= workerFailed(worker, reason);
       return;
     }
-    const restarts = clock.monotonicMs() - place.sinceMs < STEADY_MS ? place.restarts : 0;
+    const restarts = clock.monotonicMs() - slot.sinceMs < STEADY_MS ? slot.restarts : 0;
     const pauseMs = pauseAfter(restarts);
     if (this.#phase === "serving")
       this.#options.logger.error(
         { worker, pid, reason, stack, pauseMs },
         "a worker has ended and is replaced; its clients have to connect again",
       );
-    place.cancel = clock.after(pauseMs, () => this.#replace(place, restarts + 1));
+    slot.cancel = clock.after(pauseMs, () => this.#replace(slot, restarts + 1));
   }
 
   /**
    * Spawns a replacement worker, and retries with backoff if that throws. `fork` throws when the system is
    * out of memory, which is also when workers tend to die.
    */
-  #replace(place: Place, restarts: number): void {
-    const { number: worker } = place.child;
+  #replace(slot: WorkerSlot, restarts: number): void {
+    const { number: worker } = slot.child;
     try {
       this.#fork(worker, restarts);
     } catch (error) {
@@ -241,16 +247,16 @@ export class Workers implements Pick<ProtocolServer, "stopAccepting" | "stop"> {
         { worker, reason, pauseMs },
         "a worker cannot be started; the node tries again",
       );
-      place.cancel = clock.after(pauseMs, () => this.#replace(place, restarts + 1));
+      slot.cancel = clock.after(pauseMs, () => this.#replace(slot, restarts + 1));
     }
   }
 
   #watch({ isFed }: WorkersNode): void {
-    for (const place of this.#places.values()) {
-      const { child } = place;
+    for (const slot of this.#slots.values()) {
+      const { child } = slot;
       const isRunning = child.isServing || child.phase === "stopping";
-      place.unfedLooks = isRunning && !isFed(child.name) ? place.unfedLooks + 1 : 0;
-      if (place.unfedLooks > UNFED_LOOKS_MAX) child.kill("it did not answer, and was killed");
+      slot.disconnectedChecks = isRunning && !isFed(child.name) ? slot.disconnectedChecks + 1 : 0;
+      if (slot.disconnectedChecks > DISCONNECTED_CHECKS_MAX) child.kill("it did not answer, and was killed");
     }
   }
 }

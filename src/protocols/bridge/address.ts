@@ -26,7 +26,7 @@ export interface BrokerAddress {
  * Returns whether `text` starts with an MQTT or WebSocket URL scheme. Other libraries' schemes, such as
  * `tcp://`, also count, so that the validation error can name the scheme to use instead.
  */
-export function isBrokerAddress(text: string): boolean {
+export function hasBrokerScheme(text: string): boolean {
   return BROKER_SCHEME.test(text) || ourSchemeFor(text) !== undefined;
 }
 

@@ -7,14 +7,14 @@ import { invalid, JangadaError } from "../../base/errors.js";
 import { isTopicName } from "../../base/topic-names/topic-name.js";
 import {
   type BridgeSettings,
-  LATER_UNSET,
-  laterSettingOf,
+  findVersion7Setting,
   type Mapping,
   notificationTopicOf,
   readBridge,
+  VERSION_7_DEFAULTS,
 } from "../../services/consumers/bridge/bridge-settings.js";
 import { remoteFiltersOf } from "../../services/consumers/bridge/mapping.js";
-import { isBridge } from "../../state-machine/consumers/consumer-view.js";
+import { isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
 import { MASK } from "../webhook/destination.js";
 import { type BrokerAddress, isEncrypted, maskedAddress, parseBrokerAddress } from "./address.js";
 import { checkedAuthorities, checkedPair } from "./pem.js";
@@ -24,7 +24,7 @@ type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
 /**
  * Separates the default of `maxRate` from the bridge-only defaults, because webhooks also have that field.
  */
-const { maxRate: NO_RATE, ...LATER_FIELDS } = LATER_UNSET;
+const { maxRate: NO_RATE, ...LATER_FIELDS } = VERSION_7_DEFAULTS;
 
 /** The default values of the bridge-only fields. The address, `to`, has no default. */
 const UNSET: Fields = {
@@ -54,7 +54,7 @@ const LATER_SETTINGS_SINCE = 7;
  */
 const FORMER_MAX = 128;
 
-export const BRIDGE_FIELDS = Object.keys(UNSET) as readonly (keyof Fields)[];
+export const BRIDGE_ONLY_FIELDS = Object.keys(UNSET) as readonly (keyof Fields)[];
 const TLS_FIELDS = ["ca", "cert", "key", "verifyHostname", "alpn"] as const;
 
 interface GivenMapping extends Pick<Mapping, "pattern" | "direction"> {
@@ -67,7 +67,7 @@ interface GivenMapping extends Pick<Mapping, "pattern" | "direction"> {
  * The bridge fields of a create or update request. `null` resets a field to its default, and an omitted field
  * keeps its current value.
  */
-export type GivenBridge = {
+export type BridgeRequestFields = {
   readonly [Name in keyof Fields]?:
     | (Name extends "mappings" ? readonly GivenMapping[] : Fields[Name])
     | null
@@ -82,10 +82,14 @@ function refuse(field: string, detail: string): never {
  * Merges the fields of a request into a bridge's previous settings, if any, and validates the result. Throws
  * `invalid_request`. Topics are validated separately by `checkTopics`.
  */
-export function makeBridge(name: string, given: GivenBridge, before: BridgeSettings | null): BridgeSettings {
+export function makeBridge(
+  name: string,
+  given: BridgeRequestFields,
+  before: BridgeSettings | null,
+): BridgeSettings {
   const present = before ?? { ...UNSET, url: "", maxRate: NO_RATE };
   const merged = Object.fromEntries(
-    BRIDGE_FIELDS.map((field) => [
+    BRIDGE_ONLY_FIELDS.map((field) => [
       field,
       given[field] === undefined ? present[field] : (given[field] ?? UNSET[field]),
     ]),
@@ -94,8 +98,12 @@ export function makeBridge(name: string, given: GivenBridge, before: BridgeSetti
   const first = parseBrokerAddress("to", given.to ?? present.url, known);
   const others = merged.fallbacks.map((url, at) => parseBrokerAddress(`fallbacks.${at}`, url, known));
   const addresses = [first, ...others];
-  const username = loginPart("username", given, addresses) ?? merged.username;
-  const password = unmasked("password", loginPart("password", given, addresses) ?? merged.password, present);
+  const username = credentialInUrls("username", given, addresses) ?? merged.username;
+  const password = unmasked(
+    "password",
+    credentialInUrls("password", given, addresses) ?? merged.password,
+    present,
+  );
   const fields: Fields = {
     ...merged,
     in: [...new Set(merged.in)],
@@ -140,9 +148,9 @@ function checkNotifications(bridge: BridgeSettings): void {
  * Throws `upgrade_pending` if a bridge uses a setting that the current cluster version does not support. A
  * member on an older release could become the leader, and would run the bridge without that setting.
  */
-export function assertKnownToAll(behaviour: number, destination: string): void {
-  if (behaviour >= LATER_SETTINGS_SINCE) return;
-  const setting = isBridge(destination) ? laterSettingOf(readBridge(destination)) : undefined;
+export function assertClusterSupportsBridge(clusterVersion: number, destination: string): void {
+  if (clusterVersion >= LATER_SETTINGS_SINCE) return;
+  const setting = isBridgeDestination(destination) ? findVersion7Setting(readBridge(destination)) : undefined;
   if (setting !== undefined)
     throw new JangadaError(
       "upgrade_pending",
@@ -165,9 +173,9 @@ function formerFilters(before: BridgeSettings | null, now: Fields): string[] {
  * Returns the user name or password embedded in the bridge's URLs, if any. Throws if the URLs and the request
  * give conflicting values.
  */
-function loginPart(
+function credentialInUrls(
   part: "username" | "password",
-  given: GivenBridge,
+  given: BridgeRequestFields,
   addresses: readonly BrokerAddress[],
 ): string | undefined {
   const found = new Set(addresses.flatMap((address) => address[part] ?? []));
@@ -205,11 +213,11 @@ function checkedTls(to: string, fields: Fields, present: Fields): Pick<Fields, "
   if (cert !== "" && key === "") refuse("cert", "a client certificate needs its `key`");
   if (cert === "" && key !== "")
     refuse("key", "a key needs its certificate in `cert`; to do without, remove both");
-  const isPairKept = cert === "" || (cert === present.cert && key === present.key);
+  const isPairUnchanged = cert === "" || (cert === present.cert && key === present.key);
   return {
     // Validate the CA bundle only if it changed, because parsing takes about 100 ms.
     ca: ca === "" || ca === present.ca ? ca : checkedAuthorities(ca),
-    ...(isPairKept ? { cert, key } : checkedPair(cert, key)),
+    ...(isPairUnchanged ? { cert, key } : checkedPair(cert, key)),
   };
 }
 

@@ -10,8 +10,8 @@ import type { LinkMessage } from "../../services/consumers/bridge/link.js";
  * How long the bridge waits for the remote broker to echo a sent message. If the echo never arrives, an
  * identical message from another client would be mistaken for it, so the wait is short.
  */
-const KEPT_MS = 30_000;
-const KEPT_MAX = 65_536;
+const ECHO_TIMEOUT_MS = 30_000;
+const EXPECTED_MAX = 65_536;
 
 export class Echoes {
   /** Whether the remote MQTT 5.0 broker honours ("kept") or ignores the No Local subscription option. */
@@ -28,14 +28,14 @@ export class Echoes {
     return this.#expected.size === 0;
   }
 
-  came(): void {
+  echoReceived(): void {
     this.noLocal = "ignored";
   }
 
   /**
    * Records that a sent message was not echoed in time, which shows that the remote broker honours No Local.
    */
-  noneCame(): void {
+  echoMissed(): void {
     if (this.noLocal !== "unknown") return;
     this.noLocal = "kept";
     this.#expected.clear();
@@ -48,9 +48,9 @@ export class Echoes {
   expect(fingerprint: string): void {
     const count = (this.#live(fingerprint)?.count ?? 0) + 1;
     this.#expected.delete(fingerprint);
-    this.#expected.set(fingerprint, { count, untilMs: this.#clock.monotonicMs() + KEPT_MS });
+    this.#expected.set(fingerprint, { count, untilMs: this.#clock.monotonicMs() + ECHO_TIMEOUT_MS });
     for (const oldest of this.#expected.keys()) {
-      if (this.#expected.size <= KEPT_MAX && this.#live(oldest) !== undefined) return;
+      if (this.#expected.size <= EXPECTED_MAX && this.#live(oldest) !== undefined) return;
       this.#expected.delete(oldest);
     }
   }

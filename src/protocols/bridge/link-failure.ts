@@ -14,7 +14,7 @@ const CERTIFICATE_FLAGS = "--remote-cert and --remote-key";
  * The CONNACK codes for "bad user name or password" and "not authorized". They are treated alike, because
  * brokers do not distinguish them consistently.
  */
-const ABOUT_THE_LOGIN: readonly number[] = [4, 5, 0x86, 0x87];
+const AUTH_FAILURE_CODES: readonly number[] = [4, 5, 0x86, 0x87];
 
 /**
  * Explanations of the return codes of MQTT 3.1.1 (3.2.2.3) and the reason codes of MQTT 5.0 (2.4). One map
@@ -44,20 +44,23 @@ const CODES: ReadonlyMap<number, string> = new Map([
   [0x9f, "too many clients are connecting"],
 ]);
 
-export function wordsOfCode(code: number, words = CODES.get(code) ?? "its log may say why"): string {
+export function describeReasonCode(code: number, words = CODES.get(code) ?? "its log may say why"): string {
   return `${words} (code 0x${code.toString(16).padStart(2, "0")})`;
 }
 
 /** Returns an explanation and a remedy for the error code in the remote broker's CONNACK. */
 export function causeOfRefusal(code: number, { username, password, cert }: BridgeSettings): string {
-  if (!ABOUT_THE_LOGIN.includes(code)) return wordsOfCode(code);
+  if (!AUTH_FAILURE_CODES.includes(code)) return describeReasonCode(code);
   const flags = "--remote-user and --remote-password-file";
   if (username + password !== "") {
-    const login = `user ${JSON.stringify(username.slice(0, 64))} ${password === "" ? "without a" : "with this"} password`;
-    return wordsOfCode(code, `it does not accept ${login}; correct ${flags}, or allow the user there`);
+    const credentials = `user ${JSON.stringify(username.slice(0, 64))} ${password === "" ? "without a" : "with this"} password`;
+    return describeReasonCode(
+      code,
+      `it does not accept ${credentials}; correct ${flags}, or allow the user there`,
+    );
   }
-  if (cert === "") return wordsOfCode(code, `it requires credentials; set them with ${flags}`);
-  return wordsOfCode(
+  if (cert === "") return describeReasonCode(code, `it requires credentials; set them with ${flags}`);
+  return describeReasonCode(
     code,
     `the client certificate alone does not authenticate the bridge; allow its name there, or add ${flags}`,
   );
@@ -67,7 +70,7 @@ export function reasonOfRefusedMessage(code: number): string {
   const words =
     code === 0x87
       ? "not authorized; let the bridge's user write this topic there (code 0x87)"
-      : wordsOfCode(code);
+      : describeReasonCode(code);
   return `the other broker refused the message: ${words}`;
 }
 

@@ -4,7 +4,7 @@ import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import { limits } from "../../base/limits/limits.js";
 import type { BridgeSettings } from "../../services/consumers/bridge/bridge-settings.js";
-import { Connecting, type ConnectParts } from "../dial/connect.js";
+import { ConnectionAttempt, type ConnectParts } from "../dial/connect.js";
 import { isEncrypted } from "./address.js";
 
 const PORTS: Readonly<Record<string, number>> = { "mqtt:": 1883, "mqtts:": 8883, "ws:": 80, "wss:": 443 };
@@ -31,7 +31,7 @@ export async function openStream(
 ): Promise<Duplex> {
   signal.throwIfAborted();
   const tls = isEncrypted(url.href) ? tlsOf(settings) : null;
-  const connecting = new Connecting(url, parts, limits.bridgeConnectMs);
+  const connecting = new ConnectionAttempt(url, parts, limits.bridgeConnectMs);
   const cancel = (): void => connecting.cancel();
   signal.addEventListener("abort", cancel);
   const socket = await connecting

@@ -18,22 +18,22 @@ import {
   isShared,
   remoteFiltersOf,
   TopicMap,
-  withoutShare,
+  withoutSharePrefix,
 } from "../../services/consumers/bridge/mapping.js";
 import { NO_PROPERTIES } from "../../state-machine/command.js";
 import type { ConnectParts } from "../dial/connect.js";
 import type { MqttClient } from "../mqtt-client/client.js";
-import { type Publish, publishOf } from "../mqtt-client/publish.js";
+import { encodeClientPublish, type Publish } from "../mqtt-client/publish.js";
 import { connectOf, DIALECTS, type Dialect } from "./link-connect.js";
 import { Echoes } from "./link-echoes.js";
-import { causeOfError, causeOfRefusal, reasonOfRefusedMessage, wordsOfCode } from "./link-failure.js";
+import { causeOfError, causeOfRefusal, describeReasonCode, reasonOfRefusedMessage } from "./link-failure.js";
 import { openStream, portOf } from "./link-stream.js";
 
 const UNSUPPORTED_VERSION: readonly number[] = [1, 0x84];
 const NO_SUBSCRIBERS = 0x10;
 const QUOTA_EXCEEDED = 0x97;
 /** The DISCONNECT reason codes that may mean that the remote broker rejected a published message. */
-const ABOUT_A_MESSAGE: readonly number[] = [0x80, 0x81, 0x82, 0x83, 0x87, 0x90, 0x95, 0x99, 0x9a, 0x9b];
+const MESSAGE_FAILURE_CODES: readonly number[] = [0x80, 0x81, 0x82, 0x83, 0x87, 0x90, 0x95, 0x99, 0x9a, 0x9b];
 const RATE_TOO_HIGH = 0x96;
 const FIRST_FAILURE_CODE = 0x80;
 /**
@@ -54,9 +54,9 @@ interface Peer {
   error: Error | null;
 }
 
-interface Unanswered {
+interface PendingAck {
   /** Called with the reason code of the PUBACK, SUBACK or UNSUBACK. */
-  readonly answered: (code: number) => void;
+  readonly onResponse: (code: number) => void;
   /**
    * The message's fingerprint, if the remote broker is expected to echo it. The expectation is cancelled if
    * no PUBACK arrives, because the echo may then never arrive either.
@@ -85,7 +85,7 @@ class MqttLink implements BridgeLink {
   readonly #filters: readonly string[];
   readonly #echoes: Echoes;
   /** The sent packets that await an acknowledgement, keyed by packet identifier. */
-  readonly #unanswered = new Map<number, Unanswered>();
+  readonly #pendingAcks = new Map<number, PendingAck>();
   readonly #closed = new AbortController();
   #peer: Peer | null = null;
   #received = 0;
@@ -134,7 +134,7 @@ class MqttLink implements BridgeLink {
       peer.client.write(packet, () => this.#isClosed || done(""));
       return;
     }
-    const answered = (code: number): void => {
+    const onResponse = (code: number): void => {
       if (code === NO_SUBSCRIBERS && fingerprint !== undefined) this.#echoes.take(fingerprint);
       if (code === 0 && fingerprint !== undefined && peer.dialect === "5.0") this.#testNoLocal();
       if (code === 0 || code === NO_SUBSCRIBERS) done("");
@@ -142,7 +142,7 @@ class MqttLink implements BridgeLink {
       // this one, once the remote broker has capacity again.
       else if (code === QUOTA_EXCEEDED)
         this.#end({
-          reason: `${this.#place} did not accept a message: ${wordsOfCode(code)}`,
+          reason: `${this.#remoteAddress} did not accept a message: ${describeReasonCode(code)}`,
           mayBeRefusal: true,
         });
       else {
@@ -150,12 +150,12 @@ class MqttLink implements BridgeLink {
         done(reasonOfRefusedMessage(code));
       }
     };
-    this.#unanswered.set(packetId, { answered, fingerprint });
+    this.#pendingAcks.set(packetId, { onResponse, fingerprint });
     peer.client.write(packet);
   }
 
-  ping(answered: () => void): void {
-    this.#pings.push(answered);
+  ping(onResponse: () => void): void {
+    this.#pings.push(onResponse);
     this.#peer?.client.send({ cmd: "pingreq" });
   }
 
@@ -174,7 +174,7 @@ class MqttLink implements BridgeLink {
     this.#closed.abort();
     this.#cancelTimer?.();
     this.#cancelSubscribing?.();
-    for (const { fingerprint } of this.#unanswered.values())
+    for (const { fingerprint } of this.#pendingAcks.values())
       if (fingerprint !== undefined) this.#echoes.take(fingerprint);
     const peer = this.#peer;
     if (peer?.connack == null) {
@@ -195,7 +195,7 @@ class MqttLink implements BridgeLink {
 
   #publishOf({ connack, dialect }: Peer, message: LinkMessage, packetId: number): Buffer {
     const mayRetain = this.#settings.outgoingRetain && connack?.properties?.retainAvailable !== false;
-    return publishOf(message, packetId, message.retain && mayRetain, dialect === "5.0");
+    return encodeClientPublish(message, packetId, message.retain && mayRetain, dialect === "5.0");
   }
 
   #notice(state: "0" | "1"): LinkMessage {
@@ -214,7 +214,7 @@ class MqttLink implements BridgeLink {
       this.#filters.some(
         (filter) =>
           (dialect === "3.1.1" || isShared(filter) || this.#echoes.noLocal !== "kept") &&
-          filterMatches(withoutShare(filter), topic),
+          filterMatches(withoutSharePrefix(filter), topic),
       )
     );
   }
@@ -232,14 +232,14 @@ class MqttLink implements BridgeLink {
     this.#noLocalTest = "pinged";
     this.ping(() => {
       this.#noLocalTest = "due";
-      this.#parts.clock.after(ECHO_MS, () => this.#isClosed || echoes.noneCame());
+      this.#parts.clock.after(ECHO_MS, () => this.#isClosed || echoes.echoMissed());
     });
   }
 
   #freeId({ client }: Peer): number {
     for (;;) {
       const packetId = client.nextId();
-      if (!this.#unanswered.has(packetId)) return packetId;
+      if (!this.#pendingAcks.has(packetId)) return packetId;
     }
   }
 
@@ -247,7 +247,7 @@ class MqttLink implements BridgeLink {
     return this.#closed.signal.aborted;
   }
 
-  get #place(): string {
+  get #remoteAddress(): string {
     return `${this.#url.hostname}:${portOf(this.#url)}`;
   }
 
@@ -258,7 +258,7 @@ class MqttLink implements BridgeLink {
   }
 
   #failToConnect(cause: string): void {
-    this.#fail(`cannot connect to ${this.#place}: ${cause}`);
+    this.#fail(`cannot connect to ${this.#remoteAddress}: ${cause}`);
   }
 
   /** Closes the connection because of a failure that no published message caused. */
@@ -278,7 +278,7 @@ class MqttLink implements BridgeLink {
     let found: Dialect | null = null;
     let hasHungUp = false;
     for (let at = 0, dialect = dialects[0]; dialect !== undefined; dialect = dialects[at]) {
-      const { peer, outcome } = await this.#shakeHands(dialect, !hasHungUp || found === dialect);
+      const { peer, outcome } = await this.#handshake(dialect, !hasHungUp || found === dialect);
       if (outcome === "used" || this.#isClosed) return;
       if (outcome === "accepted") {
         found = dialect;
@@ -287,7 +287,7 @@ class MqttLink implements BridgeLink {
       } else if (UNSUPPORTED_VERSION.includes(peer.code) && at + 1 < dialects.length) at += 1;
       else if (peer.code !== 0)
         return this.#fail(
-          `${this.#place} refused the connection: ${causeOfRefusal(peer.code, this.#settings)}`,
+          `${this.#remoteAddress} refused the connection: ${causeOfRefusal(peer.code, this.#settings)}`,
         );
       else if (at + 1 < dialects.length && !isTlsError(peer.error)) {
         hasHungUp = true;
@@ -300,7 +300,7 @@ class MqttLink implements BridgeLink {
    * Opens a connection with one protocol variant and waits for CONNACK. If `isToBeUsed` is false, the
    * connection is only a probe: it closes after CONNACK and acknowledges no messages.
    */
-  async #shakeHands(
+  async #handshake(
     dialect: Dialect,
     isToBeUsed: boolean,
   ): Promise<{ peer: Peer; outcome: "used" | "accepted" | "failed" }> {
@@ -359,7 +359,7 @@ class MqttLink implements BridgeLink {
     const { bytesRead } = peer.client;
     this.#cancelTimer = this.#parts.clock.after(periodMs / 2, () => {
       const silent = peer.client.bytesRead > bytesRead || this.#isPaused ? 0 : silentHalves + 1;
-      if (silent === 3) return this.#fail(`${this.#place} has stopped responding; check the network`);
+      if (silent === 3) return this.#fail(`${this.#remoteAddress} has stopped responding; check the network`);
       this.ping(() => undefined);
       return this.#keepAlive(peer, periodMs, silent);
     });
@@ -372,10 +372,10 @@ class MqttLink implements BridgeLink {
       peer.client.destroy();
     } else if (packet.cmd === "puback" || packet.cmd === "suback" || packet.cmd === "unsuback") {
       const { messageId = 0 } = packet;
-      const unanswered = this.#unanswered.get(messageId);
-      this.#unanswered.delete(messageId);
+      const pendingAck = this.#pendingAcks.get(messageId);
+      this.#pendingAcks.delete(messageId);
       this.#hasSuback ||= packet.cmd === "suback";
-      unanswered?.answered(packet.cmd === "suback" ? Number(packet.granted[0]) : (packet.reasonCode ?? 0));
+      pendingAck?.onResponse(packet.cmd === "suback" ? Number(packet.granted[0]) : (packet.reasonCode ?? 0));
     }
   }
 
@@ -384,9 +384,9 @@ class MqttLink implements BridgeLink {
    * connection closes first.
    */
   #request(peer: Peer, packetOf: (messageId: number) => Packet): Promise<number> {
-    return new Promise((answered) => {
+    return new Promise((onResponse) => {
       const packetId = this.#freeId(peer);
-      this.#unanswered.set(packetId, { answered });
+      this.#pendingAcks.set(packetId, { onResponse });
       peer.client.send(packetOf(packetId));
     });
   }
@@ -403,7 +403,7 @@ class MqttLink implements BridgeLink {
         if (this.#received > receivedBefore) wait(this.#received);
         else
           this.#fail(
-            `${this.#place} did not acknowledge the subscription; check the bridge's permissions there`,
+            `${this.#remoteAddress} did not acknowledge the subscription; check the bridge's permissions there`,
           );
       });
     };
@@ -416,7 +416,7 @@ class MqttLink implements BridgeLink {
           messageId,
           unsubscriptions: [filter],
         }));
-    const refused = await this.#ask(peer, this.#filters);
+    const refused = await this.#subscribeWithRetry(peer, this.#filters);
     const ofNotice = await notified;
     this.#cancelSubscribing?.();
     if (this.#isClosed) return;
@@ -424,7 +424,7 @@ class MqttLink implements BridgeLink {
     this.#listener.subscribed(
       refused.length === 0
         ? ofNotice
-        : `${this.#place} refused the filters ${JSON.stringify(refused)}; ${remedy}`,
+        : `${this.#remoteAddress} refused the filters ${JSON.stringify(refused)}; ${remedy}`,
     );
   }
 
@@ -445,7 +445,7 @@ class MqttLink implements BridgeLink {
    * Subscribes to `filters` and resolves with those that were rejected. Rejected filters are retried
    * periodically, because the remote broker's operator may grant the permission later.
    */
-  async #ask(peer: Peer, filters: readonly string[]): Promise<readonly string[]> {
+  async #subscribeWithRetry(peer: Peer, filters: readonly string[]): Promise<readonly string[]> {
     const topics = new TopicMap(this.#settings);
     // Send one filter per SUBSCRIBE, because some brokers accept at most eight in a packet.
     const codes = await Promise.all(
@@ -461,7 +461,7 @@ class MqttLink implements BridgeLink {
     const refused = filters.filter((_, at) => (codes[at] ?? 0) >= FIRST_FAILURE_CODE);
     if (refused.length > 0)
       this.#parts.clock.after(limits.bridgePauseMsMax, () => {
-        if (!this.#isClosed) void this.#ask(peer, refused);
+        if (!this.#isClosed) void this.#subscribeWithRetry(peer, refused);
       });
     return refused;
   }
@@ -472,9 +472,9 @@ class MqttLink implements BridgeLink {
     this.#end({
       reason:
         code === 0
-          ? `the connection to ${this.#place} was closed: ${causes}`
-          : `${this.#place} ended the connection: ${wordsOfCode(code)}`,
-      mayBeRefusal: code === 0 || ABOUT_A_MESSAGE.includes(code),
+          ? `the connection to ${this.#remoteAddress} was closed: ${causes}`
+          : `${this.#remoteAddress} ended the connection: ${describeReasonCode(code)}`,
+      mayBeRefusal: code === 0 || MESSAGE_FAILURE_CODES.includes(code),
       wasTooFast: code === RATE_TOO_HIGH,
     });
   }
@@ -504,8 +504,8 @@ class MqttLink implements BridgeLink {
   #isEcho({ dialect }: Peer, publish: Publish): boolean {
     if (this.#echoes.isEmpty || (dialect === "3.1.1" && publish.retain)) return false;
     const isEcho = this.#echoes.take(Echoes.fingerprintOf(publish));
-    if (isEcho) this.#echoes.came();
-    else if (this.#noLocalTest === "due") this.#echoes.noneCame();
+    if (isEcho) this.#echoes.echoReceived();
+    else if (this.#noLocalTest === "due") this.#echoes.echoMissed();
     return isEcho;
   }
 }

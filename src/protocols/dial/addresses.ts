@@ -2,12 +2,12 @@
 import { isIP } from "node:net";
 import { invalid } from "../../base/errors.js";
 import { type Clock, systemClock } from "../../base/runtime/clock.js";
-import { type Resolve, systemResolve } from "../../base/runtime/resolver.js";
+import { type ResolveHost, systemResolve } from "../../base/runtime/resolver.js";
 import { type AddressCheck, createGuard } from "./guard.js";
 
 export interface AddressParts {
   readonly guard: AddressCheck;
-  readonly resolve: Resolve;
+  readonly resolve: ResolveHost;
   readonly clock: Clock;
 }
 
@@ -26,7 +26,7 @@ const CHECK_MS_MAX = 2_000;
  * Returns the URL's host name or IP address, without IPv6 brackets. `URL` has already normalized unusual
  * spellings of an address, such as 0x7f.1.
  */
-export function hostOf(url: URL): string {
+export function hostnameOf(url: URL): string {
   return url.hostname.replace(/^\[(.*)\]$/, "$1");
 }
 
@@ -51,7 +51,7 @@ export async function allowedAddresses(
  * because its service may not be deployed yet.
  */
 export async function checkDestination(url: string, parts: AddressParts, field = "to"): Promise<void> {
-  const host = hostOf(new URL(url));
+  const host = hostnameOf(new URL(url));
   const error = await new Promise<unknown>((settle) => {
     const cancel = parts.clock.after(CHECK_MS_MAX, () => settle(null));
     allowedAddresses(host, parts).then(settle, settle).finally(cancel);

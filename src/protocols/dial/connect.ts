@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { connect as connectTcp, isIP, type Socket } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import type { SocketBudget } from "../socket-budget.js";
-import { type AddressParts, allowedAddresses, hostOf } from "./addresses.js";
+import { type AddressParts, allowedAddresses, hostnameOf } from "./addresses.js";
 
 /** Begins a TCP connection to an IP address. */
 export type Dial = (address: string, port: number) => Socket;
@@ -37,19 +37,19 @@ function interleaved(addresses: readonly string[]): readonly string[] {
 }
 
 /** A cancellable attempt to open one outbound connection: DNS lookup, TCP connect and TLS handshake. */
-export class Connecting {
+export class ConnectionAttempt {
   readonly #url: URL;
   readonly #parts: ConnectParts;
-  readonly #patienceMs: number;
+  readonly #timeoutMs: number;
   #endMs = 0;
   /** Rejects the current step (DNS lookup, TCP connect or TLS handshake) with the given error. */
   #interrupt: (error: Error) => void = () => undefined;
   #isCancelled = false;
 
-  constructor(url: URL, parts: ConnectParts, patienceMs: number) {
+  constructor(url: URL, parts: ConnectParts, timeoutMs: number) {
     this.#url = url;
     this.#parts = parts;
-    this.#patienceMs = patienceMs;
+    this.#timeoutMs = timeoutMs;
   }
 
   /**
@@ -60,8 +60,8 @@ export class Connecting {
     port = Number(this.#url.port || (this.#url.protocol === "https:" ? 443 : 80)),
     tls: ConnectionOptions | null = this.#url.protocol === "https:" ? {} : null,
   ): Promise<Socket> {
-    this.#endMs = this.#parts.clock.monotonicMs() + this.#patienceMs;
-    const host = hostOf(this.#url);
+    this.#endMs = this.#parts.clock.monotonicMs() + this.#timeoutMs;
+    const host = hostnameOf(this.#url);
     const found = allowedAddresses(host, this.#parts);
     const addresses = await this.#step(found, this.#leftMs(), "the name server gave no answer");
     const socket = await this.#dialAny(interleaved(addresses), port);
@@ -105,11 +105,11 @@ export class Connecting {
     return dial(address, port).once("close", () => sockets.release());
   }
 
-  async #ready(socket: Socket, event: string, waitMs: number, silence: string): Promise<Socket> {
+  async #ready(socket: Socket, event: string, waitMs: number, timeoutMessage: string): Promise<Socket> {
     // Add an error listener, or an error emitted before a request uses the socket would crash the process.
     socket.on("error", () => undefined);
     try {
-      await this.#step(once(socket, event), waitMs, silence);
+      await this.#step(once(socket, event), waitMs, timeoutMessage);
       return socket;
     } catch (error) {
       socket.destroy();
@@ -117,10 +117,10 @@ export class Connecting {
     }
   }
 
-  #step<Result>(work: Promise<Result>, waitMs: number, silence: string): Promise<Result> {
+  #step<Result>(work: Promise<Result>, waitMs: number, timeoutMessage: string): Promise<Result> {
     let cancel = (): void => undefined;
     return new Promise<Result>((resolve, reject) => {
-      const late = `${silence} within ${this.#patienceMs / 1_000} s`;
+      const late = `${timeoutMessage} within ${this.#timeoutMs / 1_000} s`;
       cancel = this.#parts.clock.after(waitMs, () => reject(new Error(late)));
       this.#interrupt = reject;
       work.then(resolve, reject);

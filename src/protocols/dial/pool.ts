@@ -5,7 +5,7 @@
 import { Agent, type ClientRequestArgs, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { type RoundTrip, roundTrip } from "../../base/runtime/http-request.js";
-import type { Connecting } from "./connect.js";
+import type { ConnectionAttempt } from "./connect.js";
 
 /** The maximum number of idle connections, across all endpoints. */
 const IDLE_MAX = 256;
@@ -15,23 +15,27 @@ const IDLE_MAX = 256;
  */
 const IDLE_MS_MAX = 30_000;
 
-/** Request options with the extra fields that `Pool` needs. Node passes a request's options to its agent. */
+/** Request options with the extra fields that `ConnectionPool` needs. Node passes a request's options to its agent. */
 interface Options extends ClientRequestArgs {
   readonly origin: string;
-  readonly connecting: Connecting;
+  readonly connecting: ConnectionAttempt;
 }
 
 /**
  * A keep-alive pool of outbound HTTP connections. It also serves HTTPS URLs, because it receives each socket
  * after the TLS handshake.
  */
-export class Pool extends Agent {
+export class ConnectionPool extends Agent {
   constructor() {
     super({ keepAlive: true, timeout: IDLE_MS_MAX, maxFreeSockets: IDLE_MAX });
   }
 
   /** Sends the request on an idle connection, or else on the one that `connecting` opens. */
-  roundTrip(url: URL, connecting: Connecting, trip: Omit<RoundTrip, "agent">): Promise<IncomingMessage> {
+  roundTrip(
+    url: URL,
+    connecting: ConnectionAttempt,
+    trip: Omit<RoundTrip, "agent">,
+  ): Promise<IncomingMessage> {
     const { origin, pathname, search } = url;
     const options: Options = { origin, connecting, protocol: "http:", path: pathname + search };
     return roundTrip(origin, { ...trip, ...options, agent: this });

@@ -8,15 +8,15 @@ import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 
 /** Responses up to this size are exempt from the memory budget. The connection limit bounds their total. */
-const SMALL_ANSWER_BYTES = 64 * 1024;
+const SMALL_RESPONSE_BYTES = 64 * 1024;
 /**
  * How long a response may stay unread before it can be dropped, and how long a request waits for memory. The
  * two are equal so that freed memory goes to later requests, not to the rest of the burst that included the
  * unread response.
  */
-const PATIENCE_MS = 10_000;
+const TIMEOUT_MS = 10_000;
 
-interface Standing {
+interface UnreadResponse {
   readonly bytes: number;
   readonly sinceMs: number;
 }
@@ -26,27 +26,27 @@ interface Waiting {
   readonly enter: () => void;
 }
 
-function noRoom(): JangadaError {
+function budgetExceeded(): JangadaError {
   return new JangadaError(
     "overloaded",
     "too many large responses have not been read yet: ask for less, or try again later",
   );
 }
 
-export class AnswerBudget {
+export class ResponseBudget {
   readonly #clock: Clock;
   readonly #bytesMax: number;
   /** The responses that clients have not finished reading, oldest first. */
-  readonly #standing = new Map<ServerResponse, Standing>();
+  readonly #unread = new Map<ServerResponse, UnreadResponse>();
   readonly #waiting = new Set<Waiting>();
   #bytes = 0;
   /**
    * Cancels the timer that fires when the oldest unread response may be dropped. The timer runs only while
    * requests are waiting.
    */
-  #cancelLook: Cancel = () => undefined;
+  #cancelRetry: Cancel = () => undefined;
 
-  constructor(clock: Clock, bytesMax: number = limits.httpAnswerBytesMax) {
+  constructor(clock: Clock, bytesMax: number = limits.httpResponseBytesMax) {
     this.#clock = clock;
     this.#bytesMax = bytesMax;
   }
@@ -62,8 +62,8 @@ export class AnswerBudget {
    * time.
    */
   async make<T>(response: ServerResponse, bytes: number, make: () => Promise<T>): Promise<T> {
-    if (bytes <= SMALL_ANSWER_BYTES) return make();
-    if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#turn(response, bytes);
+    if (bytes <= SMALL_RESPONSE_BYTES) return make();
+    if (this.#waiting.size > 0 || !this.#take(bytes)) await this.#waitForCapacity(response, bytes);
     try {
       return await make();
     } finally {
@@ -77,9 +77,9 @@ export class AnswerBudget {
    */
   count(response: ServerResponse, bytes: number): void {
     // Skip a destroyed response too, because it would never emit the `close` event that releases its bytes.
-    if (bytes <= SMALL_ANSWER_BYTES || response.destroyed) return;
-    if (!this.#take(bytes)) throw noRoom();
-    this.#standing.set(response, { bytes, sinceMs: this.#clock.monotonicMs() });
+    if (bytes <= SMALL_RESPONSE_BYTES || response.destroyed) return;
+    if (!this.#take(bytes)) throw budgetExceeded();
+    this.#unread.set(response, { bytes, sinceMs: this.#clock.monotonicMs() });
     response.once("close", () => this.#forget(response));
   }
 
@@ -87,7 +87,7 @@ export class AnswerBudget {
    * Queues a request until `bytes` can be reserved for it. Rejects with `overloaded` on timeout, or if the
    * client disconnects.
    */
-  #turn(response: ServerResponse, bytes: number): Promise<void> {
+  #waitForCapacity(response: ServerResponse, bytes: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         this.#waiting.delete(waiting);
@@ -100,14 +100,14 @@ export class AnswerBudget {
       };
       const giveUp = (): void => {
         leave();
-        reject(noRoom());
+        reject(budgetExceeded());
         this.#admit();
       };
       const waiting: Waiting = { bytes, enter };
-      const cancel = this.#clock.after(PATIENCE_MS, giveUp);
+      const cancel = this.#clock.after(TIMEOUT_MS, giveUp);
       response.once("close", giveUp);
       this.#waiting.add(waiting);
-      this.#lookAgain();
+      this.#scheduleRetry();
     });
   }
 
@@ -116,29 +116,29 @@ export class AnswerBudget {
       if (!this.#take(bytes)) break;
       enter();
     }
-    this.#lookAgain();
+    this.#scheduleRetry();
   }
 
   /**
    * Sets a timer to retry the waiting requests when the oldest unread response is old enough to be dropped.
    */
-  #lookAgain(): void {
-    this.#cancelLook();
-    const [oldest] = this.#standing.values();
+  #scheduleRetry(): void {
+    this.#cancelRetry();
+    const [oldest] = this.#unread.values();
     if (this.#waiting.size === 0 || oldest === undefined) return;
-    const stoodMs = this.#clock.monotonicMs() - oldest.sinceMs;
+    const ageMs = this.#clock.monotonicMs() - oldest.sinceMs;
     // Add a millisecond, because a response is dropped only when its age is strictly greater than the
     // timeout.
-    this.#cancelLook = this.#clock.after(PATIENCE_MS + 1 - stoodMs, () => this.#admit());
+    this.#cancelRetry = this.#clock.after(TIMEOUT_MS + 1 - ageMs, () => this.#admit());
   }
 
   /** Reserves the bytes if they fit, dropping long-unread responses as needed. */
   #take(bytes: number): boolean {
     while (this.#bytes > 0 && this.#bytes + bytes > this.#bytesMax) {
-      const [oldest] = this.#standing;
+      const [oldest] = this.#unread;
       if (oldest === undefined) return false;
       const [response, { sinceMs }] = oldest;
-      if (this.#clock.monotonicMs() - sinceMs <= PATIENCE_MS) return false;
+      if (this.#clock.monotonicMs() - sinceMs <= TIMEOUT_MS) return false;
       response.socket?.destroy();
       this.#forget(response);
     }
@@ -147,10 +147,10 @@ export class AnswerBudget {
   }
 
   #forget(response: ServerResponse): void {
-    const standing = this.#standing.get(response);
-    if (standing === undefined) return;
-    this.#standing.delete(response);
-    this.#free(standing.bytes);
+    const unread = this.#unread.get(response);
+    if (unread === undefined) return;
+    this.#unread.delete(response);
+    this.#free(unread.bytes);
   }
 
   #free(bytes: number): void {

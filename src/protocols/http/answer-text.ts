@@ -10,7 +10,7 @@
  */
 const PIECE_LENGTH = 64 * 1024;
 
-export class AnswerText {
+export class ResponseText {
   readonly #pieces: Buffer[] = [];
   #piecesBytes = 0;
   #rest = "";

@@ -2,13 +2,13 @@
 
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import type { Login } from "../../base/access/model.js";
-import type { Rights } from "../../base/access/rights.js";
+import type { Identity } from "../../base/access/model.js";
+import type { Permissions } from "../../base/access/rights.js";
 import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics, ProtocolMetrics } from "../../base/runtime/metrics.js";
-import type { Broker, DiskNotice, EdgeView } from "../../replica/broker.js";
+import type { DiskNotice, EdgeView, NodeBroker } from "../../replica/broker.js";
 import type { ClusterControl } from "../../replica/cluster-control.js";
 import type { ConsumerPort } from "../../services/consumers/consumers.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
@@ -17,7 +17,7 @@ import type { NodeClients } from "../../services/overview/clients/node-clients.j
 import type { DamageControl } from "../../services/overview/damage.js";
 import type { Meters } from "../../services/overview/meters.js";
 import type { Overview } from "../../services/overview/overview.js";
-import type { Presences } from "../../services/presences.js";
+import type { PresenceService } from "../../services/presences.js";
 import type { Requests } from "../../services/requests/requests.js";
 import type { RetentionControl } from "../../services/retention/control.js";
 import type { Eraser } from "../../services/retention/eraser.js";
@@ -30,8 +30,8 @@ import { noteDenial } from "./access/denials.js";
 import type { Guard } from "./access/guard.js";
 import { challengeFor } from "./access/headers.js";
 import { assertMet } from "./access/requirement.js";
-import type { AnswerBudget } from "./answer-budget.js";
-import { type Problem, problemOf, sendProblem } from "./problem.js";
+import type { ResponseBudget } from "./answer-budget.js";
+import { type HttpProblem, problemOf, sendProblem } from "./problem.js";
 import type { BodyReader } from "./request/body.js";
 import type { Cors, CorsHeaders, HostNames } from "./request/origins.js";
 import type { RequestHead, WholeResponse } from "./request/request-head.js";
@@ -114,11 +114,11 @@ export interface MemberServices {
 
 /** The dependencies that the node provides to the HTTP server. */
 export interface NodeServices {
-  readonly broker: Broker;
+  readonly broker: NodeBroker;
   readonly cluster: ClusterControl;
   readonly gate: Gate;
   readonly consumers: ConsumerPort;
-  readonly presences: Pick<Presences, "hold">;
+  readonly presences: Pick<PresenceService, "hold">;
   readonly requests: Pick<Requests, "send" | "abandon">;
   readonly monitoring: Monitoring;
   /**
@@ -167,7 +167,7 @@ export interface HttpContext extends NodeServices {
   /** Reads request bodies for all routes. */
   readonly bodies: BodyReader;
   /** The memory budget for large responses that clients have not yet read. */
-  readonly answers: AnswerBudget;
+  readonly responseBudget: ResponseBudget;
   /** True once the server is stopping; responses then close their connections. */
   readonly isStopping: () => boolean;
 }
@@ -187,22 +187,22 @@ const READING: ReadonlySet<string | undefined> = new Set(["GET", "HEAD", "OPTION
  * Information about the original request that an edge adds when forwarding it, because the member cannot
  * observe it.
  */
-export interface PassedOn extends Pick<HttpContext, "listensBeyondLoopback"> {
+export interface ForwardedRequest extends Pick<HttpContext, "listensBeyondLoopback"> {
   readonly hasOrigin: boolean;
 }
 
-export const PASSED_ON = new WeakMap<IncomingMessage, PassedOn>();
+export const FORWARDED_REQUESTS = new WeakMap<IncomingMessage, ForwardedRequest>();
 
 /**
  * Returns whether the request arrived on a port that other hosts can reach, either on this node or on the
  * edge that forwarded it.
  */
 export function isExposed(context: HttpContext, request: IncomingMessage): boolean {
-  return context.listensBeyondLoopback || PASSED_ON.get(request)?.listensBeyondLoopback === true;
+  return context.listensBeyondLoopback || FORWARDED_REQUESTS.get(request)?.listensBeyondLoopback === true;
 }
 
 export function isFromPage(request: IncomingMessage): boolean {
-  return request.headers.origin !== undefined || PASSED_ON.get(request)?.hasOrigin === true;
+  return request.headers.origin !== undefined || FORWARDED_REQUESTS.get(request)?.hasOrigin === true;
 }
 
 /** Returns whether the HTTP method is read-only. */
@@ -218,7 +218,7 @@ export function originProblem(
   { cors, hostNames }: Pick<HttpContext, "cors" | "hostNames">,
   { headers, method, url }: RequestHead,
   isChange = !isReading(method),
-): Problem | null {
+): HttpProblem | null {
   if (!hostNames.has(headers.host)) return MISDIRECTED;
   if (!isChange || !cors.isForeignPage(headers)) return null;
   return url === "/login" || url === "/tickets" ? FORBIDDEN_LOGIN : FORBIDDEN;
@@ -228,33 +228,44 @@ export function originProblem(
  * Returns the client-specific headers of an error response: the CORS headers, and `WWW-Authenticate` for a
  * 401.
  */
-export function refusalHeaders(cors: Cors, request: RequestHead, { status }: Problem): CorsHeaders {
+export function refusalHeaders(cors: Cors, request: RequestHead, { status }: HttpProblem): CorsHeaders {
   const extra = cors.headersOf(request);
   return status === 401 ? { ...extra, "WWW-Authenticate": challengeFor(request.headers) } : extra;
 }
 
 /** Rejects a request: records the error in the metrics and client events, and sends the error response. */
-export function refuse(context: HttpContext, response: WholeResponse, problem: Problem): void {
+export function refuse(context: HttpContext, response: WholeResponse, problem: HttpProblem): void {
   context.metrics.refused(problem.code);
   noteDenial(context, response.req, problem);
   sendProblem(response, problem, refusalHeaders(context.cors, response.req, problem));
 }
 
 /** Returns the identity of a request that has already passed its route's access check. */
-export function loginOf({ guard }: HttpContext, request: IncomingMessage): Login | Promise<Login> {
-  return guard.givenLogin(request) ?? guard.knownLogin(request) ?? guard.admit(request, (login) => login);
+export function identityOf({ guard }: HttpContext, request: IncomingMessage): Identity | Promise<Identity> {
+  return (
+    guard.givenIdentity(request) ??
+    guard.knownIdentity(request) ??
+    guard.admit(request, (identity) => identity)
+  );
 }
 
 /**
  * Authenticates the request, and returns a function that gives its current permissions. They may change while
  * a response is being built.
  */
-export function rightsOf({ gate, guard }: HttpContext, request: IncomingMessage): Promise<() => Rights> {
-  return guard.admit(request, (login) => () => gate.rightsOf(login));
+export function requestPermissionsOf(
+  { gate, guard }: HttpContext,
+  request: IncomingMessage,
+): Promise<() => Permissions> {
+  return guard.admit(request, (identity) => () => gate.permissionsOf(identity));
 }
 
 /** Submits a command and waits until it is applied. Rejects with a `JangadaError` when it failed. */
-export function submitted(context: HttpContext, command: Command, login?: Login): Promise<CommandResult> {
+export function submitted(
+  context: HttpContext,
+  command: Command,
+  identity?: Identity,
+): Promise<CommandResult> {
   return new Promise((resolve, reject) => {
     context.broker.submit(
       command,
@@ -262,7 +273,7 @@ export function submitted(context: HttpContext, command: Command, login?: Login)
         if (result.kind === "failed") reject(new JangadaError(result.code, result.detail));
         else resolve(result);
       },
-      login,
+      identity,
     );
   });
 }
@@ -271,9 +282,13 @@ export function submitted(context: HttpContext, command: Command, login?: Login)
  * Submits an administrative command. It checks the admin permission again, because the caller may have lost
  * it during earlier work such as hashing a password or building a list.
  */
-export function managed(context: HttpContext, request: IncomingMessage, command: Command): Promise<unknown> {
-  return context.guard.admit(request, (login) => {
-    assertMet(context.gate, login, "admin");
-    return submitted(context, command, login);
+export function submitAsAdmin(
+  context: HttpContext,
+  request: IncomingMessage,
+  command: Command,
+): Promise<unknown> {
+  return context.guard.admit(request, (identity) => {
+    assertMet(context.gate, identity, "admin");
+    return submitted(context, command, identity);
   });
 }

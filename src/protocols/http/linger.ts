@@ -8,7 +8,7 @@ import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { type DenialContext, noteDenial } from "./access/denials.js";
 import { type HttpContext, refusalHeaders } from "./context.js";
-import { type Problem, sendProblem } from "./problem.js";
+import { type HttpProblem, sendProblem } from "./problem.js";
 import { announcedLength, expectsContinue } from "./request/body.js";
 import { EVENT_STREAM_TYPE, isEventSource, retryField } from "./stream/stream-formats.js";
 
@@ -18,7 +18,7 @@ export const LINGER_MS = 1_000;
  * Returns whether to make the client reconnect instead of sending an error response. That applies when the
  * error is temporary and the client accepts only event streams, so it could not read the error.
  */
-function shouldReconnect({ headers }: IncomingMessage, { status }: Problem): boolean {
+function shouldReconnect({ headers }: IncomingMessage, { status }: HttpProblem): boolean {
   if (status === 429) return isEventSource(headers);
   return (status === 503 || status === 504) && headers.accept === EVENT_STREAM_TYPE;
 }
@@ -58,7 +58,7 @@ export function refuseUnread(
   context: Pick<HttpContext, "clock" | "cors" | "metrics"> & DenialContext,
   request: IncomingMessage,
   response: ServerResponse,
-  problem: Problem,
+  problem: HttpProblem,
 ): void {
   const { clock, cors, metrics } = context;
   metrics.refused(problem.code);
@@ -96,7 +96,7 @@ export function refuseUnread(
 export function refuseWaiting(
   clock: Clock,
   response: ServerResponse,
-  problem: Problem,
+  problem: HttpProblem,
   extra: Readonly<Record<string, string>>,
 ): void {
   response.writeHead(problem.status, { ...extra, ...problem.headers, Connection: "close" });

@@ -38,7 +38,7 @@ export const problemSchema = z
   .meta({ id: "Problem" });
 
 /** A serialized HTTP error response (RFC 9457), ready to be sent. */
-export interface Problem {
+export interface HttpProblem {
   readonly code: ErrorCode;
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
@@ -72,7 +72,7 @@ export function problemOf(
     readonly status?: number;
     readonly unmet?: Unmet;
   } = {},
-): Problem {
+): HttpProblem {
   const status = options.status ?? STATUS_BY_CODE[code];
   const title = STATUS_CODES[status] ?? "Error";
   const body = JSON.stringify({ type: "about:blank", title, status, code, detail, ...options.unmet });
@@ -91,7 +91,7 @@ export function problemOf(
  * Converts a thrown error into an error response. A `JangadaError` keeps its code and message, and any other
  * error becomes `internal`.
  */
-export function problemOfError(error: unknown): Problem {
+export function problemOfError(error: unknown): HttpProblem {
   if (!(error instanceof JangadaError)) return problemOf("internal");
   if (error instanceof UnmetCondition) return problemOf(error.code, error.message, { unmet: error.unmet });
   const problem = problemOf(error.code, error.message, { retryAfterSeconds: error.retryAfterSeconds });
@@ -105,7 +105,7 @@ export function problemOfError(error: unknown): Problem {
  */
 export function sendProblem(
   response: WholeResponse,
-  problem: Problem,
+  problem: HttpProblem,
   extra: Readonly<Record<string, string>> = {},
 ): void {
   if (response.headersSent || response.destroyed) return;
@@ -117,7 +117,7 @@ export function sendProblem(
  * Serializes an error as a complete HTTP/1.1 response with `Connection: close`, for a socket that has no
  * response object.
  */
-export function problemBytes(problem: Problem): string {
+export function problemBytes(problem: HttpProblem): string {
   const status = `HTTP/1.1 ${problem.status} ${STATUS_CODES[problem.status] ?? "Error"}`;
   const lines = Object.entries(problem.headers).map(([name, value]) => `${name}: ${value}`);
   return [status, ...lines, "Connection: close", "", problem.body].join("\r\n");

@@ -16,13 +16,13 @@ import { isReading } from "./context.js";
  * The default pause after an expensive request, as a fraction of its duration. A commit takes several event
  * loop turns, and without the pause each turn could be delayed by another expensive request.
  */
-const REST_SHARE = 0.25;
-const REST_MS_MIN = 5;
-const REST_MS_MAX = 100;
+const PAUSE_RATIO = 0.25;
+const PAUSE_MS_MIN = 5;
+const PAUSE_MS_MAX = 100;
 
-function restAfter(tookMs: number, share: number): Promise<void> {
-  const restMs = Math.min(share * tookMs, REST_MS_MAX);
-  return restMs < REST_MS_MIN ? systemScheduler.nextTurn("requests") : wait(restMs);
+function pauseAfter(tookMs: number, ratio: number): Promise<void> {
+  const pauseMs = Math.min(ratio * tookMs, PAUSE_MS_MAX);
+  return pauseMs < PAUSE_MS_MIN ? systemScheduler.nextTurn("requests") : wait(pauseMs);
 }
 
 function tooBusy(): JangadaError {
@@ -34,7 +34,7 @@ function tooBusy(): JangadaError {
 
 interface QueueOptions {
   /** The pause after each request, as a fraction of the request's duration. */
-  readonly restShare?: number;
+  readonly pauseRatio?: number;
   /**
    * The maximum number of concurrent requests per user. Set it for long-running work, so that one user cannot
    * occupy every slot.
@@ -45,12 +45,12 @@ interface QueueOptions {
 export class RequestQueue {
   readonly #clock: Clock;
   readonly #queue: FairQueue;
-  readonly #restShare: number;
+  readonly #pauseRatio: number;
 
-  constructor(clock: Clock, atOnce: number, { restShare = REST_SHARE, ofOneUser }: QueueOptions = {}) {
+  constructor(clock: Clock, atOnce: number, { pauseRatio = PAUSE_RATIO, ofOneUser }: QueueOptions = {}) {
     this.#clock = clock;
     this.#queue = new FairQueue(atOnce, ofOneUser);
-    this.#restShare = restShare;
+    this.#pauseRatio = pauseRatio;
   }
 
   /**
@@ -62,7 +62,7 @@ export class RequestQueue {
     response: ServerResponse,
     work: () => Promise<Result>,
     // Writes use the submit timeout, so that a change is not made long after its client has given up.
-    waitMs: number = isReading(response.req.method) ? limits.httpTurnWaitMs : limits.submitPatienceMs,
+    waitMs: number = isReading(response.req.method) ? limits.httpTurnWaitMs : limits.submitTimeoutMs,
   ): Promise<Result> {
     return new Promise((resolve, reject) => {
       let isWaiting = true;
@@ -72,7 +72,7 @@ export class RequestQueue {
         endWait?.();
         const startMs = this.#clock.monotonicMs();
         await (async () => work())().then(resolve, reject);
-        if (this.#queue.waiting > 0) await restAfter(this.#clock.monotonicMs() - startMs, this.#restShare);
+        if (this.#queue.waiting > 0) await pauseAfter(this.#clock.monotonicMs() - startMs, this.#pauseRatio);
       });
       if (!isWaiting) return;
       const giveUp = (): void => {

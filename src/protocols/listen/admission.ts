@@ -16,12 +16,12 @@ const BURST_MS = 100;
 const LONG_WAIT_SECONDS = 10;
 const LONG_WAIT = "many MQTT clients wait to connect: raise --admission-rate, or leave it out for no limit";
 
-export interface Admissions {
-  readonly plain: Admission;
-  readonly tls: Admission;
+export interface ConnectionRateLimiters {
+  readonly plain: ConnectionRateLimiter;
+  readonly tls: ConnectionRateLimiter;
 }
 
-export interface AdmissionOptions {
+export interface ConnectionRateOptions {
   readonly clock: Clock;
   readonly log: RateLimitedLog;
   readonly perSecond: number;
@@ -31,19 +31,19 @@ export interface AdmissionOptions {
  * Creates separate connection rate limiters for the plaintext and TLS ports, so that a flood of TLS
  * handshakes does not block local clients.
  */
-export function createAdmissions(options: AdmissionOptions): Admissions {
-  return { plain: new Admission(options), tls: new Admission(options) };
+export function createConnectionRateLimiters(options: ConnectionRateOptions): ConnectionRateLimiters {
+  return { plain: new ConnectionRateLimiter(options), tls: new ConnectionRateLimiter(options) };
 }
 
-export class Admission {
-  readonly #options: AdmissionOptions;
+export class ConnectionRateLimiter {
+  readonly #options: ConnectionRateOptions;
   readonly #queue: AdaptiveLifo;
   readonly #tokensPerMs: number;
   #isStepping = false;
   #tokens = 0;
   #earnedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: ConnectionRateOptions) {
     this.#options = options;
     this.#queue = new AdaptiveLifo(options.clock);
     this.#tokensPerMs = options.perSecond / 1_000;

@@ -6,31 +6,31 @@
 import type { Socket } from "node:net";
 import { limits } from "../../base/limits/limits.js";
 import { type Cancel, type Clock, systemClock } from "../../base/runtime/clock.js";
-import type { Admissions } from "./admission.js";
+import type { ConnectionRateLimiters } from "./admission.js";
 import { offeredProtocols } from "./client-hello.js";
-import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./failures.js";
-import { readProxyHeader, type Source } from "./proxy-header.js";
+import { handshakeFailure, isTlsStart, misdirectionOf, type TransportFailure } from "./failures.js";
+import { type ProxySource, readProxyHeader } from "./proxy-header.js";
 import type { HandshakeListener, TlsService } from "./tls-service.js";
 
 /**
  * The settings and callbacks of the protocol server that receives new connections. All its connections share
  * one instance.
  */
-export interface Destination {
+export interface ConnectionTarget {
   readonly name: string;
   readonly clock: Clock;
   /** Sockets that have not reached the protocol server yet. */
   readonly arriving: Set<Socket>;
   /** The response to send to a client that speaks plaintext on the TLS port. */
-  readonly plainAnswer: Uint8Array | string;
+  readonly plainResponse: Uint8Array | string;
   /** Whether the TLS handshake negotiates an HTTP version with ALPN. */
   readonly speaksHttp?: boolean;
   /** The connection rate limiters. If they are absent, new connections are not rate-limited. */
-  readonly admissions?: Admissions | undefined;
+  readonly admissions?: ConnectionRateLimiters | undefined;
   accept(socket: Socket): void;
   /** Passes a plaintext connection to the protocol server. The socket must be paused. */
   acceptPlain(socket: Socket): void;
-  report(failure: Failure, address: string | undefined, cause?: string): void;
+  report(failure: TransportFailure, address: string | undefined, cause?: string): void;
 }
 
 export interface ArrivalOptions {
@@ -45,7 +45,7 @@ const NOTHING: Buffer = Buffer.alloc(0);
 
 export class Arrival implements HandshakeListener {
   readonly #socket: Socket;
-  readonly #to: Destination;
+  readonly #to: ConnectionTarget;
   readonly #tls: TlsService | null;
   readonly #mayHaveLeft: boolean;
   readonly #dueMs: number;
@@ -53,12 +53,12 @@ export class Arrival implements HandshakeListener {
   readonly #peerAddress: string | undefined;
   #step: "header" | "hello" | "queue" | "handshake" | "over";
   #bytes = NOTHING;
-  #source: Source | null = null;
+  #source: ProxySource | null = null;
   /** Cancels the current timeout, or removes the connection from the TLS handshake queue. */
   #cancel: Cancel | undefined;
   #cancelAdmission: Cancel | undefined;
 
-  constructor(socket: Socket, to: Destination, { tls, isFromProxy, mayHaveLeft }: ArrivalOptions) {
+  constructor(socket: Socket, to: ConnectionTarget, { tls, isFromProxy, mayHaveLeft }: ArrivalOptions) {
     this.#socket = socket;
     this.#to = to;
     this.#tls = tls;
@@ -137,7 +137,7 @@ export class Arrival implements HandshakeListener {
       this.#report(misdirectionOf(bytes) ?? "tls_expected");
       // Respond, but keep reading until the timeout. Closing now could send a TCP reset that discards the
       // response.
-      this.#socket.end(this.#to.plainAnswer);
+      this.#socket.end(this.#to.plainResponse);
     } else if (length > limits.tlsHelloBytesMax) this.#fail("tls_failed", "the first record is too long");
     else if (bytes.length >= length) this.#enqueue(tls);
   }
@@ -228,12 +228,12 @@ export class Arrival implements HandshakeListener {
     accept(socket);
   }
 
-  #report(failure: Failure, cause?: string): void {
+  #report(failure: TransportFailure, cause?: string): void {
     if (this.#step !== "over") this.#to.report(failure, this.#source?.address ?? this.#peerAddress, cause);
     this.#step = "over";
   }
 
-  #fail(failure: Failure, cause?: string): void {
+  #fail(failure: TransportFailure, cause?: string): void {
     this.#report(failure, cause);
     this.#socket.destroy();
   }

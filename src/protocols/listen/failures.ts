@@ -4,7 +4,7 @@
 import type { TRANSPORT_ERRORS } from "../../base/errors.js";
 import { hasProxySignature } from "./proxy-header.js";
 
-export type Failure = keyof typeof TRANSPORT_ERRORS;
+export type TransportFailure = keyof typeof TRANSPORT_ERRORS;
 
 /**
  * Returns whether the bytes start with the content type and major version of a TLS handshake record (RFC
@@ -18,13 +18,13 @@ export function isTlsStart(bytes: Buffer): boolean {
  * Returns the failure code if a connection starts with TLS or a PROXY header that this port does not expect,
  * or else `null`.
  */
-export function misdirectionOf(bytes: Buffer): Failure | null {
+export function misdirectionOf(bytes: Buffer): TransportFailure | null {
   if (isTlsStart(bytes)) return "tls_unexpected";
   return hasProxySignature(bytes) ? "proxy_header_unexpected" : null;
 }
 
 /** Classifies a failed TLS handshake by Node's error code. */
-export function handshakeFailure(code: string): Failure {
+export function handshakeFailure(code: string): TransportFailure {
   if (/ECONNRESET|EPIPE/.test(code)) return "tls_abandoned";
   if (/ALERT_.*(UNKNOWN_CA|CERTIFICATE)/.test(code)) return "tls_certificate_rejected";
   return /UNSUPPORTED_PROTOCOL|VERSION|NO_SHARED|NO_SUITABLE/.test(code) ? "tls_incompatible" : "tls_failed";

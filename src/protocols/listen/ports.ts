@@ -16,9 +16,9 @@ import { plainHost } from "../../config/hosts.js";
 import { inNetworks } from "../../config/networks.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
 import type { SocketBudget } from "../socket-budget.js";
-import { Arrival, type Destination } from "./arrival.js";
-import { type Failure, misdirectionOf } from "./failures.js";
-import type { Bound, PortName, PortUse, Sharing } from "./sharing.js";
+import { Arrival, type ConnectionTarget } from "./arrival.js";
+import { misdirectionOf, type TransportFailure } from "./failures.js";
+import type { BoundAddress, PortName, PortSharing, PortUse } from "./sharing.js";
 import type { TlsService } from "./tls-service.js";
 
 /** The transport settings that each protocol server passes unchanged to its `Ports`. */
@@ -34,12 +34,12 @@ export interface TransportOptions {
   } | null;
   readonly proxyProtocolFrom?: readonly string[];
   readonly clientEvents?: ClientEvents;
-  readonly sharing?: Sharing | undefined;
+  readonly sharing?: PortSharing | undefined;
 }
 
 export interface PortsOptions
   extends TransportOptions,
-    Pick<Destination, "accept" | "admissions" | "plainAnswer" | "speaksHttp"> {
+    Pick<ConnectionTarget, "accept" | "admissions" | "plainResponse" | "speaksHttp"> {
   readonly name: "MQTT" | "HTTP";
   readonly host: string;
   readonly clock: Clock;
@@ -66,12 +66,12 @@ const STALE_AFTER_MS = 1_000;
 
 export class Ports {
   readonly #options: PortsOptions;
-  readonly #destination: Destination;
+  readonly #destination: ConnectionTarget;
   readonly #isProxy: ((address: string) => boolean) | null;
   readonly #log: RateLimitedLog;
   readonly #intake: Intake<Accepted>;
   readonly #servers: Server[] = [];
-  #secure: Bound | null = null;
+  #secure: BoundAddress | null = null;
   #open = 0;
   #closed: Promise<unknown> | null = null;
   #onEmpty: (() => void) | null = null;
@@ -96,7 +96,7 @@ export class Ports {
   }
 
   /** The bound address of the TLS port, or `null` if it has not been opened. */
-  get secure(): Bound | null {
+  get secure(): BoundAddress | null {
     return this.#secure;
   }
 
@@ -104,7 +104,7 @@ export class Ports {
    * Opens the plaintext and TLS ports, and returns the plaintext address. On failure it closes both, and
    * rejects with the `FatalError` `port_taken` or `listen_failed`.
    */
-  async open(port: number): Promise<Bound> {
+  async open(port: number): Promise<BoundAddress> {
     const { host, tls = null } = this.#options;
     try {
       const plain = await this.#listen(plainHost(host, tls !== null && !tls.allowsPlain), port, null);
@@ -143,7 +143,7 @@ export class Ports {
    * Logs a rejected connection, at most once a minute per error code. The limit is not per address, because a
    * public port is scanned from many addresses.
    */
-  #warn(code: Failure | "too_many_connections", address: string | undefined, cause?: string): void {
+  #warn(code: TransportFailure | "too_many_connections", address: string | undefined, cause?: string): void {
     const edge = this.#options.name === "MQTT" ? "mqtt" : "http";
     const text = code === "too_many_connections" ? "connection refused" : TRANSPORT_ERRORS[code].text;
     this.#log.warn(code, { edge, code, address, cause }, text);
@@ -153,7 +153,7 @@ export class Ports {
     );
   }
 
-  async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
+  async #listen(host: string, port: number, tls: TlsService | null): Promise<BoundAddress> {
     const { logger, tcp, sharing } = this.#options;
     const name = this.#nameOf(tls);
     // Allow half-open connections, so that a client that has finished sending still receives its responses.

@@ -4,7 +4,7 @@
  */
 import { isIP, SocketAddress } from "node:net";
 
-export interface Source {
+export interface ProxySource {
   readonly address: string;
   readonly port: number;
 }
@@ -16,10 +16,10 @@ export interface ProxyHeader {
    * The original client's address. It is `null` for the proxy's own connections, such as health checks, and
    * for a client without an IP address.
    */
-  readonly source: Source | null;
+  readonly source: ProxySource | null;
 }
 
-type Reading = ProxyHeader | "incomplete" | "malformed";
+type ParseResult = ProxyHeader | "incomplete" | "malformed";
 
 const V1_START = Buffer.from("PROXY ");
 const V1_BYTES_MAX = 107;
@@ -33,7 +33,7 @@ const V2_PROXY = 0x21;
  */
 const V2_ADDRESS_BYTES: Readonly<Record<number, number>> = { 17: 4, 33: 16 };
 
-export function readProxyHeader(bytes: Buffer): Reading {
+export function readProxyHeader(bytes: Buffer): ParseResult {
   const fits = (start: Buffer): boolean =>
     start.subarray(0, bytes.length).equals(bytes.subarray(0, start.length));
   if (fits(V1_START)) return readV1(bytes);
@@ -46,7 +46,7 @@ export function hasProxySignature(bytes: Buffer): boolean {
   );
 }
 
-function readV1(bytes: Buffer): Reading {
+function readV1(bytes: Buffer): ParseResult {
   const end = bytes.subarray(0, V1_BYTES_MAX).indexOf("\r\n");
   if (end === -1) return bytes.length < V1_BYTES_MAX ? "incomplete" : "malformed";
   const line = bytes.toString("latin1", V1_START.length, end);
@@ -57,7 +57,7 @@ function readV1(bytes: Buffer): Reading {
 }
 
 /** Parses a binary (version 2) PROXY header. The TLV fields after the addresses are skipped. */
-function readV2(bytes: Buffer): Reading {
+function readV2(bytes: Buffer): ParseResult {
   if (bytes.length < V2_FIXED_BYTES) return "incomplete";
   const command = bytes.readUInt8(12);
   if (command !== V2_LOCAL && command !== V2_PROXY) return "malformed";

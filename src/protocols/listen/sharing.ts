@@ -6,7 +6,7 @@ import type { Server, Socket } from "node:net";
 
 export type PortName = "MQTT" | "MQTTS" | "HTTP" | "HTTPS";
 
-export interface Bound {
+export interface BoundAddress {
   /** The host as configured, which may be a name. `address` is the bound IP address. */
   readonly host: string;
   readonly address: string;
@@ -14,9 +14,9 @@ export interface Bound {
 }
 
 /** The main process's interface for distributing accepted connections to workers. */
-export interface HandingOut {
+export interface ConnectionDispatcher {
   /** Called when a port has been opened. `servers` holds one listening server per bound address. */
-  opened(name: PortName, bound: Bound, servers: readonly Server[], use: PortUse): void;
+  opened(name: PortName, bound: BoundAddress, servers: readonly Server[], use: PortUse): void;
   /** Passes the paused socket to a worker and destroys it, or calls `keep`, after which this process serves it. */
   give(name: PortName, socket: Socket, keep: () => void): void;
 }
@@ -34,11 +34,11 @@ export interface PortUse {
 }
 
 /** A worker's interface for receiving connections from the main process instead of listening itself. */
-export interface HandedIn {
-  open(name: PortName, use: PortUse): Bound;
+export interface ConnectionReceiver {
+  open(name: PortName, use: PortUse): BoundAddress;
 }
 
-export interface Sharing {
-  readonly handingOut?: HandingOut;
-  readonly handedIn?: HandedIn;
+export interface PortSharing {
+  readonly handingOut?: ConnectionDispatcher;
+  readonly handedIn?: ConnectionReceiver;
 }

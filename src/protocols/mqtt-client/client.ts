@@ -8,7 +8,7 @@ import { generate, type IConnectPacket, type Packet, type Parser, parser, writeT
 import { Framer } from "../mqtt/packets/framer.js";
 import { variableInteger } from "../mqtt/packets/packet-writer.js";
 import { PacketType, packetType } from "../mqtt/packets/protocol.js";
-import { type Publish, pubackOf, publishIn } from "./publish.js";
+import { decodeClientPublish, type Publish, pubackOf } from "./publish.js";
 
 // Disable the number cache of `mqtt-packet`, which would allocate 65,536 buffers.
 writeToStream.cacheNumbers = false;
@@ -137,7 +137,7 @@ export class MqttClient {
   #frame(first: number, bytes: Buffer, start: number, end: number): void {
     const type = packetType(first);
     if (type === PacketType.Publish)
-      this.#listener.publish(publishIn(this.#version.protocolVersion, first, bytes, start, end));
+      this.#listener.publish(decodeClientPublish(this.#version.protocolVersion, first, bytes, start, end));
     else if (type === PacketType.Puback && end - start === 2)
       this.#listener.packet({ cmd: "puback", messageId: bytes.readUInt16BE(start), reasonCode: 0 });
     else

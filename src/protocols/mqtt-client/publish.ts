@@ -6,7 +6,7 @@
 import { type PublishPacket, readPublish } from "../mqtt/packets/publish.js";
 import { PacketRefused } from "../mqtt/packets/refusal.js";
 
-export interface Message {
+export interface MqttClientMessage {
   readonly topic: string;
   readonly payload: Uint8Array;
   readonly qos: 0 | 1 | 2;
@@ -18,7 +18,7 @@ export interface Message {
   readonly expirySeconds: number;
 }
 
-export interface Publish extends Message {
+export interface Publish extends MqttClientMessage {
   /** The packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
   /** The reason why the message's properties cannot be stored, or "" if they are valid. */
@@ -43,8 +43,8 @@ function writeLength(packet: Buffer, length: number, start: number): number {
 /**
  * Encodes a PUBLISH packet. Its QoS is 0 if `packetId` is 0, and otherwise the message's QoS, but at least 1.
  */
-export function publishOf(
-  { topic, payload, properties, contentType, expirySeconds, qos }: Message,
+export function encodeClientPublish(
+  { topic, payload, properties, contentType, expirySeconds, qos }: MqttClientMessage,
   packetId: number,
   retain: boolean,
   hasProperties: boolean,
@@ -82,7 +82,13 @@ export function publishOf(
  * Decodes the PUBLISH body in `bytes[start, end)`. The result references `bytes` without copying. Throws
  * `PacketRefused` only if the topic and packet identifier cannot be read.
  */
-export function publishIn(version: 4 | 5, first: number, bytes: Buffer, start: number, end: number): Publish {
+export function decodeClientPublish(
+  version: 4 | 5,
+  first: number,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): Publish {
   let packet: PublishPacket;
   let problem = "";
   try {

@@ -4,32 +4,32 @@
  */
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import type { MqttFacts } from "../../services/overview/clients/own-clients.js";
-import type { Backlog } from "../../services/overview/lags.js";
+import type { ConnectionBacklog } from "../../services/overview/lags.js";
 import type { Meter } from "../../services/overview/meters.js";
 import { hasRates } from "../../services/security/usage.js";
 import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
-import { type Departure, DISCONNECTED } from "../connection-log.js";
+import { DISCONNECTED, type DisconnectReason } from "../connection-log.js";
 import type { ClientView, ConnectedClient } from "../protocol-server.js";
 import { type Connection, type PacketHandler, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
-import { Delivery } from "./delivery/delivery.js";
-import { KeepAlive, type Watched } from "./keep-alive.js";
+import { MqttDelivery } from "./delivery/delivery.js";
+import { KeepAlive, type KeepAliveClient } from "./keep-alive.js";
 import type { ClientAccess } from "./login.js";
 import { type PacedClient, Pacer } from "./pacer.js";
 import { decodeAck } from "./packets/acknowledgement.js";
 import { checkAuth } from "./packets/auth.js";
 import { type ConnectFields, protocolOf } from "./packets/connect.js";
 import { decodeDisconnect } from "./packets/disconnect.js";
-import { bodyBytesKept, checkLength, firstByteOf31 } from "./packets/fixed-header.js";
+import { bodyBytesToBuffer, checkLength, firstByteOf31 } from "./packets/fixed-header.js";
 import { PacketType, PINGRESP, type ProtocolLevel, packetType } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
-import { PacketRefused, type Refusal, type RefusalCode } from "./packets/refusal.js";
-import { Publisher, type PublishingClient } from "./publisher.js";
+import { type MqttRefusal, type MqttRefusalCode, PacketRefused } from "./packets/refusal.js";
+import { MqttPublisher, type PublishingClient } from "./publisher.js";
 import { refusalDisconnect } from "./refusal-notices.js";
 import { handleSubscribe } from "./subscribing.js";
-import { handleUnsubscribe, nameOf, type SubscribingClient, Subscriptions } from "./subscriptions.js";
+import { fullFilterOf, handleUnsubscribe, type SubscribingClient, Subscriptions } from "./subscriptions.js";
 
 /**
  * The server context plus the registry of connected clients. A client's components receive only the
@@ -52,7 +52,7 @@ export interface ClientOptions {
 }
 
 /** The error code and message for each reason for which the cluster can disconnect a client. */
-const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]>> = {
+const DISPLACED: Readonly<Record<DisplacedReason, readonly [MqttRefusalCode, string]>> = {
   taken_over: ["taken_over", "another connection has the same client id"],
   administrative: ["kicked", "disconnected by an operator"],
   node_down: ["node_down", "the cluster lost contact with this node"],
@@ -73,11 +73,11 @@ const SERVER_PAUSES =
   Pause.Opening |
   Pause.Cooldown |
   Pause.Rate |
-  Pause.Room |
+  Pause.Capacity |
   Pause.Search;
 
 export class Client
-  implements PacketHandler, ConnectedClient, Watched, PublishingClient, SubscribingClient, PacedClient
+  implements PacketHandler, ConnectedClient, KeepAliveClient, PublishingClient, SubscribingClient, PacedClient
 {
   readonly id: string;
   readonly context: ClientContext;
@@ -92,8 +92,8 @@ export class Client
   readonly access: ClientAccess;
   readonly subscriptions: Subscriptions = new Subscriptions(this);
   meter: Meter | null = null;
-  #publisher: Publisher | null = null;
-  #delivery: Delivery | null = null;
+  #publisher: MqttPublisher | null = null;
+  #delivery: MqttDelivery | null = null;
   readonly #keepAlive: KeepAlive | null;
   readonly #keepAliveSeconds: number;
   readonly #connectedAtMs: number;
@@ -112,11 +112,11 @@ export class Client
     this.access = access;
     this.context = context;
     this.connection = connection;
-    connection.bufferAccount.user = access.login.user;
+    connection.bufferAccount.user = access.identity.user;
     this.connect = connect;
     this.level = connect.level;
-    const { number, epoch, isKept } = session;
-    this.session = { number, epoch, isKept };
+    const { number, epoch, isPersistent } = session;
+    this.session = { number, epoch, isPersistent };
     this.#connectedAtMs = context.clock.nowMs();
     this.#keepAliveSeconds = keepAliveSeconds;
     this.#keepAlive = keepAliveSeconds === 0 ? null : new KeepAlive(context.clock, keepAliveSeconds, this);
@@ -126,12 +126,12 @@ export class Client
    * The handler for the client's PUBLISH packets. It is created on first use, because many clients only
    * subscribe.
    */
-  get publisher(): Publisher {
-    this.#publisher ??= new Publisher(this);
+  get publisher(): MqttPublisher {
+    this.#publisher ??= new MqttPublisher(this);
     return this.#publisher;
   }
 
-  get delivery(): Delivery {
+  get delivery(): MqttDelivery {
     if (this.#delivery === null) {
       this.#delivery = this.#createDelivery();
       if (this.#isEnded) this.#delivery.close();
@@ -147,7 +147,7 @@ export class Client
     const { subscriptions, shared, passes, live, inflight } = session;
     const open = passes.length + live.received.length + (inflight?.length ?? 0);
     if (subscriptions.length + shared.length + open > 0) this.delivery.resume(session);
-    else this.#resumesLater = session.isKept;
+    else this.#resumesLater = session.isPersistent;
   }
 
   /**
@@ -165,7 +165,7 @@ export class Client
   }
 
   get user(): string {
-    return this.access.login.user;
+    return this.access.identity.user;
   }
 
   get address(): string {
@@ -196,7 +196,7 @@ export class Client
       user: this.user,
       address: this.address,
       connectedAtMs: this.#connectedAtMs,
-      subscriptions: this.subscriptions.all().map(nameOf).sort(),
+      subscriptions: this.subscriptions.all().map(fullFilterOf).sort(),
       behind: this.#delivery?.isBehind ?? false,
     };
   }
@@ -205,11 +205,11 @@ export class Client
     return {
       keepAliveSeconds: this.#keepAliveSeconds,
       encrypted: this.connection.channel.isEncrypted,
-      subscriptions: this.subscriptions.all().map((one) => ({ filter: nameOf(one), qos: one.qos })),
+      subscriptions: this.subscriptions.all().map((one) => ({ filter: fullFilterOf(one), qos: one.qos })),
     };
   }
 
-  backlog(): Backlog | null {
+  backlog(): ConnectionBacklog | null {
     return this.#delivery?.backlog() ?? null;
   }
 
@@ -224,13 +224,13 @@ export class Client
   header(first: number, remainingLength: number, lengthBytes: number): number {
     checkLength(this.level, remainingLength, lengthBytes);
     const checked = this.connect.isMqtt31 ? firstByteOf31(first) : first;
-    return bodyBytesKept(this.level, checked, remainingLength, this.context.payloadBytesMax);
+    return bodyBytesToBuffer(this.level, checked, remainingLength, this.context.payloadBytesMax);
   }
 
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     const type = packetType(first);
     const isPublish = type === PacketType.Publish;
-    if (isPublish && hasRates(this.access.rights.limits)) this.#pacer ??= new Pacer(this);
+    if (isPublish && hasRates(this.access.permissions.limits)) this.#pacer ??= new Pacer(this);
     // Queue DISCONNECT in the rate limiter too, so that it does not overtake the publishes waiting there.
     if (this.#pacer !== null && (isPublish || type === PacketType.Disconnect)) {
       this.#pacer.take(first, bytes.subarray(start, end), skipped);
@@ -299,13 +299,13 @@ export class Client
   }
 
   afterRead(): void {
-    this.#keepAlive?.heard();
+    this.#keepAlive?.recordActivity();
     this.subscriptions.applyChanges();
     this.#pump();
   }
 
   progressed(): void {
-    this.#keepAlive?.heard();
+    this.#keepAlive?.recordActivity();
   }
 
   isPaused(): boolean {
@@ -322,7 +322,8 @@ export class Client
     this.#publisher?.acknowledge();
     if (this.#isEnded) return;
     this.#pump();
-    if (this.connection.isPausedBy(Pause.Publishes) && this.publisher.hasRoom) this.unpause(Pause.Publishes);
+    if (this.connection.isPausedBy(Pause.Publishes) && this.publisher.hasCapacity)
+      this.unpause(Pause.Publishes);
     if (this.isIdle) this.connection.idle();
   }
 
@@ -333,7 +334,7 @@ export class Client
   /**
    * Sends a response packet, unless it exceeds the client's Maximum Packet Size (MQTT-3.1.2-24, 3.1.2-25).
    */
-  answer(packet: Buffer): void {
+  respond(packet: Buffer): void {
     if (packet.length <= this.connect.packetBytesMax) this.connection.reply(packet);
   }
 
@@ -348,7 +349,7 @@ export class Client
    * were not read during the pause.
    */
   unpause(reason: Pause): void {
-    this.#keepAlive?.heard();
+    this.#keepAlive?.recordActivity();
     this.connection.unpause(reason);
   }
 
@@ -356,17 +357,17 @@ export class Client
    * Recomputes the client's permissions after the access rules have changed. A client that lost access to a
    * subscribed topic is disconnected. If it gained access, its subscriptions start to match the new topics.
    */
-  renewRights(): void {
+  refreshPermissions(): void {
     const { access, subscriptions } = this;
     const { gate, clock } = this.context;
-    const before = access.rights;
-    access.rights = gate.rightsOf(access.login, this.id);
+    const before = access.permissions;
+    access.permissions = gate.permissionsOf(access.identity, this.id);
     // Suppress the will message if the key that signed the client's token was withdrawn. The state machine
     // does not know the issuer's keys, so it would publish the will.
-    if (gate.authenticator.withdrawals?.isWithdrawn(access.login)) this.#withWill = false;
+    if (gate.authenticator.withdrawals?.isWithdrawn(access.identity)) this.#withWill = false;
     if (
-      !gate.admits(access.login) ||
-      !subscriptions.all().every(({ filter }) => access.rights.keeps(before, filter))
+      !gate.admits(access.identity) ||
+      !subscriptions.all().every(({ filter }) => access.permissions.keeps(before, filter))
     ) {
       this.connection.refuse(...DISPLACED.revoked);
       return;
@@ -374,7 +375,7 @@ export class Client
     // Release rate-limited packets if the new limits allow it. Reading `access.account` also applies those
     // limits to the account.
     if (access.account.waitMs === 0 && this.hasUnhandled) clock.soon(() => this.#pacer?.resume());
-    subscriptions.narrow(access.rights);
+    subscriptions.narrow(access.permissions);
     subscriptions.applyChanges();
     this.pumpSoon();
     subscriptions.refreshSys();
@@ -390,16 +391,16 @@ export class Client
   }
 
   /** Closes the connection after a command failed in a way that no acknowledgement can report. */
-  fail(code: RefusalCode, detail: string): void {
+  fail(code: MqttRefusalCode, detail: string): void {
     if (code === "session_displaced") this.displaced("taken_over");
     else this.connection.refuse(code, detail);
   }
 
-  lastPacket(refusal: Refusal): Buffer | null {
+  lastPacket(refusal: MqttRefusal): Buffer | null {
     return refusalDisconnect(this.context.broker, this.connection, this.connect, refusal);
   }
 
-  ended(departure: Departure): void {
+  ended(departure: DisconnectReason): void {
     this.context.connectionLog.left(this, departure);
     this.flush();
     this.#isEnded = true;
@@ -430,10 +431,10 @@ export class Client
     this.#delivery?.pump();
   }
 
-  #createDelivery(): Delivery {
+  #createDelivery(): MqttDelivery {
     const { context, connection, connect, id: clientId, session, level } = this;
     const { receiveMax, packetBytesMax, topicAliasMax, wantsVersions } = connect;
-    return new Delivery({
+    return new MqttDelivery({
       context: context.delivery,
       outlet: connection,
       meter: this,

@@ -6,7 +6,7 @@
 import { invalid, JangadaError } from "../../base/errors.js";
 import type { VersionCondition } from "../../state-machine/command.js";
 import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
-import { conditionOf, EMPTY_LOCK, isGuardName, ownNameOf } from "../version-rules.js";
+import { EMPTY_LOCK, isGuardName, ownNameOf, parseVersionCondition } from "../version-rules.js";
 import type { ConnectPacket } from "./packets/connect.js";
 import type { MessageFault, PublishPacket } from "./packets/publish.js";
 import { PacketRefused } from "./packets/refusal.js";
@@ -52,7 +52,9 @@ export function conditionalIn(
     const textOf = ownProperties(properties);
     const conditions = NAMES.flatMap((name) => {
       const text = textOf(name);
-      return text === undefined ? [] : conditionOf(topic, text, named(name), name === "if-none-match");
+      return text === undefined
+        ? []
+        : parseVersionCondition(topic, text, named(name), name === "if-none-match");
     });
     const values = readMessageProperties(properties);
     const userProperties = values.userProperties.filter(

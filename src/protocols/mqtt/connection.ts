@@ -11,12 +11,17 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import { BUFFERS_FULL, BufferAccount, type BufferBudget } from "../buffer-budget.js";
-import { connectionLost, type Departure, STOPPING } from "../connection-log.js";
+import { connectionLost, type DisconnectReason, STOPPING } from "../connection-log.js";
 import type { Channel, GatheringStream } from "../listen/channel.js";
 import { SendQueue } from "../send-queue.js";
 import { type FrameHandler, Framer } from "./packets/framer.js";
 import type { Reason } from "./packets/reason-codes.js";
-import { meaningOf, PacketRefused, type Refusal, type RefusalCode } from "./packets/refusal.js";
+import {
+  type MqttRefusal,
+  type MqttRefusalCode,
+  PacketRefused,
+  preferredReasonOf,
+} from "./packets/refusal.js";
 import type { Traffic } from "./sys/sys-topics.js";
 
 /**
@@ -26,7 +31,10 @@ import type { Traffic } from "./sys/sys-topics.js";
  */
 const PROGRESS_BYTES_MIN = 1_000;
 
-const CLOSED: Departure = { code: "connection_lost", detail: "the connection was closed without DISCONNECT" };
+const CLOSED: DisconnectReason = {
+  code: "connection_lost",
+  detail: "the connection was closed without DISCONNECT",
+};
 
 /**
  * Reasons to pause reading, as bits that are set and cleared independently. A pause takes effect after the current packet, even in the middle
@@ -56,7 +64,7 @@ export const Pause = {
    * Reading is paused while the node's other processes report the user's subscription count, or while a
    * packet waits for capacity in `PendingFilters`.
    */
-  Room: 256,
+  Capacity: 256,
   /**
    * Reading is paused while the store is searched for the start of the history that a SUBSCRIBE requested.
    */
@@ -85,9 +93,9 @@ export interface PacketHandler extends FrameHandler {
   /** Called when the stream's write buffer has drained. */
   drained?(): void;
   /** Returns the packet that tells the client why the connection is closing, or `null` to send none. */
-  lastPacket(refusal: Refusal): Buffer | null;
+  lastPacket(refusal: MqttRefusal): Buffer | null;
   /** Called once when the connection closes. Responses queued during the call are still sent. */
-  ended(departure: Departure): void;
+  ended(departure: DisconnectReason): void;
 }
 
 /** The dependencies that all connections of an MQTT server share. */
@@ -100,7 +108,7 @@ export interface ConnectionContext {
   readonly buffers: BufferBudget;
 }
 
-export interface ConnectionOptions {
+export interface MqttConnectionOptions {
   readonly context: ConnectionContext;
   readonly stream: Duplex & Partial<GatheringStream>;
   /** The client's `host:port`. */
@@ -116,7 +124,7 @@ export class Connection {
   readonly channel: Channel;
   readonly bufferAccount: BufferAccount = new BufferAccount(this);
   readonly #context: ConnectionContext;
-  readonly #stream: ConnectionOptions["stream"];
+  readonly #stream: MqttConnectionOptions["stream"];
   readonly #output: SendQueue;
   readonly #framer: Framer;
   readonly #onGone: (connection: Connection) => void;
@@ -138,7 +146,7 @@ export class Connection {
   /** The number of buffered input bytes that currently count towards the node's buffer limit. */
   #inputBytes = 0;
 
-  constructor({ context, stream, address, channel, createHandler, onGone }: ConnectionOptions) {
+  constructor({ context, stream, address, channel, createHandler, onGone }: MqttConnectionOptions) {
     this.#context = context;
     this.address = address;
     this.channel = channel;
@@ -273,7 +281,7 @@ export class Connection {
    * Closes the connection with an error. The error is counted, logged and, where the protocol allows, sent to
    * the client (MQTT 5.0, 4.13).
    */
-  refuse(code: RefusalCode, detail: string, reason: Reason | null = meaningOf(code)): void {
+  refuse(code: MqttRefusalCode, detail: string, reason: Reason | null = preferredReasonOf(code)): void {
     if (this.#isClosing) return;
     this.#context.metrics.refused(code);
     const refusal = { code, detail, reason };
@@ -284,7 +292,7 @@ export class Connection {
    * Closes the connection after sending the pending output. Further input is read and discarded, because
    * unread input would cause a reset before the client has read the last packet.
    */
-  close(departure: Departure, lastPacket: Buffer | null = null): void {
+  close(departure: DisconnectReason, lastPacket: Buffer | null = null): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
     this.#framer.stop();
@@ -320,7 +328,7 @@ export class Connection {
    */
   stop(): void {
     if (this.#isClosing) return;
-    this.close(STOPPING, this.#handler.lastPacket({ ...STOPPING, reason: meaningOf(STOPPING.code) }));
+    this.close(STOPPING, this.#handler.lastPacket({ ...STOPPING, reason: preferredReasonOf(STOPPING.code) }));
   }
 
   /** Runs `task`. If it throws, only this connection is closed. */

@@ -5,28 +5,28 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../base/runtime/metrics.js";
 import type { Random } from "../../base/runtime/random.js";
-import type { Broker } from "../../replica/broker.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import type { NodeLinks } from "../../services/overview/inquiry.js";
 import type { Meters } from "../../services/overview/meters.js";
-import type { Presences } from "../../services/presences.js";
+import type { PresenceService } from "../../services/presences.js";
 import type { Gate } from "../../services/security/gate.js";
 import type { BufferBudget } from "../buffer-budget.js";
 import type { ConnectionLog } from "../connection-log.js";
 import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
 import type { ConnectionContext } from "./connection.js";
-import type { MadeKeys } from "./delayed-topic.js";
+import type { DelayKeyGenerator } from "./delayed-topic.js";
 import type { DeliveryContext } from "./delivery/context.js";
 import type { TopicCache } from "./packets/topic-cache.js";
 import type { PendingFilters } from "./pending-filters.js";
 import type { RefusedConnects } from "./refusal-notices.js";
-import type { Searches } from "./searches.js";
-import type { LostOpens, SessionCloser } from "./session-closer.js";
+import type { HistorySearches } from "./searches.js";
+import type { SessionCloser, TimedOutOpens } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
 
 export interface MqttServerOptions extends TransportOptions {
-  readonly broker: Broker;
-  readonly presences: Pick<Presences, "hold">;
+  readonly broker: NodeBroker;
+  readonly presences: Pick<PresenceService, "hold">;
   readonly gate: Gate;
   readonly metrics: ProtocolMetrics;
   readonly meters?: Meters;
@@ -72,12 +72,12 @@ export interface MqttServerOptions extends TransportOptions {
 
 export interface ServerContext extends MqttServerOptions, Omit<ConnectionContext, "metrics"> {
   readonly topics: TopicCache;
-  readonly madeKeys: MadeKeys;
+  readonly delayKeys: DelayKeyGenerator;
   readonly pendingFilters: PendingFilters;
-  readonly searches: Searches;
+  readonly searches: HistorySearches;
   readonly delivery: DeliveryContext;
   readonly closer: SessionCloser;
-  readonly lostOpens: LostOpens;
+  readonly timedOutOpens: TimedOutOpens;
   /**
    * The rate-limited log of rejected requests. All connections share it, so that a reconnecting client does
    * not cause a new line each time.

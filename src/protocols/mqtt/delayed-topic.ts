@@ -10,11 +10,11 @@ import type { Warn } from "../../config/units.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";
 import {
   DELAY_RULE,
+  type DelayTiming,
   delayMsOf,
   isDelayKey,
   KEY_RULE,
   scheduleOf,
-  type Timing,
   timingAt,
 } from "../delay-rules.js";
 import type { MessageFault } from "./packets/publish.js";
@@ -83,7 +83,7 @@ export function timingOf(
   properties: Uint8Array,
   nowMs: number,
   warn: Warn,
-): Timing | MessageFault {
+): DelayTiming | MessageFault {
   const { userProperties } = readMessageProperties(properties);
   const label = (name: string): string => `the user property jangada-${name}`;
   const option = (name: string): string | undefined => {
@@ -104,7 +104,7 @@ export function timingOf(
  * Generates keys for delayed messages that have none. A key is a fixed random prefix plus a counter, because
  * a fully random key would cost many times as much as a publish.
  */
-export class MadeKeys {
+export class DelayKeyGenerator {
   readonly #random: Random;
   #prefix = "";
   #count = 0;

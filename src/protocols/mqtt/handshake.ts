@@ -4,15 +4,15 @@
  * CONNECT, wait until the cluster has committed the session.
  */
 import type { Duplex } from "node:stream";
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { PresenceRequest } from "../../services/presences.js";
-import { tooManyLogins } from "../../services/security/login-queue.js";
+import { tooManyAuthentications } from "../../services/security/login-queue.js";
 import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/behaviour.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
-import type { Departure } from "../connection-log.js";
+import type { DisconnectReason } from "../connection-log.js";
 import { Client, type ClientContext } from "./client.js";
 import { assertUnconditionalWill, wantsVersions } from "./conditions.js";
 import { type Connection, type PacketHandler, Pause } from "./connection.js";
@@ -20,11 +20,11 @@ import { lostMessages } from "./delivery/lost.js";
 import {
   admit,
   allowedWill,
+  authenticateConnect,
   type ClientAccess,
-  causeOfFailedLogin,
+  causeOfFailedAuthentication,
   logDroppedWill,
-  logIn,
-  withRoom,
+  withQuotaUsage,
 } from "./login.js";
 import { type Connack, encodeConnack, unsupportedVersionConnack } from "./packets/connack.js";
 import {
@@ -39,7 +39,7 @@ import {
 import { checkHeader, checkLength, firstByteOf31, PACKET_BYTES_MAX } from "./packets/fixed-header.js";
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
-import { PacketRefused, type Refusal } from "./packets/refusal.js";
+import { type MqttRefusal, PacketRefused } from "./packets/refusal.js";
 import { presenceIn } from "./presence.js";
 import { refusalConnack } from "./refusal-notices.js";
 import { isSysFilter } from "./sys/sys-board.js";
@@ -71,7 +71,7 @@ export class Handshake implements PacketHandler {
    * The client id as the client sent it, for logging. It is `null` until the peer starts to send a CONNECT.
    */
   #sentClientId: string | null = null;
-  #provedUser = "";
+  #authenticatedUser = "";
   /** The size of the current packet's length field, which is checked once the protocol level is known. */
   #lengthBytes = 0;
   #isOpening = false;
@@ -106,7 +106,7 @@ export class Handshake implements PacketHandler {
     return remainingLength;
   }
 
-  lastPacket(refusal: Refusal): Buffer | null {
+  lastPacket(refusal: MqttRefusal): Buffer | null {
     const { broker, refusedConnects } = this.#context;
     refusedConnects.log(this.#connection, this.#sentClientId, this.#knownUser(), refusal);
     return this.#level === null
@@ -114,7 +114,7 @@ export class Handshake implements PacketHandler {
       : refusalConnack(broker, this.#connection, this.#level, this.#connect, refusal);
   }
 
-  ended(departure: Departure): void {
+  ended(departure: DisconnectReason): void {
     this.#deadline.cancel();
     this.#access?.end();
     this.#noteRefusal(departure);
@@ -125,14 +125,16 @@ export class Handshake implements PacketHandler {
    * field.
    */
   #knownUser(): string | undefined {
-    return this.#provedUser || this.#context.broker.state.access.user(this.#connect?.userName ?? "")?.name;
+    return (
+      this.#authenticatedUser || this.#context.broker.state.access.user(this.#connect?.userName ?? "")?.name
+    );
   }
 
   /**
    * Records why the connection attempt failed in the client's event history. Nothing is recorded for peers
    * that never started a CONNECT, such as port scanners and health checks.
    */
-  #noteRefusal({ code, detail }: Departure): void {
+  #noteRefusal({ code, detail }: DisconnectReason): void {
     const { clientEvents } = this.#context;
     const id = this.#sentClientId;
     const connect = this.#connect;
@@ -140,7 +142,7 @@ export class Handshake implements PacketHandler {
     if (id === null) return;
     let cause = code === "connection_lost" ? "left_early" : undefined;
     if (code === "login_failed" && connect !== null)
-      cause = causeOfFailedLogin(this.#context, connect, connection, this.#provedUser);
+      cause = causeOfFailedAuthentication(this.#context, connect, connection, this.#authenticatedUser);
     const user = this.#knownUser() ?? "";
     const happening = { kind: "connect_refused", code, cause, detail } as const;
     if (id === "") clientEvents?.noteNameless({ edge: "mqtt", user, address: connection.host }, happening);
@@ -185,21 +187,21 @@ export class Handshake implements PacketHandler {
     // Count the whole received chunk, which can stay in memory while authentication is pending.
     const heldBytes = context.gate.hasLoginService ? bytes.length : 0;
     const onWait = (check: Promise<unknown>): void => this.#pending.reserveUntil(check, heldBytes);
-    logIn(context, connection, connect, onWait, (login) =>
-      withRoom(context, connection, connect, this.#clientId, login, () =>
-        this.#open(connect, login, arrivedMs),
+    authenticateConnect(context, connection, connect, onWait, (identity) =>
+      withQuotaUsage(context, connection, connect, this.#clientId, identity, () =>
+        this.#open(connect, identity, arrivedMs),
       ),
     );
   }
 
-  #open(connect: ConnectPacket, login: Login, arrivedMs: number): void {
+  #open(connect: ConnectPacket, identity: Identity, arrivedMs: number): void {
     const context = this.#context;
     const connection = this.#connection;
     this.#deadline.cancel();
-    this.#provedUser = login.user;
-    const access = admit(context, connection, connect, this.#clientId, login);
+    this.#authenticatedUser = identity.user;
+    const access = admit(context, connection, connect, this.#clientId, identity);
     this.#access = access;
-    if (this.#presence !== null && !access.rights.mayWrite(this.#presence.topic, this.#clientId))
+    if (this.#presence !== null && !access.permissions.mayWrite(this.#presence.topic, this.#clientId))
       throw new PacketRefused(
         "not_authorized",
         "no grant allows the client to write the topic of its presence",
@@ -215,8 +217,9 @@ export class Handshake implements PacketHandler {
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
     // Omit the identity before cluster version 4. Earlier versions have no users, and only the local
     // administrator can authenticate.
-    const proved = login.by === "open" || context.broker.state.behaviour < ACCESS_SINCE ? {} : { login };
-    const arrival = context.broker.state.behaviour < DEADLINES_SINCE ? {} : { arrivedMs };
+    const proved =
+      identity.by === "open" || context.broker.state.clusterVersion < ACCESS_SINCE ? {} : { identity };
+    const arrival = context.broker.state.clusterVersion < DEADLINES_SINCE ? {} : { arrivedMs };
     context.broker.submit(
       {
         kind: "open-session",
@@ -264,7 +267,7 @@ export class Handshake implements PacketHandler {
       this.#connection.refuse(code, detail);
       return;
     }
-    this.#context.lostOpens.add(this.#clientId);
+    this.#context.timedOutOpens.add(this.#clientId);
     this.#connection.refuse(code, "the cluster did not respond in time", Reason.ServerUnavailable);
   }
 }
@@ -292,7 +295,7 @@ function accept(accepted: Accepted): void {
   const keepAliveSeconds = grantedKeepAlive(connect.keepAliveSeconds, context.keepAliveSecondsMax);
   const connack = encodeConnack(connect.level, connackOf(accepted, keepAliveSeconds), connect.packetBytesMax);
   // Recompute the permissions, because the access rules may have changed while the session was being opened.
-  access.rights = context.gate.rightsOf(access.login, id);
+  access.permissions = context.gate.permissionsOf(access.identity, id);
   const client = new Client({ context, connection, connect: known, id, keepAliveSeconds, session, access });
   context.clients.add(client);
   connection.setHandler(client);
@@ -325,8 +328,8 @@ function connackOf(
   keepAliveSeconds: number,
 ): Connack {
   // Never set Session Present in MQTT 3.1, where that byte is reserved.
-  const answer = { sessionPresent: opened.present && !connect.isMqtt31, reason: Reason.Success };
-  if (connect.level !== LEVEL_5) return answer;
+  const response = { sessionPresent: opened.present && !connect.isMqtt31, reason: Reason.Success };
+  if (connect.level !== LEVEL_5) return response;
   const lost = opened.present ? lostMessages(context.broker.messages, session) : 0;
   const userProperties: [string, string][] = lost === 0 ? [] : [[LOST_PROPERTY, String(lost)]];
   // Confirm support for versions, because a node on an older release silently ignores publish conditions.
@@ -340,7 +343,7 @@ function connackOf(
     keepAliveSeconds: ifChanged(connect.keepAliveSeconds, keepAliveSeconds),
     responseInformation: connect.wantsResponseInformation ? responseTopics(clientId) : undefined,
     userProperties,
-    ...answer,
+    ...response,
   };
 }
 
@@ -383,7 +386,7 @@ export class PendingConnects {
     };
     this.#heldBytes += held;
     check.then(release, release);
-    if (!fits) throw tooManyLogins();
+    if (!fits) throw tooManyAuthentications();
   }
 }
 
@@ -409,7 +412,7 @@ export class ConnectDeadline {
     this.#onExpired = onExpired;
     this.#endMs = nowMs + limits.connectMsMax;
     this.#dueMs = nowMs + limits.connectTimeoutMs;
-    this.#cancelTimer = pending.clock.after(limits.crowdedConnectTimeoutMs, () => this.#check());
+    this.#cancelTimer = pending.clock.after(limits.stormConnectTimeoutMs, () => this.#check());
     pending.waiting += 1;
     stream.on("data", this.#progressed);
   }

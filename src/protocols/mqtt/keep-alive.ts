@@ -8,7 +8,7 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 /** The multiple of its keep-alive interval for which a client may be silent. */
 const GRACE = 1.5;
 
-export interface Watched {
+export interface KeepAliveClient {
   /** Returns whether the server has paused reading from the client. Paused time does not count as silence. */
   isPaused(): boolean;
   onSilent(): void;
@@ -16,27 +16,27 @@ export interface Watched {
 
 export class KeepAlive {
   readonly #clock: Clock;
-  readonly #client: Watched;
+  readonly #client: KeepAliveClient;
   readonly #allowedMs: number;
   /**
    * The monotonic time of the client's last activity. It is initialized with a number so that V8 updates it
    * in place. Otherwise, each packet would leave garbage in the old generation.
    */
-  #heardMs = 0;
+  #lastActivityMs = 0;
   #cancel: Cancel | null = null;
 
   /** Starts the keep-alive timer. `keepAliveSeconds` must be greater than 0. */
-  constructor(clock: Clock, keepAliveSeconds: number, client: Watched) {
+  constructor(clock: Clock, keepAliveSeconds: number, client: KeepAliveClient) {
     this.#clock = clock;
     this.#client = client;
     this.#allowedMs = keepAliveSeconds * 1000 * GRACE;
-    this.#heardMs = clock.monotonicMs();
+    this.#lastActivityMs = clock.monotonicMs();
     this.#arm(this.#allowedMs);
   }
 
   /** Restarts the keep-alive timeout. Called when a packet arrives or the server resumes reading. */
-  heard(): void {
-    this.#heardMs = this.#clock.monotonicMs();
+  recordActivity(): void {
+    this.#lastActivityMs = this.#clock.monotonicMs();
   }
 
   stop(): void {
@@ -49,8 +49,8 @@ export class KeepAlive {
   }
 
   #check(): void {
-    if (this.#client.isPaused()) this.heard();
-    const restMs = this.#heardMs + this.#allowedMs - this.#clock.monotonicMs();
+    if (this.#client.isPaused()) this.recordActivity();
+    const restMs = this.#lastActivityMs + this.#allowedMs - this.#clock.monotonicMs();
     if (restMs > 0) this.#arm(Math.ceil(restMs));
     else this.#client.onSilent();
   }

@@ -1,17 +1,17 @@
 /**
  * Checks the credentials in CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and the user's permissions and quotas.
  */
-import type { Login } from "../../base/access/model.js";
-import type { Rights } from "../../base/access/rights.js";
+import type { Identity } from "../../base/access/model.js";
+import type { Permissions } from "../../base/access/rights.js";
 import { ERROR_CODES, JangadaError } from "../../base/errors.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import { isTopicName } from "../../base/topic-names/topic-name.js";
-import type { Broker } from "../../replica/broker.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import type { Hold as PresenceHold, PresenceRequest } from "../../services/presences.js";
 import { needsNoName } from "../../services/security/authenticator.js";
 import type { Credentials } from "../../services/security/credentials.js";
 import type { Gate } from "../../services/security/gate.js";
-import type { Account } from "../../services/security/usage.js";
+import type { UserAccount } from "../../services/security/usage.js";
 import type { Will } from "../../state-machine/command.js";
 import { nodeOfWorker } from "../../state-machine/effects.js";
 import { type Connection, Pause } from "./connection.js";
@@ -22,36 +22,36 @@ import { PacketRefused } from "./packets/refusal.js";
 import { logRefused } from "./refusal-notices.js";
 
 /**
- * Authenticates a CONNECT, and then calls `onLogin` or rejects the connection. If the check is asynchronous,
+ * Authenticates a CONNECT, and then calls `onAuthenticated` or rejects the connection. If the check is asynchronous,
  * reading pauses, and `onWait` is called with the pending check. `onWait` may throw to reject the connection.
  */
-export function logIn(
+export function authenticateConnect(
   context: ServerContext,
   connection: Connection,
   connect: ConnectPacket,
   onWait: (check: Promise<unknown>) => void,
-  onLogin: (login: Login) => void,
+  onAuthenticated: (identity: Identity) => void,
 ): void {
-  let login: Login | Promise<Login>;
+  let identity: Identity | Promise<Identity>;
   try {
-    login = context.gate.logIn(credentialsOf(context, connect, connection), connection.host);
-    if (login instanceof Promise) onWait(login);
+    identity = context.gate.logIn(credentialsOf(context, connect, connection), connection.host);
+    if (identity instanceof Promise) onWait(identity);
   } catch (error) {
-    throw refusalOf(error);
+    throw toPacketError(error);
   }
-  if (!(login instanceof Promise)) {
-    onLogin(login);
+  if (!(identity instanceof Promise)) {
+    onAuthenticated(identity);
     return;
   }
   connection.pause(Pause.Opening);
   const resume = (step: () => void): void => {
     if (connection.isOpen) connection.attempt(step);
   };
-  login.then(
-    (proved) => resume(() => onLogin(proved)),
+  identity.then(
+    (proved) => resume(() => onAuthenticated(proved)),
     (error) =>
       resume(() => {
-        throw refusalOf(error);
+        throw toPacketError(error);
       }),
   );
 }
@@ -82,14 +82,15 @@ function credentialsOf(
  * Returns why authentication failed. The result is for operators only, because the client must not learn
  * which users exist.
  */
-export function causeOfFailedLogin(
+export function causeOfFailedAuthentication(
   context: ServerContext,
   connect: ConnectPacket,
   connection: Connection,
-  provedUser: string,
+  authenticatedUser: string,
 ): string | undefined {
   const { broker, gate } = context;
-  if (provedUser !== "") return broker.state.access.user(provedUser)?.blocked ? "user_blocked" : undefined;
+  if (authenticatedUser !== "")
+    return broker.state.access.user(authenticatedUser)?.blocked ? "user_blocked" : undefined;
   const given = credentialsOf(context, connect, connection);
   if (given?.kind !== "password" || needsNoName(given.password)) return undefined;
   const user = broker.state.access.user(given.user);
@@ -98,11 +99,11 @@ export function causeOfFailedLogin(
   return user.password === "" ? "user_without_password" : "wrong_password";
 }
 
-function refusalOf(error: unknown): unknown {
+function toPacketError(error: unknown): unknown {
   return error instanceof JangadaError ? new PacketRefused(error.code, error.message) : error;
 }
 
-interface LoginContext extends ServerContext {
+interface AuthenticationContext extends ServerContext {
   readonly clients: { get(id: string): { readonly user: string } | undefined };
 }
 
@@ -110,23 +111,31 @@ interface LoginContext extends ServerContext {
  * Calls `open` once the user's quota usage is known: immediately, or after the node's other processes have
  * reported theirs. `open` must then enforce the quotas by calling `admit`.
  */
-export function withRoom(
-  context: LoginContext,
+export function withQuotaUsage(
+  context: AuthenticationContext,
   connection: Connection,
   { cleanStart }: ConnectPacket,
   clientId: string,
-  login: Login,
+  identity: Identity,
   open: () => void,
 ): void {
   const { broker, gate } = context;
-  if (gate.usage.sharing === null || replacesOwn(context, clientId, login)) {
+  if (gate.usage.sharing === null || replacesOwn(context, clientId, identity)) {
     open();
     return;
   }
-  const wanted = { connections: 1, subscriptions: cleanStart ? 0 : keptSubscriptions(broker, clientId) };
-  const waiting = gate.usage.withRoom(login.user, gate.rightsOf(login, clientId).limits, wanted, () => {
-    if (connection.isOpen) connection.attempt(open);
-  });
+  const wanted = {
+    connections: 1,
+    subscriptions: cleanStart ? 0 : persistentSubscriptionCount(broker, clientId),
+  };
+  const waiting = gate.usage.withCapacity(
+    identity.user,
+    gate.permissionsOf(identity, clientId).limits,
+    wanted,
+    () => {
+      if (connection.isOpen) connection.attempt(open);
+    },
+  );
   if (waiting instanceof Promise) connection.pause(Pause.Opening);
 }
 
@@ -134,16 +143,20 @@ export function withRoom(
  * Returns whether this connection replaces one with the same user and client id on this node, possibly in
  * another worker process. A device that reconnects takes over the quota of its dead connection.
  */
-function replacesOwn({ broker, gate, clients }: LoginContext, clientId: string, { user }: Login): boolean {
+function replacesOwn(
+  { broker, gate, clients }: AuthenticationContext,
+  clientId: string,
+  { user }: Identity,
+): boolean {
   if (clients.get(clientId)?.user === user) return true;
   const session = gate.usage.sharing === null ? undefined : broker.state.sessions.byClientId(clientId);
-  if (!session?.owner || session.login.user !== user) return false;
+  if (!session?.owner || session.identity.user !== user) return false;
   const here = broker.status().nodeId;
   const there = session.owner.node;
   return here !== there && (nodeOfWorker(here) ?? here) === (nodeOfWorker(there) ?? there);
 }
 
-function keptSubscriptions(broker: Broker, clientId: string): number {
+function persistentSubscriptionCount(broker: NodeBroker, clientId: string): number {
   const all = broker.state.sessions.byClientId(clientId)?.subscriptions ?? [];
   return all.filter(({ until }) => until === Number.POSITIVE_INFINITY).length;
 }
@@ -153,38 +166,39 @@ function keptSubscriptions(broker: Broker, clientId: string): number {
  * otherwise. The state machine later checks the identity again, as well as the session's owner.
  */
 export function admit(
-  context: LoginContext,
+  context: AuthenticationContext,
   connection: Connection,
   { cleanStart, expirySeconds }: ConnectPacket,
   clientId: string,
-  login: Login,
+  identity: Identity,
 ): ClientAccess {
   const { broker, gate } = context;
-  if (!gate.admits(login)) {
-    const code = login.user === "" ? "login_required" : "login_failed";
+  if (!gate.admits(identity)) {
+    const code = identity.user === "" ? "login_required" : "login_failed";
     throw new PacketRefused(code, ERROR_CODES[code]);
   }
-  const rights = gate.rightsOf(login, clientId);
-  if (!replacesOwn(context, clientId, login)) {
-    const account = gate.usage.of(login.user, rights.limits);
-    assertRoom(account, "connections", 1);
-    if (expirySeconds > 0) assertRoomToKeep(broker, account, clientId);
+  const permissions = gate.permissionsOf(identity, clientId);
+  if (!replacesOwn(context, clientId, identity)) {
+    const account = gate.usage.of(identity.user, permissions.limits);
+    assertQuota(account, "connections", 1);
+    if (expirySeconds > 0) assertSessionQuota(broker, account, clientId);
     // The user's only session is admitted even if the limit was lowered below its subscriptions.
-    const kept = cleanStart || account.used("subscriptions") === 0 ? 0 : keptSubscriptions(broker, clientId);
-    if (kept > 0) assertRoom(account, "subscriptions", kept);
+    const resumedCount =
+      cleanStart || account.used("subscriptions") === 0 ? 0 : persistentSubscriptionCount(broker, clientId);
+    if (resumedCount > 0) assertQuota(account, "subscriptions", resumedCount);
   }
-  return new ClientAccess(gate, connection, login, rights);
+  return new ClientAccess(gate, connection, identity, permissions);
 }
 
 /**
  * Throws if a new persistent session would exceed the user's connection quota. The user's offline sessions
  * count as connections here, because each holds a client id and a backlog.
  */
-function assertRoomToKeep(broker: Broker, account: Account, clientId: string): void {
+function assertSessionQuota(broker: NodeBroker, account: UserAccount, clientId: string): void {
   const { user, limits } = account;
-  if (limits.connections === 0 || broker.state.sessions.byClientId(clientId)?.login.user === user) return;
+  if (limits.connections === 0 || broker.state.sessions.byClientId(clientId)?.identity.user === user) return;
   const away = broker.state.sessions.awayOf(user);
-  if (account.hasRoom("connections", away + 1)) return;
+  if (account.hasCapacity("connections", away + 1)) return;
   throw new PacketRefused(
     "quota_exceeded",
     `the user may have ${limits.connections} connections, and ${away} persistent sessions count as connections: use one of their client ids, or remove them with \`jangada sessions rm\``,
@@ -196,7 +210,9 @@ function assertRoomToKeep(broker: Broker, account: Account, clientId: string): v
  * client is still accepted, because a lot of firmware always sets a will.
  */
 export function allowedWill({ will }: ConnectPacket, id: string, access: ClientAccess): Will | null {
-  return will !== null && isTopicName(will.topic) && access.rights.mayWrite(will.topic, id) ? will : null;
+  return will !== null && isTopicName(will.topic) && access.permissions.mayWrite(will.topic, id)
+    ? will
+    : null;
 }
 
 export function logDroppedWill(client: Parameters<typeof logRefused>[0], { topic }: Will): void {
@@ -210,15 +226,15 @@ export function logDroppedWill(client: Parameters<typeof logRefused>[0], { topic
   logRefused(client, code, { detail, topic }, "will_refused");
 }
 
-function assertRoom(account: Account, kind: "connections" | "subscriptions", more: number): void {
-  if (account.hasRoom(kind, more)) return;
+function assertQuota(account: UserAccount, kind: "connections" | "subscriptions", more: number): void {
+  if (account.hasCapacity(kind, more)) return;
   throw new PacketRefused("quota_exceeded", `the user may have ${account.limits[kind]} ${kind} on this node`);
 }
 
 /** The identity of one connection, its current permissions, and its usage of the user's quotas. */
 export class ClientAccess {
-  readonly login: Login;
-  rights: Rights;
+  readonly identity: Identity;
+  permissions: Permissions;
   readonly #gate: Gate;
   readonly #connection: Connection;
   readonly #cancelExpiry: Cancel;
@@ -227,19 +243,19 @@ export class ClientAccess {
   #subscriptions = 0;
 
   /** Counts the connection towards the user's quota until `end` is called. */
-  constructor(gate: Gate, connection: Connection, login: Login, rights: Rights) {
-    this.login = login;
-    this.rights = rights;
+  constructor(gate: Gate, connection: Connection, identity: Identity, permissions: Permissions) {
+    this.identity = identity;
+    this.permissions = permissions;
     this.#gate = gate;
     this.#connection = connection;
     this.account.connections += 1;
-    this.#cancelExpiry = gate.atExpiry(login, () =>
+    this.#cancelExpiry = gate.atExpiry(identity, () =>
       connection.refuse("login_expired", "the credentials have expired: connect again with new ones"),
     );
   }
 
-  get account(): Account {
-    return this.#gate.usage.of(this.login.user, this.rights.limits);
+  get account(): UserAccount {
+    return this.#gate.usage.of(this.identity.user, this.permissions.limits);
   }
 
   countSubscriptions(count: number): void {
@@ -254,7 +270,7 @@ export class ClientAccess {
   hold(presences: ServerContext["presences"], request: PresenceRequest, clientId: string): void {
     const ended = (): void =>
       this.#connection.refuse("not_authorized", "the permission to write its presence topic was revoked");
-    this.#presence = presences.hold({ ...request, login: this.login, clientId, ended });
+    this.#presence = presences.hold({ ...request, identity: this.identity, clientId, ended });
   }
 
   end(): void {

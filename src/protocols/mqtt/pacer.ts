@@ -8,7 +8,7 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { type Connection, Pause } from "./connection.js";
 import type { ClientAccess } from "./login.js";
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
-import type { Publisher } from "./publisher.js";
+import type { MqttPublisher } from "./publisher.js";
 
 /** A queued PUBLISH, or a DISCONNECT that must wait for earlier publishes. */
 interface Packet {
@@ -26,7 +26,7 @@ export interface PacedClient {
   readonly connection: Connection;
   readonly level: ProtocolLevel;
   readonly access: ClientAccess;
-  readonly publisher: Publisher;
+  readonly publisher: MqttPublisher;
   disconnect(bytes: Buffer, start: number, end: number): void;
   unpause(reason: Pause): void;
 }

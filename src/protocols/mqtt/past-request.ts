@@ -8,7 +8,7 @@ import { limits } from "../../base/limits/limits.js";
 import type { Warn } from "../../config/units.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { FilterSet } from "../../topics/filter-set.js";
-import { type Past, sinceOf, startOfPast } from "../past-rules.js";
+import { findReplayStart, type ReplayWindow, sinceOf } from "../past-rules.js";
 import type { SubackDetails } from "./packets/subscribe.js";
 import type { SubscribingClient } from "./subscriptions.js";
 import { isSysFilter } from "./sys/sys-board.js";
@@ -20,7 +20,7 @@ interface Failure {
 }
 
 const NAMES = ["last", "since"] as const;
-const NO_SHARE: Failure = {
+const SHARED_NOT_SUPPORTED: Failure = {
   code: "invalid_request",
   message:
     "a shared subscription cannot replay history: leave out jangada-last and jangada-since, or use a consumer",
@@ -28,12 +28,12 @@ const NO_SHARE: Failure = {
 const REPEATED =
   "a subscription that the session already has continues from its current position: unsubscribe first to replay its history";
 
-export class PastRequest {
+export class SubscribeHistoryRequest {
   /** The position after which the requested history starts, once `search` has found it. */
   after: number | undefined;
   /** An error that causes every filter in the SUBSCRIBE to be rejected, or `null` if there is none. */
   failure: Failure | null = null;
-  #past: Past | null = null;
+  #range: ReplayWindow | null = null;
   #given: readonly string[] = [];
   #refusal: string | undefined;
   #hasNew = false;
@@ -43,14 +43,14 @@ export class PastRequest {
    * Parses a history request from a SUBSCRIBE's user properties. Returns `null` if neither `jangada-last` nor
    * `jangada-since` is present.
    */
-  static in(userProperties: Uint8Array | undefined, warn: Warn): PastRequest | null {
+  static in(userProperties: Uint8Array | undefined, warn: Warn): SubscribeHistoryRequest | null {
     if (userProperties === undefined) return null;
-    const request = new PastRequest();
+    const request = new SubscribeHistoryRequest();
     try {
       const textOf = ownProperties(userProperties);
       request.#given = NAMES.filter((name) => textOf(name) !== undefined);
       if (request.#given.length === 0) return null;
-      request.#past = {
+      request.#range = {
         last: lastOf(textOf("last")),
         since: sinceOf(textOf("since") ?? "0", named("since"), warn),
       };
@@ -70,20 +70,20 @@ export class PastRequest {
     { context, connection, access }: SubscribingClient,
     filters: readonly SubscriptionOptions[],
   ): Promise<void> {
-    const past = this.#past;
-    if (past === null || filters.length === 0) return;
+    const range = this.#range;
+    if (range === null || filters.length === 0) return;
     const caller = {
       get destroyed(): boolean {
         return !connection.isOpen;
       },
     };
-    this.after = await context.searches.run(access.login.user, past.last, () =>
-      startOfPast(context, caller, new FilterSet(filters), past),
+    this.after = await context.searches.run(access.identity.user, range.last, () =>
+      findReplayStart(context, caller, new FilterSet(filters), range),
     );
   }
 
-  whyNot({ share }: SubscriptionOptions): Failure | null {
-    return this.failure ?? (share === "" ? null : NO_SHARE);
+  failureFor({ share }: SubscriptionOptions): Failure | null {
+    return this.failure ?? (share === "" ? null : SHARED_NOT_SUPPORTED);
   }
 
   granted(existed: boolean): void {

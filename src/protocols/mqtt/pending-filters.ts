@@ -17,7 +17,7 @@ export class PendingFilters {
     this.#clock = clock;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#count < limits.pendingFiltersMax && this.#waiting.size === 0;
   }
 

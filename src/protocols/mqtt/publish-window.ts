@@ -18,7 +18,7 @@ export interface ReceivedMessage {
 }
 
 /** The contents of the acknowledgement for a rejected or conditional publish. */
-export interface PublishAnswer {
+export interface PublishAck {
   readonly reason: Reason;
   /** The Reason String, or "" to send none. */
   readonly reasonString: string;
@@ -37,10 +37,10 @@ export interface PublishWindowOptions {
   readonly onFailed: (
     message: ReceivedMessage,
     failed: Extract<CommandResult, { kind: "failed" }>,
-  ) => PublishAnswer | null;
+  ) => PublishAck | null;
 }
 
-export interface Settled {
+export interface SettledPublishes {
   /** The encoded PUBACK, PUBREC and PUBCOMP packets, or `null` if there are none to send. */
   readonly acknowledgements: Buffer | null;
   /** The number of messages that were published. `bytes` is the total size of their payloads. */
@@ -65,7 +65,7 @@ type Outcome = "open" | "published" | "answered" | "refused";
 interface Waiting extends ReceivedMessage {
   outcome: Outcome;
   /** The reason code and properties of the acknowledgement, or `null` for a plain success. */
-  answer: PublishAnswer | null;
+  ack: PublishAck | null;
   next: Waiting | null;
 }
 
@@ -99,7 +99,7 @@ export class PublishWindow {
   }
 
   /** Whether the window is at most half full, so that reading from the client may resume. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     const { publishesMax, bytesMax } = this.#options;
     return this.#packets <= publishesMax / 2 && this.#payloadBytes <= bytesMax / 2;
   }
@@ -113,26 +113,26 @@ export class PublishWindow {
     packetId: number,
     payloadBytes: number,
     topic = "",
-  ): (result: CommandResult, answer?: PublishAnswer) => void {
+  ): (result: CommandResult, ack?: PublishAck) => void {
     const packet = this.#add(type, packetId, payloadBytes, topic);
-    return (result, answer) => this.#settle(packet, result, answer);
+    return (result, ack) => this.#settle(packet, result, ack);
   }
 
   /**
    * Queues the acknowledgement of a packet that needs no commit. It is still sent after those of earlier
    * packets.
    */
-  answer(type: AckType, packetId: number, answer: PublishAnswer | null = null): void {
+  ack(type: AckType, packetId: number, ack: PublishAck | null = null): void {
     const packet = this.#add(type, packetId, 0, "");
     packet.outcome = "answered";
-    packet.answer = answer;
+    packet.ack = ack;
     this.#options.onSettled();
   }
 
   /**
    * Removes the completed packets from the front of the queue, and returns their acknowledgements and totals.
    */
-  flush(): Settled {
+  flush(): SettledPublishes {
     const first = this.#oldest;
     let packet = first;
     let acknowledged = 0;
@@ -162,7 +162,7 @@ export class PublishWindow {
       topic,
       payloadBytes,
       outcome: "open",
-      answer: null,
+      ack: null,
       next: null,
     };
     if (this.#newest === null) this.#oldest = packet;
@@ -173,14 +173,14 @@ export class PublishWindow {
     return packet;
   }
 
-  #settle(packet: Waiting, result: CommandResult, answer: PublishAnswer | undefined): void {
-    if (answer !== undefined) {
-      packet.answer = answer;
+  #settle(packet: Waiting, result: CommandResult, ack: PublishAck | undefined): void {
+    if (ack !== undefined) {
+      packet.ack = ack;
       packet.outcome = result.kind === "failed" ? "answered" : "published";
     } else if (result.kind === "failed") {
       const { type, packetId, topic, payloadBytes } = packet;
-      packet.answer = this.#options.onFailed({ type, packetId, topic, payloadBytes }, result);
-      packet.outcome = packet.answer === null ? "refused" : "answered";
+      packet.ack = this.#options.onFailed({ type, packetId, topic, payloadBytes }, result);
+      packet.outcome = packet.ack === null ? "refused" : "answered";
     } else {
       const isNew = (result.kind === "published" || result.kind === "delayed") && !result.replayed;
       packet.outcome = isNew ? "published" : "answered";
@@ -198,15 +198,15 @@ export class PublishWindow {
     let bytes = Buffer.allocUnsafe(count * ACK_BYTES_MAX);
     let at = 0;
     for (let packet = first; packet !== null && packet !== this.#oldest; packet = packet.next) {
-      const { type, packetId, outcome, answer } = packet;
+      const { type, packetId, outcome, ack } = packet;
       if (type === 0 || outcome === "refused") continue;
-      if (answer === null || (answer.reasonString === "" && answer.userProperty === undefined)) {
-        at = writeAck(bytes, at, level, type, packetId, answer?.reason ?? Reason.Success);
+      if (ack === null || (ack.reasonString === "" && ack.userProperty === undefined)) {
+        at = writeAck(bytes, at, level, type, packetId, ack?.reason ?? Reason.Success);
         continue;
       }
       parts.push(
         bytes.subarray(0, at),
-        encodeAckWithProperties(type, packetId, answer.reason, answer.reasonString, answer.userProperty),
+        encodeAckWithProperties(type, packetId, ack.reason, ack.reasonString, ack.userProperty),
       );
       bytes = bytes.subarray(at);
       at = 0;
@@ -224,7 +224,7 @@ function forget(first: Waiting | null, end: Waiting | null): void {
   for (let packet = first; packet !== null && packet !== end; ) {
     const { next } = packet;
     packet.next = null;
-    packet.answer = null;
+    packet.ack = null;
     packet = next;
   }
 }

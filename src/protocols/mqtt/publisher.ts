@@ -30,12 +30,12 @@ import {
   isRecoverable,
   isTransient,
   isUnanswerable,
+  type MqttRefusalCode,
   PacketRefused,
-  type RefusalCode,
   reasonFor,
 } from "./packets/refusal.js";
-import { type PublishAnswer, PublishWindow, type ReceivedMessage } from "./publish-window.js";
-import { logRefused, warningsOf } from "./refusal-notices.js";
+import { type PublishAck, PublishWindow, type ReceivedMessage } from "./publish-window.js";
+import { clientWarningLogger, logRefused } from "./refusal-notices.js";
 
 const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
 const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
@@ -47,11 +47,11 @@ const CONDITIONAL_REPLY: MessageFault = {
   code: "invalid_request",
   detail: "a reply is never retained, so it cannot have a condition",
 };
-const UNMET: PublishAnswer = {
+const UNMET: PublishAck = {
   reason: Reason.ImplementationSpecificError,
   reasonString: "precondition failed",
 };
-const RECEIVED: PublishAnswer = Object.freeze({ reason: Reason.Success, reasonString: "" });
+const RECEIVED: PublishAck = Object.freeze({ reason: Reason.Success, reasonString: "" });
 
 /** Upper bound on the size of an acknowledgement without its reason string. */
 const ACK_OVERHEAD_BYTES = 16;
@@ -74,10 +74,10 @@ export interface PublishingClient {
   readonly access: ClientAccess;
   received(messages: number, bytes: number): void;
   unpause(reason: Pause): void;
-  fail(code: RefusalCode, detail: string): void;
+  fail(code: MqttRefusalCode, detail: string): void;
 }
 
-export class Publisher {
+export class MqttPublisher {
   readonly #client: PublishingClient;
   readonly #window: PublishWindow;
   #lastTopic = "";
@@ -109,8 +109,8 @@ export class Publisher {
     return this.#window.isEmpty;
   }
 
-  get hasRoom(): boolean {
-    return this.#window.hasRoom;
+  get hasCapacity(): boolean {
+    return this.#window.hasCapacity;
   }
 
   /**
@@ -136,7 +136,7 @@ export class Publisher {
     else if (conditionalIn(packet, target.topic) !== null)
       this.#refuse(packet, target.topic, payloadBytes, NOT_CONDITIONAL);
     else {
-      const key = delayKeyOf(packet.properties) ?? this.#client.context.madeKeys.next();
+      const key = delayKeyOf(packet.properties) ?? this.#client.context.delayKeys.next();
       if (typeof key !== "string") this.#refuse(packet, target.topic, payloadBytes, key);
       else if (this.#admit(packet, target.topic, payloadBytes, isOverRate))
         this.#submitDelayed(packet, target, key);
@@ -151,8 +151,8 @@ export class Publisher {
   release(bytes: Buffer, start: number, end: number): void {
     const { level, session, connection, context } = this.#client;
     const { packetId } = decodeAck(level, PacketType.Pubrel, bytes, start, end);
-    const { number, epoch, isKept } = session;
-    if (isKept && (this.#receipts?.has(packetId) || this.#committedReceipts?.has(packetId))) {
+    const { number, epoch, isPersistent } = session;
+    if (isPersistent && (this.#receipts?.has(packetId) || this.#committedReceipts?.has(packetId))) {
       const settle = this.#window.open(PacketType.Pubcomp, packetId, 0);
       context.broker.submit({ kind: "release", session: number, epoch, packetId }, (result) => {
         this.#receipts?.delete(packetId);
@@ -220,7 +220,7 @@ export class Publisher {
       return false;
     }
     if (qos !== 2 || this.#addReceipt(packetId)) return true;
-    this.#window.answer(PacketType.Pubrec, packetId);
+    this.#window.ack(PacketType.Pubrec, packetId);
     return false;
   }
 
@@ -231,7 +231,7 @@ export class Publisher {
       return { code: "payload_too_large", detail };
     }
     if (isOverRate) return RATE_LIMITED;
-    return access.rights.mayWrite(topic, id) || isReplyTopic(topic) ? null : NOT_AUTHORIZED;
+    return access.permissions.mayWrite(topic, id) || isReplyTopic(topic) ? null : NOT_AUTHORIZED;
   }
 
   /**
@@ -240,7 +240,7 @@ export class Publisher {
    */
   #addReceipt(packetId: number): boolean {
     this.#receipts ??= new Set();
-    if (this.#receipts.has(packetId)) return this.#client.session.isKept;
+    if (this.#receipts.has(packetId)) return this.#client.session.isPersistent;
     this.#receipts.add(packetId);
     return true;
   }
@@ -250,7 +250,8 @@ export class Publisher {
     if (conditional === null) this.#submitPlain(packet, topic);
     else if ("code" in conditional) this.#refuse(packet, topic, packet.payload.length, conditional);
     else if (isReplyTopic(topic)) this.#refuse(packet, topic, packet.payload.length, CONDITIONAL_REPLY);
-    else if (this.#client.access.rights.mayRead(topic)) this.#submitConditional(packet, topic, conditional);
+    else if (this.#client.access.permissions.mayRead(topic))
+      this.#submitConditional(packet, topic, conditional);
     else this.#refuse(packet, topic, packet.payload.length, NOT_READABLE);
   }
 
@@ -260,7 +261,7 @@ export class Publisher {
     const publish = this.#commandOf(packet, topic, messageOf(packet, 0, properties));
     const write = immediateWrite(publish, expirySeconds);
     const clears = payload.length === 0;
-    const settle = this.#window.open(answerType(qos), packetId, payload.length, topic);
+    const settle = this.#window.open(ackTypeOf(qos), packetId, payload.length, topic);
     context.broker.submit(
       { kind: "transaction", conditions, writes: [write], done: [], idempotency: null, clientId },
       (result) => {
@@ -274,7 +275,7 @@ export class Publisher {
           settle(result, this.#withVersion(UNMET, result.unmet.position));
         }
       },
-      access.login,
+      access.identity,
     );
     this.#applyBackpressure();
   }
@@ -283,7 +284,7 @@ export class Publisher {
    * Adds the version of the topic's retained message to an acknowledgement, if the client wants properties
    * (MQTT-3.1.2-29) and accepts their size. `position` is that message's position, or 0 if there is none.
    */
-  #withVersion({ reason, reasonString }: PublishAnswer, position: number): PublishAnswer {
+  #withVersion({ reason, reasonString }: PublishAck, position: number): PublishAck {
     const { context, connect } = this.#client;
     if (!connect.wantsProblemInformation || connect.packetBytesMax < VERSIONED_ACK_BYTES_MAX)
       return { reason, reasonString: "" };
@@ -299,8 +300,8 @@ export class Publisher {
     context.broker.submit(
       // A reply needs no QoS 2 deduplication, because the requester accepts only the first copy.
       isReplyTopic(topic) ? replyCommand(topic, message) : this.#commandOf(packet, topic, message),
-      this.#window.open(answerType(qos), packetId, payload.length, topic),
-      access.login,
+      this.#window.open(ackTypeOf(qos), packetId, payload.length, topic),
+      access.identity,
     );
     this.#applyBackpressure();
   }
@@ -309,7 +310,7 @@ export class Publisher {
     const { context, access, id: clientId } = this.#client;
     const { payload, qos, expirySeconds, properties, packetId } = packet;
     const { topic } = target;
-    const timing = timingOf(target, properties, context.broker.dateMs(), warningsOf(this.#client));
+    const timing = timingOf(target, properties, context.broker.dateMs(), clientWarningLogger(this.#client));
     if ("code" in timing) {
       this.#refuse(packet, topic, payload.length, timing);
       return;
@@ -317,8 +318,8 @@ export class Publisher {
     const publish = this.#commandOf(packet, topic, messageOf(packet, 0));
     context.broker.submit(
       { ...publish, kind: "delay", key, ...timing, expirySeconds, clientId },
-      this.#window.open(answerType(qos), packetId, payload.length, topic),
-      access.login,
+      this.#window.open(ackTypeOf(qos), packetId, payload.length, topic),
+      access.identity,
     );
     this.#applyBackpressure();
   }
@@ -333,7 +334,7 @@ export class Publisher {
       idempotency: null,
       publisher: session.number,
       epoch: session.epoch,
-      receipt: qos === 2 && session.isKept ? { epoch: session.epoch, packetId } : null,
+      receipt: qos === 2 && session.isPersistent ? { epoch: session.epoch, packetId } : null,
     };
   }
 
@@ -344,22 +345,22 @@ export class Publisher {
     const { connection, context } = this.#client;
     if (this.#window.isFull) connection.pause(Pause.Publishes);
     if (!context.broker.saturated || connection.isPausedBy(Pause.Saturated)) return;
-    if (context.broker.isFloodedByOther?.(this.#client.access.login.user)) return;
+    if (context.broker.isFloodedByOther?.(this.#client.access.identity.user)) return;
     connection.pause(Pause.Saturated);
     context.broker.onceDrained(() => this.#client.unpause(Pause.Saturated));
   }
 
   #refuse({ qos, packetId }: PublishPacket, topic: string, payloadBytes: number, fault: MessageFault): void {
-    const type = answerType(qos);
-    const answer = this.#drop({ type, packetId, topic, payloadBytes }, fault);
-    if (type !== 0) this.#window.answer(type, packetId, answer);
+    const type = ackTypeOf(qos);
+    const ack = this.#drop({ type, packetId, topic, payloadBytes }, fault);
+    if (type !== 0) this.#window.ack(type, packetId, ack);
   }
 
   /**
    * Handles a failed command, which may close the connection. Returns the acknowledgement for its packet, or
    * `null` to send none.
    */
-  #failed(message: ReceivedMessage, fault: MessageFault): PublishAnswer | null {
+  #failed(message: ReceivedMessage, fault: MessageFault): PublishAck | null {
     const { type } = message;
     if (type === 0) return this.#drop(message, fault);
     if (type !== PacketType.Pubcomp && !isUnanswerable(fault.code)) {
@@ -375,7 +376,7 @@ export class Publisher {
    * Counts and logs a rejected message, and returns its acknowledgement. MQTT 3.1.1 has only positive
    * acknowledgements (MQTT-3.3.5-2).
    */
-  #drop(message: ReceivedMessage, { code, detail }: MessageFault): PublishAnswer | null {
+  #drop(message: ReceivedMessage, { code, detail }: MessageFault): PublishAck | null {
     if (this.#isCommitted(message)) return RECEIVED;
     const { type, packetId, topic, payloadBytes } = message;
     const { context, level, connect } = this.#client;
@@ -399,7 +400,7 @@ export class Publisher {
    * limit of unreleased QoS 2 messages: only the client's PUBREL frees capacity, so reconnecting would not
    * help.
    */
-  #shouldResend(type: AckType, code: RefusalCode): boolean {
+  #shouldResend(type: AckType, code: MqttRefusalCode): boolean {
     if (this.#client.level === LEVEL_3_1_1) return isTransient(code) || isRecoverable(code);
     const isFull = type === PacketType.Pubrec && (this.#committedReceipts?.size ?? 0) >= limits.unreleasedMax;
     return isTransient(code) && !isFull;
@@ -415,7 +416,9 @@ export class Publisher {
 
   get #committedReceipts(): Session["incoming"] | undefined {
     const { session, context } = this.#client;
-    return session.isKept ? context.broker.state.sessions.byNumber(session.number)?.incoming : undefined;
+    return session.isPersistent
+      ? context.broker.state.sessions.byNumber(session.number)?.incoming
+      : undefined;
   }
 }
 
@@ -437,10 +440,10 @@ function messageOf(
  * error.
  */
 function specialTargetOf(name: string, client: PublishingClient): Target {
-  return isReplyTopic(name) ? name : delayedTopicOf(name, warningsOf(client));
+  return isReplyTopic(name) ? name : delayedTopicOf(name, clientWarningLogger(client));
 }
 
-function answerType(qos: 0 | 1 | 2): AckType | 0 {
+function ackTypeOf(qos: 0 | 1 | 2): AckType | 0 {
   if (qos === 0) return 0;
   return qos === 1 ? PacketType.Puback : PacketType.Pubrec;
 }

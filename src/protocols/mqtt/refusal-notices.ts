@@ -9,7 +9,7 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { withoutReplySecret } from "../../base/topic-names/topic-name.js";
 import type { Warn } from "../../config/units.js";
-import type { Broker } from "../../replica/broker.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import type { ClientEvents } from "../../services/overview/clients/events.js";
 import type { Connection } from "./connection.js";
 import { encodeConnack } from "./packets/connack.js";
@@ -19,17 +19,17 @@ import { LEVEL_5, type ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
 import {
   allowedReason,
-  meaningOf,
+  type MqttRefusal,
+  type MqttRefusalCode,
+  preferredReasonOf,
   REFUSALS,
-  type Refusal,
-  type RefusalCode,
   reasonFor,
 } from "./packets/refusal.js";
 
 /** The prefix that marks the MQTT address that a node advertises to its peers as a TLS port. */
 export const TLS_MARK = "mqtts://";
 
-type OtherNodes = Pick<Broker, "otherNode">;
+type OtherNodes = Pick<NodeBroker, "otherNode">;
 
 /**
  * Encodes the DISCONNECT that reports an error, which may be sent only after CONNACK (MQTT-3.14.0-1). Returns
@@ -39,7 +39,7 @@ export function refusalDisconnect(
   broker: OtherNodes,
   connection: Connection,
   connect: ConnectFields,
-  refusal: Refusal,
+  refusal: MqttRefusal,
 ): Buffer | null {
   const { reason, serverReference } = reasonAndReference(broker, connection, "disconnect", refusal);
   if (reason === null || connect.level !== LEVEL_5) return null;
@@ -56,7 +56,7 @@ export function refusalConnack(
   connection: Connection,
   level: ProtocolLevel,
   connect: ConnectPacket | null,
-  refusal: Refusal,
+  refusal: MqttRefusal,
 ): Buffer | null {
   const { reason, serverReference } = reasonAndReference(broker, connection, "connack", refusal);
   if (reason === null) return null;
@@ -73,7 +73,7 @@ function reasonAndReference(
   broker: OtherNodes,
   { channel }: Connection,
   packet: "connack" | "disconnect",
-  { code, reason }: Refusal,
+  { code, reason }: MqttRefusal,
 ): { readonly reason: Reason | null; readonly serverReference?: string } {
   if (reason === null) return { reason };
   const other = REFUSALS[code]?.redirects ? broker.otherNode() : null;
@@ -81,10 +81,12 @@ function reasonAndReference(
   // follows a Server Reference.
   if (other?.startsWith(TLS_MARK) === channel.isEncrypted)
     return { reason: Reason.UseAnotherServer, serverReference: other.replace(TLS_MARK, "") };
-  return { reason: reason === meaningOf(code) ? reasonFor(packet, code) : allowedReason(packet, reason) };
+  return {
+    reason: reason === preferredReasonOf(code) ? reasonFor(packet, code) : allowedReason(packet, reason),
+  };
 }
 
-const DENIALS: ReadonlySet<RefusalCode> = new Set([
+const DENIALS: ReadonlySet<MqttRefusalCode> = new Set([
   "login_required",
   "login_failed",
   "not_authorized",
@@ -95,7 +97,7 @@ const DENIALS: ReadonlySet<RefusalCode> = new Set([
 interface RefusedClient {
   readonly id: string;
   readonly connection: Pick<Connection, "address">;
-  readonly access: { readonly login: { readonly user: string } };
+  readonly access: { readonly identity: { readonly user: string } };
   readonly context: { readonly refusalLog: RateLimitedLog; readonly clientEvents?: ClientEvents };
 }
 
@@ -115,11 +117,11 @@ const REFUSED = {
 /** Logs a rejected message, will message or subscription, and records it in the client's event history. */
 export function logRefused(
   { context, connection, id: clientId, access }: RefusedClient,
-  code: RefusalCode,
+  code: MqttRefusalCode,
   given: RefusedFacts,
   kind: keyof typeof REFUSED,
 ): void {
-  const { user } = access.login;
+  const { user } = access.identity;
   const facts = given.topic === undefined ? given : { ...given, topic: withoutReplySecret(given.topic) };
   const text = REFUSED[kind];
   context.refusalLog.warn(
@@ -137,7 +139,7 @@ export function logRefused(
  * Returns a function that logs values from this client that were accepted but are probably mistakes. They are
  * logged because client libraries do not show the details of a successful acknowledgement.
  */
-export function warningsOf({ context, id: clientId }: RefusedClient): Warn {
+export function clientWarningLogger({ context, id: clientId }: RefusedClient): Warn {
   const text = "an MQTT client has sent a value that is probably a mistake";
   return (warning) => context.refusalLog.warn(`${text} ${clientId}`, { clientId, warning }, text);
 }
@@ -148,7 +150,7 @@ export class RefusedConnects {
    * One rate-limited log per error code, so that a flood of one error does not suppress the log lines of
    * another.
    */
-  readonly #logs = new Map<RefusalCode, RateLimitedLog>();
+  readonly #logs = new Map<MqttRefusalCode, RateLimitedLog>();
   readonly #logger: Logger;
   readonly #clock: Clock;
 
@@ -165,7 +167,7 @@ export class RefusedConnects {
     { address, host }: Connection,
     clientId: string | null,
     user: string | undefined,
-    { code, detail }: Refusal,
+    { code, detail }: MqttRefusal,
   ): void {
     if (clientId === null) {
       // Log at debug level, because port scanners and health checks need no attention from an operator.

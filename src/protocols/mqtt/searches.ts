@@ -10,7 +10,7 @@ import { FairQueue } from "../../../common/fair-queue.js";
  */
 const SHORT_MESSAGES_MAX = 200;
 
-export class Searches {
+export class HistorySearches {
   readonly #short = new FairQueue(Number.POSITIVE_INFINITY, 4);
   readonly #long = new FairQueue(Number.POSITIVE_INFINITY, 1);
 

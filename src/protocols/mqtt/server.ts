@@ -11,21 +11,21 @@ import { limits } from "../../base/limits/limits.js";
 import { joinPeer } from "../../config/peer-address.js";
 import type { SessionListener } from "../../replica/broker.js";
 import { ConnectionLog } from "../connection-log.js";
-import { type Admissions, createAdmissions } from "../listen/admission.js";
+import { type ConnectionRateLimiters, createConnectionRateLimiters } from "../listen/admission.js";
 import { type Channel, channelOf, PLAIN } from "../listen/channel.js";
 import { Ports } from "../listen/ports.js";
 import type { ConnectedClient, ProtocolServer } from "../protocol-server.js";
 import { type ClientContext, ClientRegistry } from "./client.js";
 import { Connection, ReplyFlusher } from "./connection.js";
 import type { MqttServerOptions, ServerContext } from "./context.js";
-import { MadeKeys } from "./delayed-topic.js";
+import { DelayKeyGenerator } from "./delayed-topic.js";
 import { createDeliveryContext } from "./delivery/context.js";
 import { Handshake, PendingConnects } from "./handshake.js";
 import { TopicCache } from "./packets/topic-cache.js";
 import { PendingFilters } from "./pending-filters.js";
 import { RefusedConnects } from "./refusal-notices.js";
-import { Searches } from "./searches.js";
-import { LostOpens, SessionCloser } from "./session-closer.js";
+import { HistorySearches } from "./searches.js";
+import { SessionCloser, TimedOutOpens } from "./session-closer.js";
 import { SysBoard } from "./sys/sys-board.js";
 import { sysSourceOf } from "./sys/sys-source.js";
 import { Traffic } from "./sys/sys-topics.js";
@@ -43,9 +43,9 @@ export function createMqttServer(options: MqttServerOptions): MqttServer {
   return new MqttServer(options);
 }
 
-function admissionsOf(context: ServerContext): Admissions | undefined {
+function admissionsOf(context: ServerContext): ConnectionRateLimiters | undefined {
   const { clock, refusalLog: log, admissionsPerSecond: perSecond = null } = context;
-  return perSecond === null ? undefined : createAdmissions({ clock, log, perSecond });
+  return perSecond === null ? undefined : createConnectionRateLimiters({ clock, log, perSecond });
 }
 
 export class MqttServer implements ProtocolServer, SessionListener {
@@ -82,8 +82,8 @@ export class MqttServer implements ProtocolServer, SessionListener {
       clients,
       topics: new TopicCache(),
       pendingFilters: new PendingFilters(clock),
-      searches: new Searches(),
-      madeKeys: new MadeKeys(options.random),
+      searches: new HistorySearches(),
+      delayKeys: new DelayKeyGenerator(options.random),
       flusher: new ReplyFlusher(),
       delivery: createDeliveryContext({
         usage: options.gate.usage,
@@ -97,13 +97,13 @@ export class MqttServer implements ProtocolServer, SessionListener {
       refusalLog: new RateLimitedLog(logger, clock),
       refusedConnects: new RefusedConnects(logger, clock),
       connectionLog: new ConnectionLog(logger, clock, "mqtt", options.clientEvents),
-      lostOpens: new LostOpens({ broker, clock, clients, closer }),
+      timedOutOpens: new TimedOutOpens({ broker, clock, clients, closer }),
     };
     this.#pending = new PendingConnects(clock);
     broker.listenToSessions(this);
     options.gate.onChange((isTouched) => {
       for (const client of clients.all()) {
-        if (isTouched(client.access.login)) client.connection.attempt(() => client.renewRights());
+        if (isTouched(client.access.identity)) client.connection.attempt(() => client.refreshPermissions());
       }
     });
     this.#ports = new Ports({
@@ -117,7 +117,7 @@ export class MqttServer implements ProtocolServer, SessionListener {
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
       // Send nothing to a plaintext client on the TLS port. No CONNACK code means "TLS required", and any
       // other code would mislead.
-      plainAnswer: "",
+      plainResponse: "",
       accept: (socket) => this.#accept(socket),
     });
   }

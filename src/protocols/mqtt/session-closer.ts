@@ -5,7 +5,7 @@
 
 import type { ErrorCode } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { Broker } from "../../replica/broker.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import type { CloseSessionCommand } from "../../state-machine/command.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
@@ -18,7 +18,7 @@ const FINAL: ReadonlySet<ErrorCode> = new Set(["session_displaced", "shutting_do
 const RETRY_MS = 250;
 
 export class SessionCloser {
-  readonly #broker: Broker;
+  readonly #broker: NodeBroker;
   readonly #clock: Clock;
   /** Commands to retry, oldest first. */
   #refused: CloseSessionCommand[] = [];
@@ -27,7 +27,7 @@ export class SessionCloser {
   #onSettled: (() => void)[] = [];
   #isOver = false;
 
-  constructor(broker: Broker, clock: Clock) {
+  constructor(broker: NodeBroker, clock: Clock) {
     this.#broker = broker;
     this.#clock = clock;
   }
@@ -94,8 +94,8 @@ export class SessionCloser {
 
 const TICK_RETRY_MS = 1_000;
 
-export interface LostOpensOptions {
-  readonly broker: Broker;
+export interface TimedOutOpensOptions {
+  readonly broker: NodeBroker;
   readonly clock: Clock;
   /** Looks up a connected client by its session number and connection epoch. */
   readonly clients: { of(session: number, epoch: number): object | undefined };
@@ -107,12 +107,12 @@ export interface LostOpensOptions {
  * commit and leave a session that is marked as connected. Such sessions are looked up and closed once a later
  * command has been applied.
  */
-export class LostOpens {
-  readonly #options: LostOpensOptions;
+export class TimedOutOpens {
+  readonly #options: TimedOutOpensOptions;
   #clientIds = new Set<string>();
   #isAsking = false;
 
-  constructor(options: LostOpensOptions) {
+  constructor(options: TimedOutOpensOptions) {
     this.#options = options;
   }
 

@@ -2,30 +2,30 @@
  * Handles SUBSCRIBE. It finds the start of any requested history, checks permissions and quotas for each
  * filter, and sends SUBACK.
  */
-import { isUnreadable, narrowedBytes } from "../../base/access/rights.js";
+import { isSubscriptionDenied, narrowedBytes } from "../../base/access/rights.js";
 import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
-import type { Account } from "../../services/security/usage.js";
+import type { UserAccount } from "../../services/security/usage.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { type CommandResult, LATE } from "../../state-machine/effects.js";
-import type { Departure } from "../connection-log.js";
+import type { DisconnectReason } from "../connection-log.js";
 import { Pause } from "./connection.js";
 import { Reason } from "./packets/reason-codes.js";
 import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.js";
 import { decodeSubscribe, encodeSuback } from "./packets/subscribe.js";
-import { PastRequest, withRetainedOnce } from "./past-request.js";
-import { logRefused, warningsOf } from "./refusal-notices.js";
-import { nameOf, type SubscribingClient, wantsRetained } from "./subscriptions.js";
+import { SubscribeHistoryRequest, withRetainedOnce } from "./past-request.js";
+import { clientWarningLogger, logRefused } from "./refusal-notices.js";
+import { fullFilterOf, type SubscribingClient, wantsRetained } from "./subscriptions.js";
 import { isSysFilter } from "./sys/sys-board.js";
 
-const NO_ROOM = {
+const LIMIT_MESSAGES = {
   too_many_subscriptions:
     "the client has as many filters as it may: use wildcards, or raise --max-subscriptions",
   quota_exceeded: ERROR_CODES.quota_exceeded,
   memory_full: NO_MEMORY_FOR_CLIENTS,
 } as const;
 
-const UNREPORTABLE: Departure = {
+const UNREPORTABLE: DisconnectReason = {
   code: "subscription_refused",
   detail: "a subscription was refused, which MQTT 3.1 cannot report",
 };
@@ -34,7 +34,7 @@ const UNREPORTABLE: Departure = {
 interface Request {
   readonly packetId: number;
   readonly subscriptions: readonly (SubscriptionOptions | null)[];
-  readonly past: PastRequest | null;
+  readonly history: SubscribeHistoryRequest | null;
 }
 
 /** A subscription that the cluster has to commit, and the index of its reason code in SUBACK. */
@@ -50,13 +50,13 @@ interface Replicated {
 export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
   const { packetId, subscriptions: asked, userProperties } = decodeSubscribe(client.level, bytes, start, end);
   const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
-  const past = PastRequest.in(userProperties, warningsOf(client));
-  if (past === null) subscribeWithRoom(client, { packetId, subscriptions, past });
+  const history = SubscribeHistoryRequest.in(userProperties, clientWarningLogger(client));
+  if (history === null) subscribeWithinQuota(client, { packetId, subscriptions, history });
   else
-    void subscribeWithPast(
+    void subscribeWithHistory(
       client,
-      { packetId, subscriptions: subscriptions.map(withRetainedOnce), past },
-      past,
+      { packetId, subscriptions: subscriptions.map(withRetainedOnce), history },
+      history,
     );
 }
 
@@ -64,29 +64,29 @@ export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start:
  * Searches for the start of the requested history, and then subscribes. Reading pauses during the search, so
  * a client has only one search at a time, and its later packets stay in order.
  */
-async function subscribeWithPast(
+async function subscribeWithHistory(
   client: SubscribingClient,
   request: Request,
-  past: PastRequest,
+  history: SubscribeHistoryRequest,
 ): Promise<void> {
   const { connection, context } = client;
   connection.pause(Pause.Search);
   context.pendingFilters.add(request.subscriptions.length);
   try {
-    await past.search(client, filtersToSearch(client, request));
+    await history.search(client, filtersToSearch(client, request));
   } catch (error) {
     if (!(error instanceof JangadaError))
       context.logger.error({ clientId: client.id, err: error }, "a subscription failed");
-    past.failure =
+    history.failure =
       error instanceof JangadaError ? error : { code: "internal", message: ERROR_CODES.internal };
-    const { code, message } = past.failure;
+    const { code, message } = history.failure;
     // Disconnect on a temporary error, because client libraries resubscribe after a lost connection, but not
     // after a rejected subscription.
     if (isTransient(code) || isUnanswerable(code)) client.fail(code, message);
   }
   context.pendingFilters.remove(request.subscriptions.length);
   if (!connection.isOpen) return;
-  connection.finishPacket(() => subscribeWithRoom(client, request));
+  connection.finishPacket(() => subscribeWithinQuota(client, request));
   client.unpause(Pause.Search);
 }
 
@@ -102,58 +102,59 @@ function filtersToSearch(
   let bytes = 0;
   for (const asked of request.subscriptions) {
     if (asked?.share !== "" || context.denySubscribe.includes(asked.filter)) continue;
-    const narrowed = access.rights.narrow(asked);
+    const narrowed = access.permissions.narrow(asked);
     filters.push(narrowed);
     bytes += narrowedBytes([narrowed]);
     // Stop at the client's size limit for filters restricted by permissions. Each further filter could expand
     // into one filter per grant.
     if (bytes > limits.narrowedBytesMax) return filters;
   }
-  const known = new Set(subscriptions.isIdle ? subscriptions.all().map(nameOf) : []);
+  const known = new Set(subscriptions.isIdle ? subscriptions.all().map(fullFilterOf) : []);
   return filters.every(({ filter }) => known.has(filter)) ? [] : filters;
 }
 
-function subscribeWithRoom(client: SubscribingClient, request: Request): void {
+function subscribeWithinQuota(client: SubscribingClient, request: Request): void {
   const { subscriptions } = request;
   const { access, connection, context } = client;
   const { usage } = context.gate;
-  if (!usage.mustAsk(access.rights.limits, "subscriptions")) {
+  if (!usage.mustAsk(access.permissions.limits, "subscriptions")) {
     subscribeTo(client, request);
     return;
   }
-  connection.pause(Pause.Room);
+  connection.pause(Pause.Capacity);
   const wanted = { connections: 0, subscriptions: subscriptions.length };
   context.pendingFilters.add(subscriptions.length);
-  void usage.withRoom(access.login.user, access.rights.limits, wanted, () => {
+  void usage.withCapacity(access.identity.user, access.permissions.limits, wanted, () => {
     context.pendingFilters.remove(subscriptions.length);
     if (!connection.isOpen) return;
     connection.finishPacket(() => subscribeTo(client, request));
-    client.unpause(Pause.Room);
+    client.unpause(Pause.Capacity);
   });
 }
 
 function subscribeTo(client: SubscribingClient, request: Request): void {
-  const { subscriptions, past } = request;
+  const { subscriptions, history } = request;
   const replicated: Replicated[] = [];
   const added: SubscriptionOptions[] = [];
   const quota = new Quota(client, subscriptions.length);
   const sys = new SysPart();
   const codes = subscriptions.map((wanted, at): Reason => {
-    if (wanted === null) return refused(client, past, "invalid_filter", "");
-    const options = client.access.rights.narrow(wanted);
+    if (wanted === null) return refused(client, history, "invalid_filter", "");
+    const options = client.access.permissions.narrow(wanted);
     const { filter, share, qos } = options;
-    if (isUnreadable(options) || client.context.denySubscribe.includes(filter))
-      return refused(client, past, "not_authorized", filter);
-    const failure = past?.whyNot(options);
-    if (failure) return refused(client, past, failure.code, nameOf(options), failure.message);
-    const isLocal = !client.session.isKept && share === "";
+    if (isSubscriptionDenied(options) || client.context.denySubscribe.includes(filter))
+      return refused(client, history, "not_authorized", filter);
+    const failure = history?.failureFor(options);
+    if (failure) return refused(client, history, failure.code, fullFilterOf(options), failure.message);
+    const isLocal = !client.session.isPersistent && share === "";
     const existed = isLocal && client.subscriptions.has(filter);
-    const noMemory = isLocal ? client.context.broker.memory.lackFor(client.access.login.user, at) : null;
+    const noMemory = isLocal ? client.context.broker.memory.lackFor(client.access.identity.user, at) : null;
     const lack = existed ? null : noMemory === null ? quota.take(options) : "memory_full";
-    if (lack !== null) return refused(client, past, lack, nameOf(options), noMemory ?? NO_ROOM[lack]);
+    if (lack !== null)
+      return refused(client, history, lack, fullFilterOf(options), noMemory ?? LIMIT_MESSAGES[lack]);
     if (isLocal) {
-      client.subscriptions.add(options, past !== null);
-      past?.granted(existed);
+      client.subscriptions.add(options, history !== null);
+      history?.granted(existed);
       if (!existed) added.push(options);
       sys.add(options, existed);
     } else replicated.push({ at, options });
@@ -161,8 +162,8 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
   });
   if (replicated.length === 0) acknowledge(client, request, codes);
   else subscribe(client, request, replicated, codes);
-  if (past?.after !== undefined && added.length > 0)
-    client.subscriptions.applyChanges({ after: past.after, subscriptions: added });
+  if (history?.after !== undefined && added.length > 0)
+    client.subscriptions.applyChanges({ after: history.after, subscriptions: added });
   client.subscriptions.count();
   sys.watchAt(client);
 }
@@ -174,18 +175,18 @@ function subscribeTo(client: SubscribingClient, request: Request): void {
  */
 function acknowledge(
   client: SubscribingClient,
-  { packetId, subscriptions: asked, past }: Request,
+  { packetId, subscriptions: asked, history }: Request,
   codes: readonly Reason[],
 ): void {
   const { wantsProblemInformation, packetBytesMax } = client.connect;
   // Include properties only if the client requested problem information (MQTT-3.1.2-29).
-  const details = wantsProblemInformation ? past?.details : undefined;
+  const details = wantsProblemInformation ? history?.details : undefined;
   const said = client.connect.isMqtt31
     ? codes.map((code, at) => (code === Reason.NotAuthorized ? (asked[at]?.qos ?? 0) : code))
     : codes;
   const failure = client.connect.isMqtt31 ? said.find((code) => code >= Reason.UnspecifiedError) : undefined;
   if (failure === undefined)
-    client.answer(encodeSuback(client.level, packetId, said, details, packetBytesMax));
+    client.respond(encodeSuback(client.level, packetId, said, details, packetBytesMax));
   else client.connection.close(UNREPORTABLE);
 }
 
@@ -213,20 +214,20 @@ class SysPart {
  */
 class Quota {
   readonly #replicated: Set<string> | null = null;
-  readonly #account: Account;
+  readonly #account: UserAccount;
   #left: number;
   #taken = 0;
   #narrowedBytes: number;
 
   constructor({ context, session, subscriptions, access }: SubscribingClient, filters: number) {
     this.#account = access.account;
-    this.#narrowedBytes = access.rights.isAdmin ? 0 : narrowedBytes(subscriptions.local());
+    this.#narrowedBytes = access.permissions.isAdmin ? 0 : narrowedBytes(subscriptions.local());
     const max = context.subscriptionsMax ?? limits.subscriptionsMax;
     const records = context.broker.state.sessions.byNumber(session.number)?.subscriptions ?? [];
     this.#left = max - subscriptions.localCount - subscriptions.filtersAsked - records.length;
-    if (this.#left >= filters && access.rights.limits.subscriptions === 0) return;
+    if (this.#left >= filters && access.permissions.limits.subscriptions === 0) return;
     const standing = records.filter(({ until }) => until === Number.POSITIVE_INFINITY);
-    this.#replicated = new Set(standing.map(nameOf));
+    this.#replicated = new Set(standing.map(fullFilterOf));
     this.#left += records.length - standing.length;
   }
 
@@ -234,12 +235,12 @@ class Quota {
    * Counts one subscription towards the limits. Returns `null` on success, or the error code of the exceeded
    * limit.
    */
-  take(options: SubscriptionOptions): keyof typeof NO_ROOM | null {
-    if (this.#replicated?.has(nameOf(options)) === true) return null;
+  take(options: SubscriptionOptions): keyof typeof LIMIT_MESSAGES | null {
+    if (this.#replicated?.has(fullFilterOf(options)) === true) return null;
     this.#narrowedBytes += narrowedBytes([options]);
     if (this.#taken >= this.#left || this.#narrowedBytes > limits.narrowedBytesMax)
       return "too_many_subscriptions";
-    if (!this.#account.hasRoom("subscriptions", this.#taken + 1)) return "quota_exceeded";
+    if (!this.#account.hasCapacity("subscriptions", this.#taken + 1)) return "quota_exceeded";
     this.#taken += 1;
     return null;
   }
@@ -251,17 +252,17 @@ function subscribe(
   replicated: readonly Replicated[],
   codes: Reason[],
 ): void {
-  const { past } = request;
+  const { history } = request;
   const { context, session, connection } = client;
   const { number, epoch } = session;
   const subscriptions = replicated.map(({ options }) => options);
   client.beforeSubscribe();
-  client.subscriptions.awaitAnswer(replicated.length);
+  client.subscriptions.commandSubmitted(replicated.length);
   client.subscriptions.filtersAsked += replicated.length;
-  const start = past?.after === undefined ? {} : { pastAfter: past.after };
+  const start = history?.after === undefined ? {} : { historyAfter: history.after };
   context.broker.submit({ kind: "subscribe", session: number, epoch, subscriptions, ...start }, (result) => {
     client.subscriptions.filtersAsked -= replicated.length;
-    client.subscriptions.answered(replicated.length);
+    client.subscriptions.commandCompleted(replicated.length);
     if (!connection.isOpen) return;
     if (result.kind === "failed" && (result === LATE || isUnanswerable(result.code))) {
       client.fail(result.code, "SUBSCRIBE could not be acknowledged");
@@ -269,12 +270,12 @@ function subscribe(
     }
     const sys = new SysPart();
     for (const [index, { at, options }] of replicated.entries()) {
-      const code = refusalOf(result, index);
-      if (code !== null) codes[at] = refused(client, past, code, nameOf(options));
+      const code = subscriptionErrorAt(result, index);
+      if (code !== null) codes[at] = refused(client, history, code, fullFilterOf(options));
       else {
         const existed = result.kind === "subscribed" && result.subscriptions[index]?.existed === true;
         sys.add(options, existed);
-        past?.granted(existed);
+        history?.granted(existed);
       }
     }
     acknowledge(client, request, codes);
@@ -287,7 +288,7 @@ function subscribe(
 /**
  * Returns the error code for the subscription at `index` in a command's result, or `null` if it succeeded.
  */
-function refusalOf(result: CommandResult, index: number): ErrorCode | null {
+function subscriptionErrorAt(result: CommandResult, index: number): ErrorCode | null {
   if (result.kind === "failed") return result.code;
   return result.kind === "subscribed" ? (result.subscriptions[index]?.refused ?? null) : "internal";
 }
@@ -298,12 +299,12 @@ function refusalOf(result: CommandResult, index: number): ErrorCode | null {
  */
 function refused(
   client: SubscribingClient,
-  past: PastRequest | null,
+  history: SubscribeHistoryRequest | null,
   code: ErrorCode,
   filter: string,
   detail?: string,
 ): Reason {
-  past?.refused(code, detail);
+  history?.refused(code, detail);
   client.context.metrics.refused(code);
   logRefused(client, code, { filter, detail }, "subscribe_refused");
   return reasonFor("suback", code);

@@ -6,7 +6,7 @@
  * replicated subscriptions, the acknowledgement waits for the commit. Local subscriptions take effect once
  * the current chunk of input is handled.
  */
-import type { Rights } from "../../base/access/rights.js";
+import type { Permissions } from "../../base/access/rights.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
@@ -14,13 +14,13 @@ import { LATE } from "../../state-machine/effects.js";
 import { type Connection, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
-import type { Delivery } from "./delivery/delivery.js";
-import type { WantedPast } from "./delivery/retained-source.js";
+import type { MqttDelivery } from "./delivery/delivery.js";
+import type { RequestedHistory } from "./delivery/retained-source.js";
 import type { ClientAccess } from "./login.js";
 import type { ConnectFields } from "./packets/connect.js";
 import { LEVEL_3_1_1, type ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
-import { isUnanswerable, type RefusalCode, reasonFor } from "./packets/refusal.js";
+import { isUnanswerable, type MqttRefusalCode, reasonFor } from "./packets/refusal.js";
 import { decodeUnsubscribe, encodeUnsuback, type FilterName } from "./packets/subscribe.js";
 import { isSysFilter } from "./sys/sys-board.js";
 
@@ -34,18 +34,18 @@ export interface SubscribingClient {
   readonly session: ClientSession;
   readonly access: ClientAccess;
   readonly subscriptions: Subscriptions;
-  readonly delivery: Delivery;
+  readonly delivery: MqttDelivery;
   readonly isEnded: boolean;
   readonly isWatchingSys: boolean;
   beforeSubscribe(): void;
-  answer(packet: Buffer): void;
+  respond(packet: Buffer): void;
   pumpSoon(): void;
   unpause(reason: Pause): void;
-  fail(code: RefusalCode, detail: string): void;
+  fail(code: MqttRefusalCode, detail: string): void;
 }
 
 /** Returns a filter as it was written in SUBSCRIBE, including any `$share/name/` prefix. */
-export function nameOf({ filter, share }: Pick<SubscriptionOptions, "filter" | "share">): string {
+export function fullFilterOf({ filter, share }: Pick<SubscriptionOptions, "filter" | "share">): string {
   return share === "" ? filter : `$share/${share}/${filter}`;
 }
 
@@ -79,7 +79,7 @@ export class Subscriptions {
   filtersAsked = 0;
   readonly #client: SubscribingClient;
   /** The number of SUBSCRIBE and UNSUBSCRIBE packets that are waiting for commit. */
-  #unanswered = 0;
+  #pendingCommands = 0;
   #byFilter: Map<string, SubscriptionOptions> | null = null;
   /**
    * The subscriptions added since the last `applyChanges` that request retained messages (MQTT 5.0, 3.8.3.1),
@@ -94,7 +94,7 @@ export class Subscriptions {
   }
 
   get isIdle(): boolean {
-    return this.#unanswered === 0;
+    return this.#pendingCommands === 0;
   }
 
   get localCount(): number {
@@ -114,13 +114,13 @@ export class Subscriptions {
   }
 
   /**
-   * Adds a local subscription, or replaces the one with the same filter (MQTT-3.8.4-3). If `hasPast` is true,
+   * Adds a local subscription, or replaces the one with the same filter (MQTT-3.8.4-3). If `hasHistory` is true,
    * its retained messages are sent as part of the history replay.
    */
-  add(options: SubscriptionOptions, hasPast: boolean): void {
+  add(options: SubscriptionOptions, hasHistory: boolean): void {
     const { filter } = options;
     this.#byFilter ??= new Map();
-    const isWanted = !hasPast && wantsRetained(options, this.#byFilter.has(filter));
+    const isWanted = !hasHistory && wantsRetained(options, this.#byFilter.has(filter));
     this.#byFilter.set(filter, options);
     this.#isChanged = true;
     if (!isWanted) return;
@@ -137,9 +137,9 @@ export class Subscriptions {
   }
 
   /** Restricts each local subscription to the topics that the client has permission to read. */
-  narrow(rights: Rights): void {
+  narrow(permissions: Permissions): void {
     for (const before of this.local()) {
-      const narrowed = rights.narrow(before);
+      const narrowed = permissions.narrow(before);
       this.#byFilter?.set(before.filter, narrowed);
       this.#isChanged ||= narrowed !== before;
     }
@@ -150,14 +150,14 @@ export class Subscriptions {
    * so a client that adds thousands one by one would starve other clients. Reading therefore pauses after a
    * slow change.
    */
-  applyChanges(past?: WantedPast): void {
+  applyChanges(history?: RequestedHistory): void {
     if (!this.#isChanged) return;
     this.#isChanged = false;
     const { connection, context, delivery } = this.#client;
     const startMs = context.clock.monotonicMs();
     const wanted = [...(this.#wanted?.values() ?? [])];
     this.#wanted = null;
-    delivery.setFilters(this.local(), wanted, past);
+    delivery.setFilters(this.local(), wanted, history);
     const tookMs = context.clock.monotonicMs() - startMs;
     if (tookMs < CHANGE_MS) return;
     connection.pause(Pause.Cooldown);
@@ -171,19 +171,19 @@ export class Subscriptions {
   handleOrQueue(handle: Handler, bytes: Buffer, start: number, end: number): void {
     const client = this.#client;
     const { connection, context } = client;
-    if (context.pendingFilters.hasRoom || (this.isIdle && end - start <= SMALL_PACKET_BYTES)) {
+    if (context.pendingFilters.hasCapacity || (this.isIdle && end - start <= SMALL_PACKET_BYTES)) {
       handle(client, bytes, start, end);
       return;
     }
     const body = Buffer.from(bytes.subarray(start, end));
     connection.retain(body);
-    connection.pause(Pause.Room);
+    connection.pause(Pause.Capacity);
     this.#cancelWait = context.pendingFilters.wait(() => {
       this.#cancelWait = null;
       connection.release(body);
       // Unpausing first is safe: reading resumes only on the next tick, and not at all if `handle` pauses the
       // connection again.
-      client.unpause(Pause.Room);
+      client.unpause(Pause.Capacity);
       connection.finishPacket(() => handle(client, body, 0, body.length));
     });
   }
@@ -194,22 +194,23 @@ export class Subscriptions {
   }
 
   /** Records that a SUBSCRIBE or UNSUBSCRIBE was submitted, and pauses reading if too many are pending. */
-  awaitAnswer(filters: number): void {
+  commandSubmitted(filters: number): void {
     this.#client.context.pendingFilters.add(filters);
-    this.#unanswered += 1;
-    if (this.#unanswered >= limits.subscribesInFlightMax) this.#client.connection.pause(Pause.Subscriptions);
+    this.#pendingCommands += 1;
+    if (this.#pendingCommands >= limits.subscribesInFlightMax)
+      this.#client.connection.pause(Pause.Subscriptions);
   }
 
   /**
    * Records that a SUBSCRIBE or UNSUBSCRIBE was committed or rejected, and resumes reading if few enough are
    * pending.
    */
-  answered(filters: number): void {
+  commandCompleted(filters: number): void {
     this.#client.context.pendingFilters.remove(filters);
-    this.#unanswered -= 1;
+    this.#pendingCommands -= 1;
     this.count();
     this.#client.pumpSoon();
-    if (this.#unanswered <= limits.subscribesInFlightMax / 2) this.#client.unpause(Pause.Subscriptions);
+    if (this.#pendingCommands <= limits.subscribesInFlightMax / 2) this.#client.unpause(Pause.Subscriptions);
   }
 
   /** Updates the user's quota usage with the number of this client's active and pending subscriptions. */
@@ -259,7 +260,7 @@ export function handleUnsubscribe(
   const replicated: Removal[] = [];
   const codes = filters.map((name, at): Reason => {
     if (name === null) return Reason.TopicFilterInvalid;
-    if (client.session.isKept || name.share !== "") {
+    if (client.session.isPersistent || name.share !== "") {
       replicated.push({ at, name });
       return Reason.Success;
     }
@@ -267,7 +268,7 @@ export function handleUnsubscribe(
   });
   client.subscriptions.count();
   client.subscriptions.refreshSys();
-  if (replicated.length === 0) client.answer(encodeUnsuback(client.level, packetId, codes));
+  if (replicated.length === 0) client.respond(encodeUnsuback(client.level, packetId, codes));
   else unsubscribe(client, packetId, codes, replicated);
 }
 
@@ -280,9 +281,9 @@ function unsubscribe(
   const { context, session, connection, level } = client;
   const { number, epoch } = session;
   const filters = replicated.map(({ name }) => name);
-  client.subscriptions.awaitAnswer(replicated.length);
+  client.subscriptions.commandSubmitted(replicated.length);
   context.broker.submit({ kind: "unsubscribe", session: number, epoch, filters }, (result) => {
-    client.subscriptions.answered(replicated.length);
+    client.subscriptions.commandCompleted(replicated.length);
     if (!connection.isOpen) return;
     if (
       result.kind === "failed" &&
@@ -297,7 +298,7 @@ function unsubscribe(
       if (result.kind === "failed") codes[at] = reasonFor("unsuback", result.code);
       else if (result.kind === "unsubscribed") codes[at] = removalReason(result.existed[index] === true);
     }
-    client.answer(encodeUnsuback(level, packetId, codes));
+    client.respond(encodeUnsuback(level, packetId, codes));
     if (result.kind === "unsubscribed") connection.attempt(() => client.delivery.subscriptionsChanged());
     client.subscriptions.refreshSys();
   });

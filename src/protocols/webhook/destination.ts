@@ -10,7 +10,7 @@ import { checkedHeaders, invalidHeaders, type OwnHeaders, valueIn } from "./head
 /** The format of a webhook's request body: the message's JSON record, or its raw payload. */
 export type BodyForm = "record" | "payload";
 
-export interface Destination {
+export interface WebhookDestination {
   readonly url: string;
   readonly body: BodyForm;
   readonly secret: string;
@@ -25,7 +25,7 @@ export interface Destination {
  * The webhook settings in a create or update request. `null` removes a setting, and an omitted setting keeps
  * its value.
  */
-export interface GivenDestination extends Pick<Destination, "url" | "body"> {
+export interface GivenDestination extends Pick<WebhookDestination, "url" | "body"> {
   readonly headers?: OwnHeaders | null | undefined;
   readonly maxRate?: number | null | undefined;
 }
@@ -80,8 +80,8 @@ export function masked({ protocol, username, password, host, pathname, search }:
   const segments = pathname.split("/");
   const hiddenFrom = segments.findIndex((segment) => !PLAIN_SEGMENT.test(segment));
   const path = hiddenFrom === -1 ? pathname : [...segments.slice(0, hiddenFrom), MASK].join("/");
-  const login = username === "" && password === "" ? "" : `${MASK}@`;
-  return `${protocol}//${login}${host}${path}${search === "" ? "" : `?${MASK}`}`;
+  const credentials = username === "" && password === "" ? "" : `${MASK}@`;
+  return `${protocol}//${credentials}${host}${path}${search === "" ? "" : `?${MASK}`}`;
 }
 
 /**
@@ -106,10 +106,10 @@ function maskedHeaders(headers: OwnHeaders): OwnHeaders {
 function headersFor(
   url: URL,
   given: GivenDestination["headers"],
-  present: Destination | undefined,
+  present: WebhookDestination | undefined,
 ): OwnHeaders | undefined {
   const stored = present?.headers ?? {};
-  const kept = (name: string): string => {
+  const storedValue = (name: string): string => {
     const value = valueIn(stored, name);
     if (value === undefined || present === undefined)
       throw invalidHeaders(`${MASK} keeps the present value, but there is no ${name} yet; give its value`);
@@ -121,7 +121,7 @@ function headersFor(
   };
   const wanted = Object.entries(checkedHeaders(given === undefined ? maskedHeaders(stored) : (given ?? {})));
   const headers = checkedHeaders(
-    Object.fromEntries(wanted.map(([name, value]) => [name, value === MASK ? kept(name) : value])),
+    Object.fromEntries(wanted.map(([name, value]) => [name, value === MASK ? storedValue(name) : value])),
   );
   if (url.username + url.password !== "" && valueIn(headers, "Authorization") !== undefined)
     throw invalidHeaders(
@@ -134,8 +134,8 @@ function newSecret(): string {
   return SECRET_PREFIX + randomBytes(SECRET_BYTES).toString("base64");
 }
 
-export function readDestination(destination: string): Destination {
-  return JSON.parse(destination) as Destination;
+export function readDestination(destination: string): WebhookDestination {
+  return JSON.parse(destination) as WebhookDestination;
 }
 
 /**
@@ -150,7 +150,7 @@ export function makeDestination(
   const present = before === "" ? undefined : readDestination(before);
   const secret = present?.secret ?? newSecret();
   const url = unmasked(parseAddress(given.url), present?.url);
-  const made: Destination = {
+  const made: WebhookDestination = {
     ...present,
     url,
     body: given.body,
@@ -173,7 +173,10 @@ export function rotateSecret(
   const { secret: old, previous: _ended, ...rest } = readDestination(destination);
   const secret = newSecret();
   const previous = graceMs > 0 && { previous: { secret: old, untilMs: nowMs + graceMs } };
-  return { destination: JSON.stringify({ ...rest, secret, ...previous } satisfies Destination), secret };
+  return {
+    destination: JSON.stringify({ ...rest, secret, ...previous } satisfies WebhookDestination),
+    secret,
+  };
 }
 
 /**

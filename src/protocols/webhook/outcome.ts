@@ -7,14 +7,15 @@ import type { PushOutcome } from "../../services/consumers/sender.js";
 import { RefusedAddress } from "../dial/addresses.js";
 import { masked } from "./destination.js";
 
-const CHECK_LOGIN = "; check the credentials in the address, and the secret that the receiver verifies with";
+const CHECK_CREDENTIALS =
+  "; check the credentials in the address, and the secret that the receiver verifies with";
 /**
  * The HTTP statuses that a proxy or a misconfiguration would return for every message. Each maps to a hint
  * that is appended to the failure reason.
  */
 const REFUSALS: ReadonlyMap<number, string> = new Map([
-  [401, CHECK_LOGIN],
-  [403, CHECK_LOGIN],
+  [401, CHECK_CREDENTIALS],
+  [403, CHECK_CREDENTIALS],
   [404, "; check the path of the address"],
   [502, ""],
   [503, ""],
@@ -49,7 +50,7 @@ function redirectRemedy(location: string, from: URL): string {
   return `${place}, and redirects are not followed; give the consumer the final address`;
 }
 
-export function outcomeOfAnswer(
+export function outcomeOfResponse(
   status: number,
   headers: IncomingHttpHeaders,
   url: URL,

@@ -3,7 +3,7 @@ import { createHash, createHmac } from "node:crypto";
 import type { Push } from "../../services/consumers/sender.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { isTraceName, traceHeaders } from "../trace.js";
-import { type Destination, readDestination, SECRET_PREFIX } from "./destination.js";
+import { readDestination, SECRET_PREFIX, type WebhookDestination } from "./destination.js";
 
 type Headers = Readonly<Record<string, string | string[]>>;
 
@@ -34,7 +34,7 @@ function webhookId({ id, consumer }: Push): string {
 }
 
 function signatures(
-  { secret, previous }: Destination,
+  { secret, previous }: WebhookDestination,
   head: string,
   body: Uint8Array,
   isPast: (timeMs: number) => boolean,
@@ -50,7 +50,7 @@ function signatures(
  * Returns the Basic `Authorization` header for the URL's credentials, if any. They are percent-decoded by
  * hand, because `decodeURIComponent` throws for a password with a bare `%`.
  */
-function basicLogin({ username, password }: URL): Headers {
+function basicAuthHeader({ username, password }: URL): Headers {
   if (username === "" && password === "") return {};
   const bytes = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
@@ -92,7 +92,7 @@ export function requestOf(push: Push, forms: MessageForms, nowMs: number): Webho
     Accept: "*/*",
     ...(!hasOwnTrace && traceHeaders(push.message)),
     ...destination.headers,
-    ...basicLogin(url),
+    ...basicAuthHeader(url),
     ...(isRecord ? { "Content-Type": "application/json" } : payloadHeaders(push, forms)),
     "Content-Length": String(body.length),
     "Jangada-Consumer": encoded(push.consumer),

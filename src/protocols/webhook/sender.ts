@@ -5,10 +5,10 @@
 import type { ClientRequest, IncomingMessage } from "node:http";
 import { type Cancel, TIMER_MS_MAX } from "../../base/runtime/clock.js";
 import type { Push, PushOutcome, PushSender } from "../../services/consumers/sender.js";
-import { Connecting, type ConnectParts } from "../dial/connect.js";
-import { Pool } from "../dial/pool.js";
+import { ConnectionAttempt, type ConnectParts } from "../dial/connect.js";
+import { ConnectionPool } from "../dial/pool.js";
 import { readDestination } from "./destination.js";
-import { outcomeOfAnswer, outcomeOfError } from "./outcome.js";
+import { outcomeOfError, outcomeOfResponse } from "./outcome.js";
 import { type MessageForms, requestOf, type WebhookRequest } from "./request.js";
 
 export interface SenderParts extends ConnectParts {
@@ -31,7 +31,7 @@ const HEADER_BYTES_MAX = 64 * 1024;
 const INTERIM_MAX = 100;
 
 export function createWebhookSender(parts: SenderParts): PushSender {
-  const pool = new Pool();
+  const pool = new ConnectionPool();
   return {
     send(push, done) {
       try {
@@ -52,22 +52,22 @@ export function createWebhookSender(parts: SenderParts): PushSender {
 /** One webhook delivery attempt, from sending the request to reporting its outcome. */
 class Call {
   readonly #parts: SenderParts;
-  readonly #pool: Pool;
+  readonly #pool: ConnectionPool;
   readonly #url: URL;
   readonly #done: (outcome: PushOutcome) => void;
-  readonly #connecting: Connecting;
+  readonly #connecting: ConnectionAttempt;
   readonly #timers: Cancel[] = [];
-  #asked: ClientRequest | undefined;
+  #request: ClientRequest | undefined;
   /**
    * The outcome determined by the response's status and headers, kept while the body is drained. It is `null`
    * until they arrive.
    */
-  #answered: PushOutcome | null = null;
+  #responseOutcome: PushOutcome | null = null;
   #isOver = false;
 
   constructor(
     parts: SenderParts,
-    pool: Pool,
+    pool: ConnectionPool,
     { url, headers, body }: WebhookRequest,
     push: Pick<Push, "timeoutMs" | "onConnected">,
     done: (outcome: PushOutcome) => void,
@@ -77,8 +77,8 @@ class Call {
     this.#pool = pool;
     this.#url = url;
     this.#done = done;
-    this.#connecting = new Connecting(url, parts, Math.min(CONNECT_MS_MAX, timeoutMs / 2));
-    const answer = pool.roundTrip(url, this.#connecting, {
+    this.#connecting = new ConnectionAttempt(url, parts, Math.min(CONNECT_MS_MAX, timeoutMs / 2));
+    const response = pool.roundTrip(url, this.#connecting, {
       method: "POST",
       headers,
       maxHeaderSize: HEADER_BYTES_MAX,
@@ -90,7 +90,7 @@ class Call {
         return true;
       },
     });
-    answer.catch((error) => this.#cutOff(outcomeOfError(error, url)));
+    response.catch((error) => this.#cutOff(outcomeOfError(error, url)));
     this.#timers.push(parts.clock.after(timeoutMs, () => this.#timedOut(timeoutMs)));
   }
 
@@ -98,7 +98,7 @@ class Call {
     if (this.#isOver) return;
     this.#stop();
     this.#connecting.cancel();
-    this.#asked?.destroy();
+    this.#request?.destroy();
   }
 
   #stop(): void {
@@ -113,16 +113,16 @@ class Call {
   #cutOff(outcome: PushOutcome): void {
     if (this.#isOver) return;
     this.cancel();
-    this.#done(this.#answered ?? outcome);
+    this.#done(this.#responseOutcome ?? outcome);
   }
 
   #watch(asked: ClientRequest): void {
     let interim = 0;
-    this.#asked = asked
-      .on("response", (answer) => this.#read(asked, answer))
-      .on("upgrade", (answer, socket) => {
+    this.#request = asked
+      .on("response", (response) => this.#read(asked, response))
+      .on("upgrade", (response, socket) => {
         socket.destroy();
-        this.#cutOff(this.#outcomeOf(answer));
+        this.#cutOff(this.#outcomeOf(response));
       })
       .on("information", () => {
         interim += 1;
@@ -138,7 +138,7 @@ class Call {
     // attempt.
     this.#pool.closeIdle(url);
     this.#cutOff(
-      this.#asked?.socket === null
+      this.#request?.socket === null
         ? outcomeOfError(new Error(`there was no connection ${within}`), url)
         : {
             kind: "failed",
@@ -148,18 +148,18 @@ class Call {
   }
 
   #outcomeOf({ statusCode = 0, headers }: IncomingMessage): PushOutcome {
-    return outcomeOfAnswer(statusCode, headers, this.#url, this.#parts.clock.nowMs());
+    return outcomeOfResponse(statusCode, headers, this.#url, this.#parts.clock.nowMs());
   }
 
   /**
    * Drains the response body, and only then reports the outcome, so that the limit on concurrent deliveries
    * also limits open connections.
    */
-  #read(asked: ClientRequest, answer: IncomingMessage): void {
+  #read(asked: ClientRequest, response: IncomingMessage): void {
     if (this.#isOver) return;
-    const outcome = this.#outcomeOf(answer);
+    const outcome = this.#outcomeOf(response);
     const cutOff = (): void => this.#cutOff(outcome);
-    this.#answered = outcome;
+    this.#responseOutcome = outcome;
     const wait = (): void => {
       if (!this.#isOver) this.#timers.push(this.#parts.clock.after(BODY_MS_MAX, cutOff));
     };
@@ -168,7 +168,7 @@ class Call {
     if (outcome.kind === "done" && !asked.writableFinished) asked.once("finish", wait);
     else wait();
     let bytes = 0;
-    answer.on("error", cutOff).on("data", (chunk: Buffer) => {
+    response.on("error", cutOff).on("data", (chunk: Buffer) => {
       bytes += chunk.length;
       if (bytes > BODY_BYTES_MAX) cutOff();
     });

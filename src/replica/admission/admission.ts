@@ -3,7 +3,7 @@
  * the log, because they depend on local memory, disk and settings, whereas the state machine must give the
  * same result on every member.
  */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import type { Command } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
 import { Needs } from "../../state-machine/needs.js";
@@ -35,7 +35,7 @@ const CHECKS: readonly Check[] = [
 const INTERNAL_CHECKS: readonly Check[] = CHECKS.slice(CHECKS.indexOf(checkAvailability));
 const NO_NEEDS = new Needs();
 
-export class Admission {
+export class AdmissionControl {
   readonly #resources: Resources;
 
   constructor(resources: Resources) {
@@ -46,8 +46,8 @@ export class Admission {
    * Runs the admission checks for a client's command, and returns its reservation or the failure. Pass the
    * reservation to the submitter before checking the next command.
    */
-  reserve(command: Command, login?: Login): Reservation | Failed {
-    const candidate = this.#candidate(command, login);
+  reserve(command: Command, identity?: Identity): Reservation | Failed {
+    const candidate = this.#candidate(command, identity);
     const result = this.#run(CHECKS, candidate);
     if (result.kind === "failed" && result.code === "disk_full")
       this.#resources.fullSignal.refused(candidate);
@@ -57,17 +57,26 @@ export class Admission {
   /** Runs the admission checks for an internal command, such as a tick. It counts against no user's quota. */
   reserveInternal(command: Command): Reservation | Failed {
     const reservation = new Reservation(null);
-    return this.#run(INTERNAL_CHECKS, { command, login: undefined, user: "", needs: NO_NEEDS, reservation });
+    return this.#run(INTERNAL_CHECKS, {
+      command,
+      identity: undefined,
+      user: "",
+      needs: NO_NEEDS,
+      reservation,
+    });
   }
 
   /**
    * Returns whether there is capacity to create an optional topic, such as the one that announces a client's
    * connection.
    */
-  allowsTopic(topic: string, login: Login | undefined): boolean {
+  allowsTopic(topic: string, identity: Identity | undefined): boolean {
     const { memory } = this.#resources;
-    if (!memory.hasRoomFor(login?.user ?? "")) return false;
-    const candidate = this.#candidate({ kind: "create-topic", topic, retention: {}, ifMissing: true }, login);
+    if (!memory.hasCapacityFor(identity?.user ?? "")) return false;
+    const candidate = this.#candidate(
+      { kind: "create-topic", topic, retention: {}, ifMissing: true },
+      identity,
+    );
     return (
       (checkTopicLimit(candidate, this.#resources) ?? checkCountQuotas(candidate, this.#resources)) === null
     );
@@ -78,12 +87,12 @@ export class Admission {
     return this.#resources.ledger.isFloodedByOther(user);
   }
 
-  #candidate(command: Command, login: Login | undefined): Candidate {
+  #candidate(command: Command, identity: Identity | undefined): Candidate {
     const machine = this.#resources.machine();
     const needs = machine.needsOf(command);
-    const user = login?.user ?? needs.user;
+    const user = identity?.user ?? needs.user;
     const reservation = new Reservation(machine.access.hasSeveralUsers ? user : null);
-    return { command, login, user, needs, reservation };
+    return { command, identity, user, needs, reservation };
   }
 
   #run(checks: readonly Check[], candidate: Candidate): Reservation | Failed {

@@ -1,5 +1,5 @@
 /** The signature of an admission check, and the types of its inputs. */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import type { ErrorCode } from "../../base/errors.js";
 import type { Command } from "../../state-machine/command.js";
 import type { Failed } from "../../state-machine/effects.js";
@@ -25,10 +25,10 @@ export interface DiskStatus {
   readonly spareBytes: number;
 }
 
-/** The remaining disk space, in total and per user. `DiskShares` implements this. */
-interface DiskQuotas {
-  readonly room: { readonly spareBytes: number } | undefined;
-  roomOf(user: string, marginRatio?: number): number;
+/** The remaining disk space, in total and per user. `DiskQuotas` implements this. */
+interface DiskQuotaSource {
+  readonly freeSpace: { readonly spareBytes: number } | undefined;
+  freeSpaceOf(user: string, marginRatio?: number): number;
 }
 
 /** The resource usage and limits of this process, which admission checks read. */
@@ -39,7 +39,7 @@ export interface Resources {
   readonly machine: () => Machine;
   readonly ledger: Ledger;
   readonly memory: MemoryWatch;
-  readonly diskShares: DiskQuotas;
+  readonly diskQuotas: DiskQuotaSource;
   readonly disk: () => DiskStatus;
   /**
    * Returns the reason why the command cannot be submitted now, such as a missing leader, or `null` if it
@@ -59,7 +59,7 @@ export interface Resources {
 /** A command that is being checked for admission, with its user and resource needs. */
 export interface Candidate {
   readonly command: Command;
-  readonly login: Login | undefined;
+  readonly identity: Identity | undefined;
   /** The user whose quota the command counts against, or "" for unauthenticated clients. */
   readonly user: string;
   readonly needs: Needs;

@@ -3,9 +3,9 @@
  * of them.
  */
 import type { ErrorCode } from "../../base/errors.js";
-import { fairRoom, GROWTH_SHARE, WORK_SHARE } from "../../base/limits/limits.js";
+import { GROWTH_QUOTA, remainingQuota, WORK_QUOTA } from "../../base/limits/limits.js";
 import type { Failed } from "../../state-machine/effects.js";
-import type { Demand, Pool } from "../../state-machine/needs.js";
+import type { Demand, ResourcePool } from "../../state-machine/needs.js";
 import { topicPoolOf } from "../../state-machine/topics/topic-pool.js";
 import type { Candidate, Resources } from "./check.js";
 import type { Ledger } from "./ledger.js";
@@ -14,17 +14,22 @@ const CLEAR = "delete some by retaining an empty payload";
 const CANCEL = "wait until some are due, or cancel some with `jangada delayed clear`";
 const END = "remove some sessions with `jangada sessions rm`";
 
-const REFUSALS: Readonly<Record<Pool, readonly [code: ErrorCode, subject: string, remedy: string]>> = {
-  topics: ["too_many_topics", "topics", "delete topics or raise --max-topics"],
-  systemTopics: ["too_many_topics", "topics under $clients/ and $pins/", "delete some or raise --max-topics"],
-  retained: ["retained_full", "retained messages", CLEAR],
-  retainedBytes: ["retained_full", "bytes of retained messages", CLEAR],
-  delayed: ["delayed_full", "delayed messages", CANCEL],
-  delayedBytes: ["delayed_full", "bytes of delayed messages", CANCEL],
-  sessions: ["too_many_sessions", "sessions", END],
-  subscriptions: ["too_many_subscriptions", "subscriptions", END],
-  willBytes: ["too_many_sessions", "bytes of will messages", END],
-};
+const REFUSALS: Readonly<Record<ResourcePool, readonly [code: ErrorCode, subject: string, remedy: string]>> =
+  {
+    topics: ["too_many_topics", "topics", "delete topics or raise --max-topics"],
+    systemTopics: [
+      "too_many_topics",
+      "topics under $clients/ and $pins/",
+      "delete some or raise --max-topics",
+    ],
+    retained: ["retained_full", "retained messages", CLEAR],
+    retainedBytes: ["retained_full", "bytes of retained messages", CLEAR],
+    delayed: ["delayed_full", "delayed messages", CANCEL],
+    delayedBytes: ["delayed_full", "bytes of delayed messages", CANCEL],
+    sessions: ["too_many_sessions", "sessions", END],
+    subscriptions: ["too_many_subscriptions", "subscriptions", END],
+    willBytes: ["too_many_sessions", "bytes of will messages", END],
+  };
 
 /**
  * Enforces `--max-topics`. The state machine cannot do this, because an operator may lower the limit, and
@@ -53,7 +58,7 @@ export function checkTopicLimit({ needs }: Candidate, { machine, topicsMax }: Re
  * failing commands out of the log.
  */
 export function checkStateLimits({ needs }: Candidate, { machine }: Resources): Failed | null {
-  return machine().refusalOf(needs);
+  return machine().predictFailure(needs);
 }
 
 /** Rejects a command that would exceed its user's quota of a limited resource, such as topics or sessions. */
@@ -64,13 +69,14 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
   const holding = machine().holdings.of(user);
   const demands = newDemands(needs.demands, ledger);
   // Sum the demands per resource pool, because a transaction may draw on the same pool many times.
-  const sums: Partial<Record<Pool, number>> = {};
+  const sums: Partial<Record<ResourcePool, number>> = {};
   for (const demand of demands) {
     const { pool, used, more, isWork } = demand;
     const max = pool === "topics" || pool === "systemTopics" ? Math.min(demand.max, topicsMax) : demand.max;
     const sum = (sums[pool] ?? ledger.demandOf(user, pool)) + more;
     sums[pool] = sum;
-    if (sum <= fairRoom({ max, used, held: holding[pool] }, isWork ? WORK_SHARE : GROWTH_SHARE)) continue;
+    if (sum <= remainingQuota({ max, used, held: holding[pool] }, isWork ? WORK_QUOTA : GROWTH_QUOTA))
+      continue;
     const [code, subject, remedy] = REFUSALS[pool];
     const detail = `this user has reached its quota of the ${max} ${subject}, and the rest is for other users; ${remedy}`;
     return { kind: "failed", code, detail };

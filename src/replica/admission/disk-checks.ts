@@ -3,9 +3,9 @@
  * before the disk is full.
  */
 import { COPIES } from "../../../cluster/disk-pressure.js";
-import { freesRoom, needsRoom } from "../../state-machine/disk-space.js";
+import { freesDiskSpace, needsDiskSpace } from "../../state-machine/disk-space.js";
 import { bodyBytes, type Failed } from "../../state-machine/effects.js";
-import type { Needs, Pool } from "../../state-machine/needs.js";
+import type { Needs, ResourcePool } from "../../state-machine/needs.js";
 import type { Candidate, DiskStatus, Resources } from "./check.js";
 import { THRESHOLDS } from "./thresholds.js";
 
@@ -18,15 +18,17 @@ const QUOTA_USED: Failed = Object.freeze({
 });
 
 /** Rejects a command if the data that it would write exceeds its user's remaining disk quota. */
-export function checkDiskQuota(candidate: Candidate, { diskShares, ledger }: Resources): Failed | null {
+export function checkDiskQuota(candidate: Candidate, { diskQuotas, ledger }: Resources): Failed | null {
   const { command, needs, user, reservation } = candidate;
   const { smallCommandBytes, connectMarginRatio } = THRESHOLDS.disk;
   const isShared = reservation.user !== null;
-  if (!(isShared || needs.causedBytes > smallCommandBytes) || !needsRoom(command)) return null;
+  if (!(isShared || needs.causedBytes > smallCommandBytes) || !needsDiskSpace(command)) return null;
   const bytes = storedBytesOf(needs);
-  const isStoring = needs.memory?.kind === "lasting" || needs.writes.some(({ isOwed }) => isOwed !== true);
-  const freeBytes = diskShares.roomOf(user, isStoring ? 1 : connectMarginRatio);
-  if (bytes > freeBytes) return isShared && (diskShares.room?.spareBytes ?? 0) > 0 ? QUOTA_USED : FULL;
+  const isStoring =
+    needs.memory?.kind === "lasting" ||
+    needs.writes.some(({ isBrokerInitiated }) => isBrokerInitiated !== true);
+  const freeBytes = diskQuotas.freeSpaceOf(user, isStoring ? 1 : connectMarginRatio);
+  if (bytes > freeBytes) return isShared && (diskQuotas.freeSpace?.spareBytes ?? 0) > 0 ? QUOTA_USED : FULL;
   const inFlightBytes = isShared ? (ledger.queueOf(user)?.bytes ?? 0) : ledger.causedBytes;
   if (inFlightBytes <= smallCommandBytes) return null;
   // Assume that the commands in flight are written to disk as many times as this command.
@@ -37,13 +39,14 @@ export function checkDiskQuota(candidate: Candidate, { diskShares, ledger }: Res
 /** Rejects a command if the disk is too full for it. Deletions are accepted for as long as possible. */
 export function checkDiskSpace({ command }: Candidate, { disk, ledger }: Resources): Failed | null {
   const status = disk();
-  if (diskTakesGrowth(status, ledger.bytes)) return null;
-  const isRefused = status.isPaused || (status.refuses === "all" ? !freesRoom(command) : needsRoom(command));
+  if (diskAcceptsGrowth(status, ledger.bytes)) return null;
+  const isRefused =
+    status.isPaused || (status.refuses === "all" ? !freesDiskSpace(command) : needsDiskSpace(command));
   return isRefused ? FULL : null;
 }
 
 /** Returns whether the disk can accept more data in addition to `pendingBytes` of commands in flight. */
-export function diskTakesGrowth({ refuses, spareBytes }: DiskStatus, pendingBytes: number): boolean {
+export function diskAcceptsGrowth({ refuses, spareBytes }: DiskStatus, pendingBytes: number): boolean {
   return refuses === "nothing" && COPIES * pendingBytes <= spareBytes;
 }
 
@@ -54,6 +57,6 @@ export function storedBytesOf({ causedBytes, writes }: Needs): number {
 }
 
 function reservedCopiesOf({ demands }: Needs): number {
-  const copies: Partial<Record<Pool, number>> = THRESHOLDS.disk.reservedCopies;
+  const copies: Partial<Record<ResourcePool, number>> = THRESHOLDS.disk.reservedCopies;
   return demands.reduce((most, { pool, more }) => Math.max(most, more > 0 ? (copies[pool] ?? 0) : 0), 0);
 }

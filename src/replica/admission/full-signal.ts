@@ -16,7 +16,7 @@ import { THRESHOLDS } from "./thresholds.js";
 const { periodMs, holdMsMin, holdMsMax, restartPeriodMsMax, usersMax, topicsPerPeriodMax } =
   THRESHOLDS.fullSignal;
 
-export interface FullSignalOptions extends Pick<Resources, "machine" | "disk" | "diskShares"> {
+export interface FullSignalOptions extends Pick<Resources, "machine" | "disk" | "diskQuotas"> {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly submit: (command: RestartSilencesCommand) => void;
@@ -116,9 +116,11 @@ export class FullSignal {
    * retrying.
    */
   #hasEnded(user: string, { atMs, bytes }: Refusal, nowMs: number): boolean {
-    const { disk, diskShares } = this.#options;
+    const { disk, diskQuotas } = this.#options;
     if (nowMs - atMs < holdMsMin) return false;
-    return nowMs - atMs >= holdMsMax || (disk().refuses === "nothing" && diskShares.roomOf(user) >= bytes);
+    return (
+      nowMs - atMs >= holdMsMax || (disk().refuses === "nothing" && diskQuotas.freeSpaceOf(user) >= bytes)
+    );
   }
 
   /**
@@ -126,8 +128,8 @@ export class FullSignal {
    * rejected is not silent, but only this process knows about the rejections.
    */
   #restartSilences(nowMs: number): void {
-    const { alarms, behaviour } = this.#options.machine();
-    if (behaviour < RESTARTED_SILENCES_SINCE) return;
+    const { alarms, clusterVersion } = this.#options.machine();
+    if (clusterVersion < RESTARTED_SILENCES_SINCE) return;
     const periodsMs = silenceRules(alarms).map(({ settings }) => RESTART_AFTER_RATIO * settings.forMs);
     if (periodsMs.length === 0) return;
     this.#nextRestartMs = nowMs + Math.min(restartPeriodMsMax, ...periodsMs);

@@ -4,7 +4,7 @@
  * any limit.
  */
 import { Holdings } from "../../state-machine/holdings.js";
-import type { Demand, Pool } from "../../state-machine/needs.js";
+import type { Demand, ResourcePool } from "../../state-machine/needs.js";
 import { THRESHOLDS } from "./thresholds.js";
 
 const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
@@ -94,7 +94,7 @@ export class Ledger {
     return this.#queueByUser.get(user);
   }
 
-  demandOf(user: string, pool: Pool): number {
+  demandOf(user: string, pool: ResourcePool): number {
     return this.#demands.of(user)[pool];
   }
 

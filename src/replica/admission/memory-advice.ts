@@ -2,7 +2,7 @@
  * Builds the advice in memory warnings and errors: which kind of data uses the most memory, and how to free
  * it.
  */
-import { formatBytes } from "../../config/units.js";
+import { formatExactBytes } from "../../config/units.js";
 import type { Holding, MemoryParts } from "../../state-machine/holdings.js";
 
 const KINDS = [
@@ -45,7 +45,7 @@ export function memoryAdvice(
   );
   const bytes = parts[part] ?? 0;
   if (clientBytes > bytes)
-    return `connections and their filters take most (${formatBytes(Math.round(clientBytes))}): close some, or move them to another node`;
+    return `connections and their filters take most (${formatExactBytes(Math.round(clientBytes))}): close some, or move them to another node`;
   let largest = { user: "", bytes: 0 };
   for (const holding of holdings) {
     const held = (holding as MemoryParts)[part] ?? 0;
@@ -54,6 +54,6 @@ export function memoryAdvice(
   const whose =
     largest.user === ""
       ? ""
-      : `, of which the user ${JSON.stringify(largest.user)} has ${formatBytes(largest.bytes)}`;
-  return `${name} take most (${formatBytes(bytes)}${whose}): ${remedy}`;
+      : `, of which the user ${JSON.stringify(largest.user)} has ${formatExactBytes(largest.bytes)}`;
+  return `${name} take most (${formatExactBytes(bytes)}${whose}): ${remedy}`;
 }

@@ -2,7 +2,7 @@
  * Admission checks for memory. Every member holds the whole state, so the member with the fullest memory sets
  * the limit.
  */
-import { formatBytes } from "../../config/units.js";
+import { formatExactBytes } from "../../config/units.js";
 import type { Failed } from "../../state-machine/effects.js";
 import type { Candidate, Resources } from "./check.js";
 import { usedRatioOf } from "./memory-watch.js";
@@ -41,7 +41,7 @@ export function checkStateMemory(
     uses.some((use) => use.usedBytes + bytes > allowances.session * use.limitBytes)
   )
     return memoryFull(
-      `this request needs ${formatBytes(bytes)} of memory, more than is left; ask for less, or give the nodes more memory`,
+      `this request needs ${formatExactBytes(bytes)} of memory, more than is left; ask for less, or give the nodes more memory`,
     );
 
   const quotaBytes = leavesNothing ? Number.POSITIVE_INFINITY : memory.quotaLeft(uses, kind, user);

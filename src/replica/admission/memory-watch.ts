@@ -11,10 +11,10 @@ import {
   chargedBytesOf,
   chargedPartOf,
   clientBytesOf,
-  fairRoom,
-  GROWTH_SHARE,
+  GROWTH_QUOTA,
   type MemoryUse,
-  WORK_SHARE,
+  remainingQuota,
+  WORK_QUOTA,
 } from "../../base/limits/limits.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Machine } from "../../state-machine/machine.js";
@@ -38,7 +38,7 @@ const { clientsRatioMin, userClientsRatioMin, shortListLength, recoveredRatio } 
  * The fraction of the memory limit from which usage reports include advice. No warning needs advice below it,
  * and computing advice scans all users.
  */
-const ADVISED_SHARE = 0.5;
+const ADVICE_RATIO = 0.5;
 /** The memory counted for each retained message that is queued for delivery to a subscriber. */
 const LISTED_BYTES = 20;
 
@@ -70,16 +70,16 @@ export class MemoryWatch {
 
   /**
    * Returns the memory usage of this node, followed by that of each member that has reported. Client memory
-   * counts only where it exceeds the fraction `sparedShare` of a member's limit.
+   * counts only where it exceeds the fraction `exemptRatio` of a member's limit.
    */
-  uses(sparedShare = 0): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
+  uses(exemptRatio = 0): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
     const { nodeId, peers } = this.#options;
     const own = this.report();
     const useOf = (node: string, member: MemberMemory): MemoryUse => {
       // Use the state size with the higher applied index: this node may lag behind recent growth, and an old
       // report may predate recent deletions.
       const { stateBytes } = member.appliedIndex > own.appliedIndex ? member : own;
-      const clientBytes = Math.max(0, member.clientBytes - sparedShare * member.limitBytes);
+      const clientBytes = Math.max(0, member.clientBytes - exemptRatio * member.limitBytes);
       return { node, usedBytes: stateBytes + clientBytes, limitBytes: member.limitBytes };
     };
     return [useOf(nodeId, own), ...Array.from(peers(), ([node, member]) => useOf(node, member))];
@@ -91,12 +91,12 @@ export class MemoryWatch {
   advisedUses(): readonly MemoryUse[] {
     const { holdings } = this.#options.machine();
     return this.uses().map((use) =>
-      usedRatioOf(use) < ADVISED_SHARE ? use : { ...use, advice: this.#advice(use, holdings.all()) },
+      usedRatioOf(use) < ADVICE_RATIO ? use : { ...use, advice: this.#advice(use, holdings.all()) },
     );
   }
 
   /** Returns whether every member has memory for more long-lived state of this user, such as a topic. */
-  hasRoomFor(user: string): boolean {
+  hasCapacityFor(user: string): boolean {
     const uses = this.uses();
     return (
       uses.every((use) => usedRatioOf(use) < ALLOWANCES.lasting) && this.quotaLeft(uses, "lasting", user) > 0
@@ -161,9 +161,9 @@ export class MemoryWatch {
     const stateBytes = chargedPartOf(holdings.of(user), size);
     const clientBytes = kind === "passing" ? 0 : this.clientBytesOf(user);
     const rooms = uses.map(({ limitBytes: max, usedBytes: used }, at) =>
-      fairRoom(
+      remainingQuota(
         { max, used, held: stateBytes + (at === 0 ? clientBytes : 0) },
-        kind === "lasting" ? GROWTH_SHARE : WORK_SHARE,
+        kind === "lasting" ? GROWTH_QUOTA : WORK_QUOTA,
       ),
     );
     return Math.min(...rooms);

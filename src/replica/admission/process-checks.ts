@@ -1,7 +1,7 @@
 /** Admission checks for whether this process can currently get a command into the Raft log. */
-import { fairRoom, GROWTH_SHARE, limits } from "../../base/limits/limits.js";
+import { GROWTH_QUOTA, limits, remainingQuota } from "../../base/limits/limits.js";
 import type { Failed } from "../../state-machine/effects.js";
-import { PUBLISH, rulesOf } from "../../state-machine/features.js";
+import { PUBLISH_RULES, rulesOf } from "../../state-machine/features.js";
 import type { Candidate, Resources } from "./check.js";
 import { THRESHOLDS } from "./thresholds.js";
 
@@ -22,19 +22,21 @@ const QUEUE_QUOTA_USED: Failed = Object.freeze({
  * Rejects a command that the current cluster version does not support, because an older member could not
  * decode it.
  */
-export function checkClusterVersion({ command, login }: Candidate, { machine }: Resources): Failed | null {
-  return machine().supports(command, login) ? null : { kind: "failed", code: "upgrade_pending" };
+export function checkClusterVersion({ command, identity }: Candidate, { machine }: Resources): Failed | null {
+  return machine().supports(command, identity) ? null : { kind: "failed", code: "upgrade_pending" };
 }
 
 /**
  * Rejects a request that may have exceeded its deadline while it waited in a socket, unread because the
  * process was stalled.
  */
-export function checkStall({ command, login }: Candidate, { unreadMs }: Resources): Failed | null {
+export function checkStall({ command, identity }: Candidate, { unreadMs }: Resources): Failed | null {
   const isExempt =
-    command.kind === "publish" ? PUBLISH.outlivesStall?.(command) : rulesOf(command).outlivesStall?.(command);
-  if (isExempt || (login === undefined && command.kind !== "open-session")) return null;
-  return unreadMs() > limits.submitPatienceMs ? STALLED : null;
+    command.kind === "publish"
+      ? PUBLISH_RULES.outlivesStall?.(command)
+      : rulesOf(command).outlivesStall?.(command);
+  if (isExempt || (identity === undefined && command.kind !== "open-session")) return null;
+  return unreadMs() > limits.submitTimeoutMs ? STALLED : null;
 }
 
 export function checkAvailability({ command }: Candidate, { unavailability }: Resources): Failed | null {
@@ -60,7 +62,8 @@ export function checkQueue({ needs, reservation }: Candidate, resources: Resourc
   if (held !== undefined) {
     const bytes = { max: submitBytesMax, used: usedBytes, held: held.bytes };
     const commands = { max: submitCommandsMax, used: ledger.commands, held: held.commands };
-    if (fairRoom(bytes, GROWTH_SHARE) <= 0 || fairRoom(commands, GROWTH_SHARE) <= 0) return QUEUE_QUOTA_USED;
+    if (remainingQuota(bytes, GROWTH_QUOTA) <= 0 || remainingQuota(commands, GROWTH_QUOTA) <= 0)
+      return QUEUE_QUOTA_USED;
   }
   return fullness < THRESHOLDS.queue.sharedFactor ? null : QUEUE_FULL;
 }

@@ -7,8 +7,8 @@ import type { Clock } from "../../base/runtime/clock.js";
 import { isEdge, nodeOfWorker } from "../../state-machine/effects.js";
 import type { Feeds } from "./feeds.js";
 
-export interface EdgeBehavioursOptions {
-  readonly feeds: Pick<Feeds, "behaviours">;
+export interface EdgeClusterVersionsOptions {
+  readonly feeds: Pick<Feeds, "clusterVersions">;
   readonly calls: Pick<Calls, "call" | "handle">;
   /** Returns the ids of all other members. */
   readonly peers: () => readonly string[];
@@ -21,8 +21,8 @@ export interface EdgeBehavioursOptions {
   readonly clock: Clock;
 }
 
-type Fed = {
-  readonly behaviours: ReturnType<Feeds["behaviours"]>;
+type EdgeVersionReport = {
+  readonly behaviours: ReturnType<Feeds["clusterVersions"]>;
   /** Whether the member has been running long enough for all its edges to have reconnected. */
   readonly isComplete: boolean;
 };
@@ -30,12 +30,12 @@ type Fed = {
 const METHOD = "edge-behaviours";
 const TIMEOUT_MS = 1_000;
 
-export class EdgeBehaviours {
-  readonly #options: EdgeBehavioursOptions;
+export class EdgeClusterVersions {
+  readonly #options: EdgeClusterVersionsOptions;
   /** The monotonic time at which this member was first seen to accept edges. */
   #servingSinceMs: number | null = null;
 
-  constructor(options: EdgeBehavioursOptions) {
+  constructor(options: EdgeClusterVersionsOptions) {
     this.#options = options;
     options.calls.handle(METHOD, async () => ({ params: this.#own() }));
   }
@@ -45,35 +45,35 @@ export class EdgeBehaviours {
    * `null` if there are none but more edges may still connect. An edge that is switching members is listed
    * until it reconnects or is declared down.
    */
-  async lacking(behaviour: number): Promise<readonly string[] | null> {
+  async lacking(clusterVersion: number): Promise<readonly string[] | null> {
     const { peers, nodesUp } = this.#options;
     const ofPeers = await Promise.all(peers().map((peer) => this.#ask(peer)));
-    const answers = [this.#own(), ...ofPeers];
-    const known = new Map(answers.flatMap(({ behaviours }) => behaviours));
+    const responses = [this.#own(), ...ofPeers];
+    const known = new Map(responses.flatMap(({ behaviours }) => behaviours));
     const names = new Set([...known.keys(), ...nodesUp().map(({ node }) => node)]);
     // Skip workers, because they always run the same release as their node.
     const edges = [...names].filter((name) => isEdge(name) && nodeOfWorker(name) === null);
-    const lacking = edges.filter((name) => (known.get(name) ?? 0) < behaviour).sort();
+    const lacking = edges.filter((name) => (known.get(name) ?? 0) < clusterVersion).sort();
     // Trust an empty list only once every member's edges have had time to reconnect. While a member restarts,
     // the others declare down the edges that can reach only that member. This cannot happen with a single
     // node.
-    const isComplete = ofPeers.length === 0 || answers.every((answer) => answer.isComplete);
+    const isComplete = ofPeers.length === 0 || responses.every((response) => response.isComplete);
     return lacking.length > 0 || isComplete ? lacking : null;
   }
 
-  #own(): Fed {
+  #own(): EdgeVersionReport {
     const { feeds, isStarting, returnMs, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     if (!isStarting()) this.#servingSinceMs ??= nowMs;
     return {
-      behaviours: feeds.behaviours(),
+      behaviours: feeds.clusterVersions(),
       isComplete: nowMs - (this.#servingSinceMs ?? nowMs) >= returnMs,
     };
   }
 
-  #ask(peer: string): Promise<Fed> {
+  #ask(peer: string): Promise<EdgeVersionReport> {
     return this.#options.calls.call(peer, METHOD, {}, { timeoutMs: TIMEOUT_MS }).then(
-      ({ params }) => params as Fed,
+      ({ params }) => params as EdgeVersionReport,
       () => ({ behaviours: [], isComplete: false }),
     );
   }

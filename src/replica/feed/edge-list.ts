@@ -79,9 +79,11 @@ export class EdgeList {
    */
   async #ask(peer: string): Promise<readonly EdgeView[]> {
     const { calls, clock, beatMs } = this.#options;
-    const answer = await calls.call(peer, "edges", {}, { timeoutMs: VALID_BEATS * beatMs }).catch(() => null);
-    if (answer === null) return [];
-    const edges = answer.params["edges"] as readonly EdgeView[];
+    const response = await calls
+      .call(peer, "edges", {}, { timeoutMs: VALID_BEATS * beatMs })
+      .catch(() => null);
+    if (response === null) return [];
+    const edges = response.params["edges"] as readonly EdgeView[];
     this.#vouched.set(peer, { names: new Set(edges.map(({ name }) => name)), atMs: clock.monotonicMs() });
     return edges;
   }

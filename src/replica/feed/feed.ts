@@ -14,22 +14,27 @@ import type { Logger } from "../../base/runtime/logger.js";
 import { EDGES_SINCE } from "../../state-machine/behaviour.js";
 import type { Command } from "../../state-machine/command.js";
 import { isEdge } from "../../state-machine/effects.js";
-import type { MessageStore, PastQuery, ReadQuery, TopicSelection } from "../../store/message-store.js";
+import type {
+  HistoryStartQuery,
+  MessageStore,
+  ReadQuery,
+  TopicSelection,
+} from "../../store/message-store.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import type { Replica } from "../replica.js";
 import { encodeRecords } from "../state-file.js";
 import type { Done } from "../submitter.js";
-import { type Answer, type FeedLimits, type FeedSocket, Link } from "./link.js";
+import { type FeedLimits, type FeedSocket, Link, type LinkResponse } from "./link.js";
 import {
   type EdgeFacts,
-  encodePage,
+  encodeFeedPage,
   entriesFrame,
   FEED_VERSION,
+  type FeedRefusalCode,
   type Hello,
   isWellFormed,
   type MemberStatus,
   type Notice,
-  type RefusalCode,
   type SentTopics,
 } from "./protocol.js";
 
@@ -39,7 +44,7 @@ export interface FeedSource {
   readonly log: Pick<LogStore, "firstIndex" | "term" | "entries" | "isCached" | "load">;
   readonly store: Pick<
     MessageStore,
-    "read" | "readRecent" | "startOfPast" | "trimmedThrough" | "lastPosition"
+    "read" | "readRecent" | "startOfHistory" | "trimmedThrough" | "lastPosition"
   >;
   readonly selection: (filters: FilterSet) => TopicSelection;
   readonly propose: (payload: Uint8Array) => boolean;
@@ -81,7 +86,7 @@ export class Feed {
   readonly isWorker: boolean;
   name = "";
   /** The highest cluster version that the edge's build supports. */
-  behaviour = 0;
+  clusterVersion = 0;
   facts: EdgeFacts = { version: "", mqtt: "", http: "", clients: 0 };
   /** The edge's applied log index, as of its last heartbeat. */
   appliedIndex = 0;
@@ -105,7 +110,7 @@ export class Feed {
   #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
   #isWelcomed = false;
   #isCatchingUp = false;
-  #onRoom: (() => void) | null = null;
+  #onCapacity: (() => void) | null = null;
 
   constructor(source: FeedSource, events: FeedEvents, socket: FeedSocket, isWorker: boolean) {
     this.#source = source;
@@ -119,9 +124,9 @@ export class Feed {
       onNotice: (notice) => this.#noticed(notice),
       onFrame: (frame) => this.#proposed(frame),
       onBeat: () => this.tellStatus(),
-      onDrain: () => this.#onRoom?.(),
+      onDrain: () => this.#onCapacity?.(),
       onClose: (reason) => {
-        this.#onRoom?.();
+        this.#onCapacity?.();
         events.onClosed(this, reason);
       },
     });
@@ -148,7 +153,7 @@ export class Feed {
    */
   offer(firstIndex: number, lastIndex: number, frame: () => readonly Uint8Array[]): void {
     if (this.#isCatchingUp) return;
-    if (this.#sentIndex === firstIndex - 1 && this.link.hasRoom) {
+    if (this.#sentIndex === firstIndex - 1 && this.link.hasCapacity) {
       this.#sentIndex = lastIndex;
       this.link.write(frame());
     } else this.catchUp();
@@ -208,7 +213,7 @@ export class Feed {
         () => true,
         () => false,
       ));
-    const refusal = this.#refusalOf(hello, isCurrent);
+    const refusal = this.#checkHello(hello, isCurrent);
     if (refusal !== null) {
       const [code, text] = refusal;
       this.link.tell({ kind: "refusal", code, text });
@@ -216,7 +221,7 @@ export class Feed {
     }
     if (!this.link.isOpen) return;
     this.#isWelcomed = true;
-    this.behaviour = hello.behaviour;
+    this.clusterVersion = hello.behaviour;
     this.facts = hello.facts;
     this.appliedIndex = hello.index;
     this.sinceMs = clock.nowMs();
@@ -228,18 +233,18 @@ export class Feed {
     this.catchUp();
   }
 
-  #refusalOf(hello: Hello, isCurrent: boolean): readonly [RefusalCode, string] | null {
+  #checkHello(hello: Hello, isCurrent: boolean): readonly [FeedRefusalCode, string] | null {
     const { replica, log, status } = this.#source;
-    const { behaviour, streamTag } = replica.machine;
+    const { clusterVersion, streamTag } = replica.machine;
     const { index, term } = hello;
-    if (hello.behaviour < behaviour)
+    if (hello.behaviour < clusterVersion)
       return [
         "edge_too_old",
         "this edge runs an older release than the cluster needs: upgrade it to the members' release",
       ];
     if (hello.feedVersion > FEED_VERSION)
       return ["member_too_old", "the member runs an older release than this edge: upgrade the members first"];
-    if (behaviour < EDGES_SINCE)
+    if (clusterVersion < EDGES_SINCE)
       return [
         "member_unfit",
         "the cluster accepts edges once every member runs a release that supports them: finish the upgrade",
@@ -262,7 +267,7 @@ export class Feed {
     const { link } = this;
     while (link.isOpen && (this.#sentIndex ?? -1) < replica.appliedIndex) {
       const sent = this.#sentIndex;
-      if (!link.hasRoom) await this.#room();
+      if (!link.hasCapacity) await this.#waitForCapacity();
       else if (sent === null || sent + 1 < log.firstIndex()) await this.#sendState();
       else await this.#sendFromLog(sent + 1);
     }
@@ -314,7 +319,7 @@ export class Feed {
         const frame = encodeLinkFrame(WireKind.Records, encodeRecords(chunk));
         link.write([frame]);
         link.excusedBeats += frame.byteLength / LOADED_BYTES_PER_BEAT;
-        if (!link.hasRoom) await this.#room();
+        if (!link.hasCapacity) await this.#waitForCapacity();
         if (!link.isOpen) return;
       }
     } finally {
@@ -325,9 +330,9 @@ export class Feed {
     this.#sentIndex = index;
   }
 
-  #room(): Promise<void> {
+  #waitForCapacity(): Promise<void> {
     return new Promise((resolve) => {
-      if (this.link.isOpen) this.#onRoom = resolve;
+      if (this.link.isOpen) this.#onCapacity = resolve;
       else resolve();
     });
   }
@@ -352,18 +357,18 @@ export class Feed {
     const { replica, store, barrier } = this.#source;
     const handle = (
       method: string,
-      work: (params: CallParams) => Promise<Partial<Answer> | undefined>,
+      work: (params: CallParams) => Promise<Partial<LinkResponse> | undefined>,
     ): void =>
       this.link.handle(method, async (params) => {
-        const answer = await work(params);
-        return { ...answer, params: { ...answer?.params, index: replica.appliedIndex } };
+        const response = await work(params);
+        return { ...response, params: { ...response?.params, index: replica.appliedIndex } };
       });
     handle("barrier", () => barrier().then(() => undefined));
     handle("admit", () => this.#admit());
     handle("read", async (params) => {
       // Reject the read while the send queue is full, as it may still hold responses to calls that timed out.
       // The edge retries.
-      if (!this.link.hasRoom) throw new JangadaError("not_ready", "the link to this edge is full");
+      if (!this.link.hasCapacity) throw new JangadaError("not_ready", "the link to this edge is full");
       const query = this.#queryOf<ReadQuery>(params);
       const {
         messages,
@@ -372,15 +377,15 @@ export class Feed {
         skipped = 0,
       } = store.readRecent(query) ?? (await store.read(query));
       this.#assertHas(query.through);
-      return { params: { next, trimmedThrough, skipped }, bytes: encodePage(messages) };
+      return { params: { next, trimmedThrough, skipped }, bytes: encodeFeedPage(messages) };
     });
     handle("past", async (params) => {
-      const query = this.#queryOf<PastQuery>(params);
+      const query = this.#queryOf<HistoryStartQuery>(params);
       // Restore `Infinity`, which JSON cannot carry. With a finite `last`, the search would read every
       // message since the start time.
       const last = query.last < Number.MAX_SAFE_INTEGER ? query.last : Number.POSITIVE_INFINITY;
       return {
-        params: { start: await store.startOfPast({ ...query, last, isWanted: () => this.link.isOpen }) },
+        params: { start: await store.startOfHistory({ ...query, last, isWanted: () => this.link.isOpen }) },
       };
     });
   }
@@ -393,7 +398,7 @@ export class Feed {
     );
   }
 
-  #queryOf<Query extends ReadQuery | PastQuery>(params: CallParams): Query {
+  #queryOf<Query extends ReadQuery | HistoryStartQuery>(params: CallParams): Query {
     const sent = params["topics"] as SentTopics;
     this.#assertHas(Number(params["through"]));
     const topics =

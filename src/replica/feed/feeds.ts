@@ -6,11 +6,11 @@ import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import type { CallParams } from "../../../cluster/transport/transport.js";
 import type { EdgeView } from "../broker.js";
 import { Feed, type FeedEvents, type FeedSource } from "./feed.js";
-import type { Answer, FeedSocket } from "./link.js";
+import type { FeedSocket, LinkResponse } from "./link.js";
 import { entriesFrame, floorsFrame, type MemberStatus } from "./protocol.js";
 
 /** Handles an RPC from the edge named `from`. */
-export type EdgeQuestion = (params: CallParams, from: string) => Promise<Partial<Answer>>;
+export type EdgeCallHandler = (params: CallParams, from: string) => Promise<Partial<LinkResponse>>;
 
 export interface FeedsOptions extends FeedSource {
   readonly nodeId: string;
@@ -29,13 +29,13 @@ export interface FeedsOptions extends FeedSource {
 const FLOOR_NUMBERS_MAX = 2 ** 17;
 
 /** The edges are sent a new status when the free disk space falls to this fraction of its previous value. */
-const STALE_ROOM_SHARE = 0.875;
+const STALE_FREE_SPACE_RATIO = 0.875;
 
 export class Feeds {
   readonly #options: FeedsOptions;
   readonly #all = new Set<Feed>();
   readonly #byName = new Map<string, Feed>();
-  readonly #questions = new Map<string, EdgeQuestion>();
+  readonly #handlers = new Map<string, EdgeCallHandler>();
   /**
    * The position up to which retention has trimmed each topic, by topic id, as last sent to the edges. `null`
    * while no edge is connected.
@@ -69,8 +69,8 @@ export class Feeds {
   }
 
   /** Returns the highest cluster version that each connected edge supports. */
-  behaviours(): readonly (readonly [name: string, behaviour: number])[] {
-    return Array.from(this.#byName.values(), ({ name, behaviour }) => [name, behaviour]);
+  clusterVersions(): readonly (readonly [name: string, behaviour: number])[] {
+    return Array.from(this.#byName.values(), ({ name, clusterVersion }) => [name, clusterVersion]);
   }
 
   /** Returns the lowest log index that still has to be sent to some edge, or `null` if there is none. */
@@ -93,15 +93,20 @@ export class Feeds {
    * Sends an RPC to an edge, which handles it through `Uplink.handle`. Rejects if there is no response in
    * time.
    */
-  async ask(name: string, method: string, params: CallParams = {}, timeoutMs?: number): Promise<Answer> {
+  async ask(
+    name: string,
+    method: string,
+    params: CallParams = {},
+    timeoutMs?: number,
+  ): Promise<LinkResponse> {
     const feed = this.#byName.get(name);
     if (feed === undefined) throw new Error(`${name} is no edge of this member`);
     return feed.link.call(method, params, timeoutMs);
   }
 
   /** Registers a handler for RPCs that edges send with `Uplink.call`. Call this before any edge connects. */
-  handle(method: string, answer: EdgeQuestion): void {
-    this.#questions.set(method, answer);
+  handle(method: string, handler: EdgeCallHandler): void {
+    this.#handlers.set(method, handler);
   }
 
   /**
@@ -146,7 +151,7 @@ export class Feeds {
       const former = this.#byName.get(name);
       this.#byName.set(name, feed);
       former?.link.close("it has connected anew");
-      for (const [method, answer] of this.#questions) link.handle(method, (params) => answer(params, name));
+      for (const [method, handler] of this.#handlers) link.handle(method, (params) => handler(params, name));
       if (!feed.isWorker) this.#options.logger.info({ name }, "an edge has connected");
     },
     floors: () => {
@@ -164,7 +169,7 @@ export class Feeds {
       const before = this.#refuses;
       this.#refuses = this.#options.refuses();
       const spareBytes = Math.max(0, this.#options.spareBytes());
-      const isNews = this.#refuses !== before || spareBytes < STALE_ROOM_SHARE * this.#spareBytes;
+      const isNews = this.#refuses !== before || spareBytes < STALE_FREE_SPACE_RATIO * this.#spareBytes;
       if (isNews || spareBytes > this.#spareBytes) this.#spareBytes = spareBytes;
       if (isNews) this.tellStatus();
     },

@@ -9,7 +9,7 @@ import {
   encodeFrame,
   encodeLinkFrame,
   FrameDecoder,
-  parseFacts,
+  parseFrameJson,
   type WireFrame,
   WireKind,
 } from "../../../cluster/transport/frame-codec.js";
@@ -61,7 +61,7 @@ export interface FeedLimits {
   /**
    * How long an RPC waits for its response, and how long an edge's read waits for a member to be available.
    */
-  readonly patienceMs: number;
+  readonly timeoutMs: number;
   /** The size of an edge's in-memory cache of recent messages. */
   readonly recentBytesMax: number;
 }
@@ -81,7 +81,7 @@ export interface LinkOptions {
 }
 
 /** The response to an RPC: small JSON fields, plus bytes for messages or long text. */
-export type Answer = Awaited<ReturnType<Calls["call"]>>;
+export type LinkResponse = Awaited<ReturnType<Calls["call"]>>;
 
 /** A placeholder peer id. `Calls` addresses peers by id, but a link has only one peer. */
 const OTHER_END = "at the other end";
@@ -124,7 +124,7 @@ export class Link {
     return this.#isOpen;
   }
 
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#options.socket.queuedBytes < this.#options.limits.queueBytesMax;
   }
 
@@ -154,12 +154,12 @@ export class Link {
   call(
     method: string,
     params: CallParams = {},
-    timeoutMs = this.#options.limits.patienceMs,
-  ): Promise<Answer> {
+    timeoutMs = this.#options.limits.timeoutMs,
+  ): Promise<LinkResponse> {
     return this.#calls.call(OTHER_END, method, params, { timeoutMs });
   }
 
-  handle(method: string, handler: (params: CallParams) => Promise<Partial<Answer>>): void {
+  handle(method: string, handler: (params: CallParams) => Promise<Partial<LinkResponse>>): void {
     this.#calls.handle(method, (_from, params) => handler(params));
   }
 
@@ -167,7 +167,7 @@ export class Link {
    * Pauses reading frames, runs `work` in a later event loop turn, and then resumes. `work` is skipped if the
    * link closes first.
    */
-  restBefore(work: () => void): void {
+  yieldBefore(work: () => void): void {
     const { socket, clock } = this.#options;
     this.#isResting = true;
     socket.pause?.();
@@ -221,6 +221,6 @@ export class Link {
       wire.kind === WireKind.Request || wire.kind === WireKind.Response ? decodeFrame(wire) : null;
     if (frame?.kind === "request" || frame?.kind === "response") this.#calls.receive(OTHER_END, frame);
     else if (wire.kind !== WireKind.Notice) this.#options.onFrame(wire);
-    else this.#options.onNotice(parseFacts(wire.content.toString("utf8")) as unknown as Notice);
+    else this.#options.onNotice(parseFrameJson(wire.content.toString("utf8")) as unknown as Notice);
   }
 }

@@ -7,7 +7,7 @@ import { isCacheable } from "../../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type {
-  PastQuery,
+  HistoryStartQuery,
   ReadPage,
   ReadQuery,
   TopicSelection,
@@ -16,8 +16,8 @@ import type {
 import { RecentMessages } from "../../store/messages/recent-messages.js";
 import { RecentReader } from "../../store/messages/recent-reader.js";
 import { TopicTable } from "../../store/messages/topic-table.js";
-import type { Answer } from "./link.js";
-import { decodePage, type SentTopics } from "./protocol.js";
+import type { LinkResponse } from "./link.js";
+import { decodeFeedPage, type SentTopics } from "./protocol.js";
 
 export interface MirrorStoreOptions {
   /**
@@ -25,7 +25,7 @@ export interface MirrorStoreOptions {
    */
   readonly machine: () => Machine;
   /** Sends an RPC to the edge's member, with retries. See `Uplink.ask`. */
-  readonly ask: (method: string, params: CallParams) => Promise<Answer>;
+  readonly ask: (method: string, params: CallParams) => Promise<LinkResponse>;
   readonly recentBytesMax: number;
 }
 
@@ -131,7 +131,7 @@ export class MirrorStore {
       // A member running 1.0.0 ignores `isBacklog`, and skips no messages.
       ...(query.isBacklog && { isBacklog: true }),
     });
-    const messages = decodePage(bytes, this.#resolve);
+    const messages = decodeFeedPage(bytes, this.#resolve);
     return {
       messages,
       next: Number(params["next"]),
@@ -140,7 +140,7 @@ export class MirrorStore {
     };
   }
 
-  async startOfPast(query: PastQuery): Promise<number> {
+  async startOfHistory(query: HistoryStartQuery): Promise<number> {
     const { last, sinceMs, nowMs } = query;
     const { params } = await this.#ask("past", query, {
       last: finite(last),
@@ -171,7 +171,11 @@ export class MirrorStore {
     return { recent, table, reader: new RecentReader(table, recent) };
   }
 
-  #ask(method: "read" | "past", query: ReadQuery | PastQuery, more: CallParams): Promise<Answer> {
+  #ask(
+    method: "read" | "past",
+    query: ReadQuery | HistoryStartQuery,
+    more: CallParams,
+  ): Promise<LinkResponse> {
     // Limit the query to this edge's last position. The member may be ahead, and a subscriber must not
     // receive a message before this edge has applied it.
     const params = {

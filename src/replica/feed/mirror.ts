@@ -9,7 +9,7 @@ import { decodeEnvelope } from "../../commands/decode.js";
 import { tooLittleMemory } from "../../state-machine/footprint.js";
 import { Machine, type MachineOptions, type StateRecord } from "../../state-machine/machine.js";
 import { addedBytes } from "../added-bytes.js";
-import { AccessEvents, remnantOf } from "../client-events.js";
+import { AccessEvents, capturePreSnapshotState } from "../client-events.js";
 import type { ReplicaOptions } from "../replica.js";
 import { decodeRecords } from "../state-file.js";
 import type { MirrorStore } from "./mirror-store.js";
@@ -64,7 +64,7 @@ export class Mirror {
   load(chunks: Buffer[]): void {
     const { store, ceilings, memory, watched, onRestored } = this.#options;
     const { head, appliedIndex } = this.#machine;
-    const before = remnantOf(this.#machine, watched());
+    const before = capturePreSnapshotState(this.#machine, watched());
     // Drop the old state first, because the old and the new state might not fit into memory together.
     this.#machine = new Machine();
     this.#machine = Machine.load(recordsOf(chunks), ceilings, memory);

@@ -17,9 +17,9 @@ import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { ClockReport } from "../../commands/log-clock.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
-import { decodeMessage, encodeMessage } from "../../state-machine/topics/message-codec.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/topics/message-codec.js";
 import type { NodeStatus } from "../broker.js";
-import type { DiskRoom } from "../disk-shares.js";
+import type { DiskFreeSpace } from "../disk-shares.js";
 
 /**
  * The version of the protocol between edges and members. A member accepts edges of this version and older
@@ -59,7 +59,7 @@ export interface Hello {
 
 /** The reasons for rejecting an edge that waiting alone does not resolve. */
 type LastingRefusal = "edge_too_old" | "member_too_old" | "history_differs";
-export type RefusalCode = "member_unfit" | LastingRefusal;
+export type FeedRefusalCode = "member_unfit" | LastingRefusal;
 
 export interface MemberStatus {
   readonly cluster: NodeStatus;
@@ -84,7 +84,7 @@ export interface MemberStatus {
    * The member's free disk space, from which users' quotas are computed. Members whose highest cluster
    * version is 7 do not send it.
    */
-  readonly diskRoom?: DiskRoom | undefined;
+  readonly diskRoom?: DiskFreeSpace | undefined;
   /** The member's heartbeat interval, which the edge adopts. */
   readonly beatMs: number;
   readonly memories: readonly (readonly [string, MemberMemory])[];
@@ -102,7 +102,7 @@ export type Notice =
   | ({ readonly kind: "beat" } & Pick<Hello, "index" | "facts" | "sentMs">)
   /** Sent by an edge that is shutting down and has no clients left. */
   | { readonly kind: "leaving" }
-  | { readonly kind: "refusal"; readonly code: RefusalCode; readonly text: string }
+  | { readonly kind: "refusal"; readonly code: FeedRefusalCode; readonly text: string }
   | { readonly kind: "status"; readonly status: MemberStatus }
   /** Sent by a member when Raft did not accept the edge's proposal, so that the edge retries. */
   | { readonly kind: "propose-again" }
@@ -168,7 +168,7 @@ export function decodeFloors(content: Buffer): Float64Array {
   return Float64Array.from({ length: content.byteLength / 8 }, (_, at) => content.readDoubleLE(8 * at));
 }
 
-export function encodePage(messages: readonly StoredMessage[]): Uint8Array {
+export function encodeFeedPage(messages: readonly StoredMessage[]): Uint8Array {
   writer.rewind(0);
   for (const message of messages) {
     writer.varint(message.position);
@@ -176,7 +176,7 @@ export function encodePage(messages: readonly StoredMessage[]): Uint8Array {
     writer.varint(message.topic.id);
     writer.varint(message.timestampMs);
     writer.varint(message.publisher);
-    encodeMessage(writer, message);
+    encodeOutgoingMessage(writer, message);
   }
   return writer.take();
 }
@@ -185,7 +185,7 @@ export function encodePage(messages: readonly StoredMessage[]): Uint8Array {
  * Decodes a page of messages. Messages are omitted if `resolve` does not know their topic, which means that
  * it was deleted.
  */
-export function decodePage(
+export function decodeFeedPage(
   bytes: Uint8Array,
   resolve: (topicId: number) => TopicRef | undefined,
 ): readonly StoredMessage[] {
@@ -197,7 +197,7 @@ export function decodePage(
     const topic = resolve(reader.varint());
     const timestampMs = reader.varint();
     const publisher = reader.varint();
-    const { payload, contentType, qos, retain, expiresAtMs, properties } = decodeMessage(reader);
+    const { payload, contentType, qos, retain, expiresAtMs, properties } = decodeOutgoingMessage(reader);
     if (topic === undefined) continue;
     // Use the same property order as the state machine's messages, so that the delivery code sees a single V8
     // object shape.

@@ -11,7 +11,7 @@ import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { FatalError, JangadaError } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import { type Answer, type FeedLimits, type FeedSocket, Link } from "./link.js";
+import { type FeedLimits, type FeedSocket, Link, type LinkResponse } from "./link.js";
 import type { Mirror } from "./mirror.js";
 import type { MirrorStore } from "./mirror-store.js";
 import {
@@ -37,7 +37,7 @@ export interface UplinkOptions {
    */
   readonly isWorker: boolean;
   /** The highest cluster version that this build supports. */
-  readonly behaviour: number;
+  readonly clusterVersion: number;
   readonly facts: () => EdgeFacts;
   readonly mirror: Mirror;
   readonly store: Pick<MirrorStore, "trim">;
@@ -56,14 +56,14 @@ export interface UplinkOptions {
  */
 const LEADERLESS_BEATS = 4;
 /** The delay between two attempts, as a fraction of the heartbeat interval. */
-const RETRY_SHARE = 1 / 4;
+const RETRY_RATIO = 1 / 4;
 const LEADERLESS = "it has no leader: the cluster needs a majority of its voters";
 const BEHIND = "it does not reach its leader, or is far behind it";
 
 export class Uplink {
   readonly #options: UplinkOptions;
   readonly #log: RateLimitedLog;
-  readonly #questions = new Map<string, (params: CallParams) => Promise<Partial<Answer>>>();
+  readonly #handlers = new Map<string, (params: CallParams) => Promise<Partial<LinkResponse>>>();
   /** The reason for the last failed or lost connection to each member. */
   readonly #troubles = new Map<string, string>();
   #turn = 0;
@@ -124,19 +124,19 @@ export class Uplink {
    * full. See `SubmitterOptions.propose`.
    */
   propose(payload: Uint8Array): boolean {
-    if (this.#link === null || this.#status === null || !this.#link.hasRoom) return false;
+    if (this.#link === null || this.#status === null || !this.#link.hasCapacity) return false;
     this.#link.write(encodeFrame({ kind: "proposal", group: 0, payload }).parts);
     return true;
   }
 
   /** Registers a handler for RPCs that the member sends with `Feeds.ask`. */
-  handle(method: string, answer: (params: CallParams) => Promise<Partial<Answer>>): void {
-    this.#questions.set(method, answer);
+  handle(method: string, answer: (params: CallParams) => Promise<Partial<LinkResponse>>): void {
+    this.#handlers.set(method, answer);
     this.#link?.handle(method, answer);
   }
 
   /** Sends an RPC to the current member, without retrying. See `Feeds.handle`. */
-  async call(method: string, params: CallParams = {}, timeoutMs?: number): Promise<Answer> {
+  async call(method: string, params: CallParams = {}, timeoutMs?: number): Promise<LinkResponse> {
     if (this.#link === null || this.#status === null)
       throw new JangadaError("not_ready", noMember(this.trouble ?? ""));
     return this.#link.call(method, params, timeoutMs);
@@ -144,24 +144,24 @@ export class Uplink {
 
   /**
    * Sends an RPC, and retries it even across a switch to another member. Resolves once this edge has applied
-   * every entry that the member had applied when it responded. Rejects with `not_ready` after `patienceMs`.
+   * every entry that the member had applied when it responded. Rejects with `not_ready` after `timeoutMs`.
    */
   ask(
     method: string,
     params: CallParams = {},
-    patienceMs = this.#options.limits.patienceMs,
-  ): Promise<Answer> {
+    timeoutMs = this.#options.limits.timeoutMs,
+  ): Promise<LinkResponse> {
     const { clock, mirror, limits } = this.#options;
     return new Promise((resolve, reject) => {
       let reason = "this edge is behind its member, or the member does not respond";
       let cancelStep: Cancel = () => undefined;
       let isOver = false;
-      const cancelDeadline = clock.after(patienceMs, () => {
+      const cancelDeadline = clock.after(timeoutMs, () => {
         isOver = true;
         cancelStep();
         reject(new JangadaError("not_ready", reason));
       });
-      const answered = (answer: Answer): void => {
+      const onResponse = (answer: LinkResponse): void => {
         if (isOver) return;
         cancelStep = mirror.whenApplied(Number(answer.params["index"]), () => {
           cancelDeadline();
@@ -171,9 +171,9 @@ export class Uplink {
       const failed = (error: unknown): void => {
         reason = asError(error).message;
         if (this.#isStopped) reject(new JangadaError("shutting_down"));
-        else if (!isOver) cancelStep = clock.after(limits.beatMs * RETRY_SHARE, attempt);
+        else if (!isOver) cancelStep = clock.after(limits.beatMs * RETRY_RATIO, attempt);
       };
-      const attempt = (): void => void this.call(method, params).then(answered, failed);
+      const attempt = (): void => void this.call(method, params).then(onResponse, failed);
       attempt();
     });
   }
@@ -212,7 +212,7 @@ export class Uplink {
    */
   #missed(member: string, kind: "unreached" | "refused" | "lost", reason: string): void {
     if (this.#isStopped) return;
-    const delayMs = kind === "lost" ? 1 : this.#options.limits.beatMs * RETRY_SHARE;
+    const delayMs = kind === "lost" ? 1 : this.#options.limits.beatMs * RETRY_RATIO;
     this.#troubles.set(member, reason);
     this.#log.warn(
       `${kind} ${member}`,
@@ -230,7 +230,7 @@ export class Uplink {
   }
 
   #open(member: string, socket: FeedSocket): void {
-    const { name, behaviour, facts, mirror, clock, limits, onStatus } = this.#options;
+    const { name, clusterVersion, facts, mirror, clock, limits, onStatus } = this.#options;
     let refusal: FatalError | null = null;
     const link: Link = new Link({
       socket,
@@ -258,13 +258,13 @@ export class Uplink {
     });
     this.#link = link;
     this.#troubledBeats = 0;
-    for (const [method, answer] of this.#questions) link.handle(method, answer);
+    for (const [method, answer] of this.#handlers) link.handle(method, answer);
     const { streamTag, appliedIndex: index } = mirror.machine;
     link.tell({
       kind: "hello",
       feedVersion: FEED_VERSION,
       name,
-      behaviour,
+      behaviour: clusterVersion,
       streamTag,
       index,
       term: mirror.term,
@@ -311,7 +311,7 @@ export class Uplink {
   #apply(entries: readonly CommittedEntry[]): void {
     const { mirror, limits } = this.#options;
     const left = mirror.apply(entries, limits.queueBytesMax);
-    if (left !== null) this.#link?.restBefore(() => this.#orFail(() => this.#apply(left)));
+    if (left !== null) this.#link?.yieldBefore(() => this.#orFail(() => this.#apply(left)));
   }
 
   #beat(link: Link): void {

@@ -9,7 +9,7 @@
  * the format version.
  */
 import { createHash } from "node:crypto";
-import { fieldsOf, isCount, parseJson } from "../../../cluster/log/snapshot-meta.js";
+import { isCount, objectFields, parseJson } from "../../../cluster/log/snapshot-meta.js";
 import { FatalError } from "../../base/errors.js";
 import { STATE_FILE } from "../../replica/state-file.js";
 import { parseStoreFileName } from "../../store/messages/segment-format.js";
@@ -112,7 +112,7 @@ export class BackupReader {
       throw new FatalError("backup_damaged", `this does not begin like a backup of Jangada: ${why}`);
     }
     const { kind, payload } = await this.#frame();
-    const { version, index, nodeId, release, takenAt, eventId } = fieldsOf(parseJson(payload.toString()));
+    const { version, index, nodeId, release, takenAt, eventId } = objectFields(parseJson(payload.toString()));
     if (isCount(version) && version > BACKUP_VERSION) {
       const text = `the backup is of format ${version}; this release knows ${BACKUP_VERSION}: use a newer one`;
       throw new FatalError("data_version", text);

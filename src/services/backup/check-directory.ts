@@ -15,7 +15,7 @@ import type { StoreMark } from "../../store/message-store.js";
 import { checkStoreFile } from "../../store/messages/file-check.js";
 import { CURRENT, INCOMING } from "../../store/messages/replacement.js";
 import { SealedIndex } from "../../store/messages/sealed-index.js";
-import { corrupt, parseStoreFileName, storeFileName } from "../../store/messages/segment-format.js";
+import { parseStoreFileName, storeCorrupt, storeFileName } from "../../store/messages/segment-format.js";
 import { decodeTrims, isDropped, NO_TRIMS } from "../../store/messages/trims.js";
 import { LmdbStateStore } from "../../store/state/lmdb-state-store.js";
 
@@ -91,7 +91,7 @@ async function faultsOf(check: () => Promise<unknown>, remedy?: string): Promise
 async function checkState(dir: string): Promise<StoreMark> {
   const path = join(dir, "state", "data.mdb");
   // Check for the file first, because opening the store would create it.
-  if (!existsSync(path)) throw corrupt(path, "the file is missing");
+  if (!existsSync(path)) throw storeCorrupt(path, "the file is missing");
   const store = new LmdbStateStore({ dir });
   try {
     await store.open();
@@ -130,14 +130,14 @@ async function messageFaults(dir: string, mark: StoreMark | null): Promise<strin
     const checkIndex = async (): Promise<void> => {
       const path = join(dir, storeFileName(number, "idx"));
       const index = await unlessDamaged(SealedIndex.verified(disk, path));
-      if (index === null) throw corrupt(path, "the index is missing or does not check");
+      if (index === null) throw storeCorrupt(path, "the index is missing or does not check");
       bytes = index.header.segmentBytes;
       await index.close();
     };
     const checkSegment = async (): Promise<void> => {
       const name = storeFileName(number, "seg");
       const path = join(dir, name);
-      if (!existsSync(path)) throw corrupt(path, "the segment is missing");
+      if (!existsSync(path)) throw storeCorrupt(path, "the segment is missing");
       await checkStoreFile(
         { disk },
         {

@@ -9,12 +9,12 @@ import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
-import { EMPTY_CONF_STATE, type Entry, EntryKind, type Roster } from "../../../cluster/base/types.js";
+import { EMPTY_CONF_STATE, EntryKind, type RaftEntry, type Roster } from "../../../cluster/base/types.js";
 import { changeOf } from "../../../cluster/log/change-data.js";
 import { lockDirectory } from "../../../cluster/log/directory-lock.js";
 import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
 import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { Membership, rosterAfter } from "../../../cluster/membership.js";
+import { RaftMembership, rosterAfter } from "../../../cluster/membership.js";
 import { restart } from "../../../cluster/restart.js";
 import { successorId } from "../../../cluster/transport/handshake.js";
 import { unlessMissing } from "../../../common/disk.js";
@@ -23,7 +23,7 @@ import { FatalError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import { decodeEnvelope } from "../../commands/decode.js";
 import { GROUP, NAMES } from "../../replica/data-directory.js";
-import { type Identity, parseIdentity } from "../../replica/node-identity.js";
+import { type NodeIdentity, parseIdentity } from "../../replica/node-identity.js";
 import type { Replica } from "../../replica/replica.js";
 import { Reserve } from "../../replica/reserve.js";
 import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } from "./offline-replica.js";
@@ -33,7 +33,7 @@ const PAGE_BYTES = 8 * 1024 * 1024;
  * Replica options that tolerate corrupt messages, as a normal startup does. The only surviving member may
  * have some, and reports them once it is running.
  */
-const AS_A_START = { toleratesDamage: true };
+const TOLERATE_DAMAGE = { toleratesDamage: true };
 const NO_BYTES = new Uint8Array(0);
 
 /** A summary of a surviving member's state after its whole log has been applied. */
@@ -77,7 +77,7 @@ export async function recoverDirectory(
     const survivor = await withReplica(
       groupDir,
       (replica) => examine(groupDir, identity, log, replica),
-      AS_A_START,
+      TOLERATE_DAMAGE,
     );
     if (Object.keys(survivor.roster.members).join() === identity.nodeId && !existsSync(mark))
       throw refused(
@@ -88,7 +88,7 @@ export async function recoverDirectory(
     // again.
     await new Reserve(root).spend();
     await writeMark(mark);
-    await withReplica(groupDir, (replica) => takeOver(log, replica, survivor, identity), AS_A_START);
+    await withReplica(groupDir, (replica) => takeOver(log, replica, survivor, identity), TOLERATE_DAMAGE);
     await dropSnapshots(groupDir);
     await nodeDisk.unlink(mark);
     await nodeDisk.syncDirectory(root);
@@ -101,7 +101,7 @@ function refused(why: string): FatalError {
   return new FatalError("recover_refused", why);
 }
 
-async function identityOf(root: string): Promise<Identity> {
+async function identityOf(root: string): Promise<NodeIdentity> {
   const path = join(root, NAMES.identity);
   const file = await unlessMissing(stat(path));
   if (!file) throw refused(`no node has run in ${root}: name a survivor's directory with --data-dir`);
@@ -112,7 +112,7 @@ async function identityOf(root: string): Promise<Identity> {
   return parseIdentity(path, await readFile(path, "utf8"));
 }
 
-function* pagesAfter(log: SegmentLog, index: number): Iterable<readonly Entry[]> {
+function* pagesAfter(log: SegmentLog, index: number): Iterable<readonly RaftEntry[]> {
   for (let next = Math.max(index + 1, log.firstIndex()); next <= log.lastIndex(); ) {
     const page = log.entries(next, log.lastIndex() + 1, PAGE_BYTES);
     yield page;
@@ -123,12 +123,12 @@ function* pagesAfter(log: SegmentLog, index: number): Iterable<readonly Entry[]>
 /** Opens the log, applies it to the state machine in memory only, and returns a summary of the result. */
 async function examine(
   groupDir: string,
-  { nodeId }: Identity,
+  { nodeId }: NodeIdentity,
   log: SegmentLog,
   replica: Replica,
 ): Promise<Survivor> {
   const snapshots = new FileSnapshotStore({ dir: join(groupDir, NAMES.snapshots), group: GROUP });
-  const membership = new Membership();
+  const membership = new RaftMembership();
   const { hardState, from } = await restart({ log, snapshots, machine: replica }, null, membership);
   if (replica.needsSnapshot)
     throw refused(
@@ -166,7 +166,7 @@ async function takeOver(
   log: SegmentLog,
   replica: Replica,
   survivor: Survivor,
-  { nodeId, tag }: Identity,
+  { nodeId, tag }: NodeIdentity,
 ): Promise<void> {
   for (const page of pagesAfter(log, replica.appliedIndex)) {
     replica.apply(

@@ -25,8 +25,8 @@ export async function restoreInto(
 ): Promise<Contents> {
   await nodeDisk.makeDirectory(root);
   const lock = await lockDirectory(root);
-  const aside = join(root, NAMES.restoring);
-  const groupDir = join(aside, String(GROUP));
+  const stagingDir = join(root, NAMES.restoring);
+  const groupDir = join(stagingDir, String(GROUP));
   try {
     const names = await nodeDisk.list(root);
     if (names.includes(NAMES.identity) || names.includes(NAMES.groups)) {
@@ -37,15 +37,15 @@ export async function restoreInto(
     }
     // Check the file system first. This call throws if the stores cannot work on it.
     await fileSystemWarnings(root);
-    await nodeDisk.makeDirectory(aside);
+    await nodeDisk.makeDirectory(stagingDir);
     await nodeDisk.removeTree(groupDir);
-    const contents = await unpack(groupDir, reader, header).catch(async (error: unknown) => {
+    const contents = await extractBackup(groupDir, reader, header).catch(async (error: unknown) => {
       // Delete the partial data but leave the empty staging directory. It blocks startup, so a script cannot
       // continue and start a node without the data.
       await nodeDisk.removeTree(groupDir);
       throw error;
     });
-    await nodeDisk.rename(aside, join(root, NAMES.groups));
+    await nodeDisk.rename(stagingDir, join(root, NAMES.groups));
     await nodeDisk.syncDirectory(root);
     return contents;
   } finally {
@@ -53,7 +53,11 @@ export async function restoreInto(
   }
 }
 
-async function unpack(groupDir: string, reader: BackupReader, { index }: BackupHeader): Promise<Contents> {
+async function extractBackup(
+  groupDir: string,
+  reader: BackupReader,
+  { index }: BackupHeader,
+): Promise<Contents> {
   await nodeDisk.makeDirectory(groupDir);
   const dir = join(groupDir, NAMES.snapshots);
   const snapshots = new FileSnapshotStore({ dir, group: GROUP });

@@ -8,7 +8,7 @@ import { JangadaError } from "../../base/errors.js";
 import { systemClock } from "../../base/runtime/clock.js";
 import { version } from "../../base/runtime/package.js";
 import type { Replica } from "../../replica/replica.js";
-import { corrupt } from "../../store/messages/segment-format.js";
+import { storeCorrupt } from "../../store/messages/segment-format.js";
 import {
   BACKUP_VERSION,
   type BackupHeader,
@@ -70,7 +70,8 @@ async function copy(path: string, bytes: number, write: WriteBytes): Promise<voi
   try {
     for (let at = 0; at < bytes; at += buffer.length) {
       const chunk = buffer.subarray(0, bytes - at);
-      if ((await readFully(file, chunk, at)) < chunk.length) throw corrupt(path, "the file is too short");
+      if ((await readFully(file, chunk, at)) < chunk.length)
+        throw storeCorrupt(path, "the file is too short");
       await write(chunk);
     }
   } finally {

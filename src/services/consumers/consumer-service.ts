@@ -3,7 +3,7 @@
  * An idle consumer uses no timer.
  */
 import { type Effect, isSameOwner } from "../../state-machine/effects.js";
-import { Keeper } from "./keeper.js";
+import { ConsumerMaintenance } from "./keeper.js";
 import type { ConsumerParts } from "./parts.js";
 import { Pulls } from "./pulls.js";
 import { Pusher, type RunBridge } from "./pusher.js";
@@ -13,15 +13,15 @@ export class ConsumerService {
   readonly pulls: Pulls;
   readonly #parts: ConsumerParts;
   readonly #sender: PushSender;
-  readonly #keeper: Keeper;
+  readonly #maintenance: ConsumerMaintenance;
   readonly #pusher: Pusher;
   #isRunning = false;
 
   constructor(parts: ConsumerParts, sender: PushSender, runBridge: RunBridge) {
-    this.#parts = { ...parts, leads: () => this.#isRunning && parts.leads() };
+    this.#parts = { ...parts, isLeader: () => this.#isRunning && parts.isLeader() };
     this.#sender = sender;
     this.pulls = new Pulls(this.#parts);
-    this.#keeper = new Keeper(this.#parts);
+    this.#maintenance = new ConsumerMaintenance(this.#parts);
     this.#pusher = new Pusher(this.#parts, sender, runBridge);
   }
 
@@ -58,7 +58,7 @@ export class ConsumerService {
   }
 
   #look(number: number): void {
-    this.#keeper.look(number);
+    this.#maintenance.look(number);
     this.#pusher.look(number);
   }
 }

@@ -2,7 +2,7 @@
  * The interface through which the HTTP server reads from consumers. Changes to a consumer are submitted
  * separately through `Broker.submit`, as `put-consumer` and `delete-consumer` commands.
  */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 
@@ -10,7 +10,7 @@ import type { StoredMessage } from "../../state-machine/effects.js";
  * A message delivered to a worker or a push endpoint. A redriven dead letter is delivered as the original
  * message.
  */
-export interface Delivery {
+export interface JobDelivery {
   readonly message: StoredMessage;
   /** The message's event id. Neither the id nor the receipt contains characters that need escaping. */
   readonly id: string;
@@ -33,7 +33,7 @@ export interface PullRequest {
    * The worker's identity. The route has already checked its permission (`mayPull`), which is checked again
    * before the messages are returned.
    */
-  readonly login?: Login;
+  readonly identity?: Identity;
   /**
    * Runs `read` once memory is available for the given number of messages and body bytes. If the returned
    * promise rejects, the pull fails.
@@ -46,7 +46,7 @@ export interface Pull {
    * Resolves with the pulled messages, or with none on timeout or cancellation. Rejects with a
    * `JangadaError`.
    */
-  readonly deliveries: Promise<readonly Delivery[]>;
+  readonly deliveries: Promise<readonly JobDelivery[]>;
   /**
    * Cancels the pull because the worker disconnected or the node is stopping. Jobs leased in the meantime are
    * released without counting as an attempt.
@@ -54,7 +54,7 @@ export interface Pull {
   cancel(): void;
 }
 
-export interface Answer {
+export interface AckRequest {
   readonly receipt: string;
   /**
    * The result of processing the message. "release" returns a message that never reached the worker, without
@@ -81,5 +81,9 @@ export interface ConsumerPort {
    * `JangadaError`. If a receipt is malformed or belongs to another consumer, the code is `invalid_request`
    * and none of the acknowledgements is applied.
    */
-  ack(consumer: Consumer, answers: readonly Answer[], login?: Login): Promise<readonly string[]>;
+  ack(
+    consumer: Consumer,
+    ackRequests: readonly AckRequest[],
+    identity?: Identity,
+  ): Promise<readonly string[]>;
 }

@@ -5,17 +5,17 @@
 
 import { limits } from "../../base/limits/limits.js";
 import type { BuryCommand } from "../../state-machine/command.js";
-import { EXPIRY, type Job, ORIGIN } from "../../state-machine/consumers/consumer-view.js";
+import { type ConsumerJob, EXPIRY, ORIGIN } from "../../state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { buildMessageProperties, readMessageProperties } from "../../state-machine/message-properties.js";
 import type { CalendarView } from "../../state-machine/stream/calendar.js";
-import type { Delivery } from "./consumers.js";
+import type { JobDelivery } from "./consumers.js";
 
-export type Original = Pick<Delivery, "message" | "id">;
+export type Original = Pick<JobDelivery, "message" | "id">;
 
 export function letterOf(
   { message, id }: Original,
-  { attempt, reason, isRedriven }: Job,
+  { attempt, reason, isRedriven }: ConsumerJob,
   calendar: CalendarView,
 ): BuryCommand["letter"] {
   const { topic, offset, timestampMs, payload, contentType, properties } = message;

@@ -4,16 +4,16 @@
  */
 
 import { JangadaError } from "../../base/errors.js";
-import type { Broker } from "../../replica/broker.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import type { SteerJobCommand } from "../../state-machine/command.js";
-import { type Consumer, deadTopicOf, type Job } from "../../state-machine/consumers/consumer-view.js";
+import { type Consumer, type ConsumerJob, deadTopicOf } from "../../state-machine/consumers/consumer-view.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import { type Original, originalOf } from "./dead-letter.js";
 
-export interface Search {
-  readonly broker: Pick<Broker, "topics" | "messages" | "eventId" | "positionOf" | "state">;
+export interface FailedJobSearch {
+  readonly broker: Pick<NodeBroker, "topics" | "messages" | "eventId" | "positionOf" | "state">;
   /**
    * Returns the current consumer, or throws if it was deleted. A function, because the state changes between
    * reads.
@@ -30,7 +30,7 @@ export interface Search {
  * `letter` is the dead letter that it was redriven from, if any.
  */
 export type FailedJob = Original & { readonly attempts: number; readonly reason: string } & (
-    | { readonly job: Job; readonly letter: StoredMessage | null }
+    | { readonly job: ConsumerJob; readonly letter: StoredMessage | null }
     | { readonly job: null; readonly letter: StoredMessage }
   );
 
@@ -44,7 +44,7 @@ export interface FailedPage<Row> {
  * A query for one page of failed jobs. `rowOf` extracts what the caller needs from each message, so that a
  * page does not hold a thousand payloads in memory.
  */
-export interface PageQuery<Row> {
+export interface FailedJobPageQuery<Row> {
   readonly after: number;
   readonly limit: number;
   readonly rowOf: (found: FailedJob) => Row;
@@ -57,7 +57,7 @@ const LETTERS_AT_ONCE = 1_000;
  */
 const READS_MAX = 50;
 
-function ofLetter({ broker }: Search, letter: StoredMessage): FailedJob {
+function ofLetter({ broker }: FailedJobSearch, letter: StoredMessage): FailedJob {
   // Let the last value of each property win. The node appends its properties last, so a publisher cannot
   // spoof them.
   const origin = new Map(readMessageProperties(letter.properties).userProperties);
@@ -66,7 +66,7 @@ function ofLetter({ broker }: Search, letter: StoredMessage): FailedJob {
   return { ...originalOf(letter, broker.state.calendar), job: null, letter, attempts, reason };
 }
 
-function ofJob({ broker }: Search, job: Job, message: StoredMessage): FailedJob {
+function ofJob({ broker }: FailedJobSearch, job: ConsumerJob, message: StoredMessage): FailedJob {
   const { attempt: attempts, reason } = job;
   return job.isRedriven
     ? { ...originalOf(message, broker.state.calendar), job, letter: message, attempts, reason }
@@ -77,8 +77,12 @@ function ofJob({ broker }: Search, job: Job, message: StoredMessage): FailedJob 
  * Returns the first `count` failing jobs that satisfy `test`. Yields regularly, as it may scan a million
  * jobs.
  */
-async function failingJobs(search: Search, count: number, test: (job: Job) => boolean): Promise<Job[]> {
-  const found: Job[] = [];
+async function failingJobs(
+  search: FailedJobSearch,
+  count: number,
+  test: (job: ConsumerJob) => boolean,
+): Promise<ConsumerJob[]> {
+  const found: ConsumerJob[] = [];
   for (const job of search.consumer().failing()) {
     if (test(job) && found.push(job) === count) break;
     if (search.isDue()) await search.nextTurn();
@@ -91,8 +95,8 @@ async function failingJobs(search: Search, count: number, test: (job: Job) => bo
  * omitted, and is counted as lost on its next attempt.
  */
 export async function failingPage<Row>(
-  search: Search,
-  { after, limit, rowOf }: PageQuery<Row>,
+  search: FailedJobSearch,
+  { after, limit, rowOf }: FailedJobPageQuery<Row>,
 ): Promise<FailedPage<Row>> {
   const jobs = await failingJobs(search, limit + 1, ({ number }) => number > after);
   const rows: Row[] = [];
@@ -110,7 +114,7 @@ export async function failingPage<Row>(
  * Includes dead letters that were already redriven or discarded.
  */
 async function* lettersAfter(
-  { broker, consumer, nextTurn }: Search,
+  { broker, consumer, nextTurn }: FailedJobSearch,
   after: number,
   atOnce: number,
 ): AsyncGenerator<{ readonly letters: readonly StoredMessage[]; readonly next: number | null }> {
@@ -127,8 +131,8 @@ async function* lettersAfter(
 
 /** Returns a page of the consumer's dead letters, ordered by position. */
 export async function deadPage<Row>(
-  search: Search,
-  { after, limit, rowOf }: PageQuery<Row>,
+  search: FailedJobSearch,
+  { after, limit, rowOf }: FailedJobPageQuery<Row>,
 ): Promise<FailedPage<Row>> {
   const rows: Row[] = [];
   let reads = 0;
@@ -147,8 +151,8 @@ export async function deadPage<Row>(
   return { rows, next: null };
 }
 
-async function jobAt(search: Search, position: number): Promise<Job | undefined> {
-  const isIt = (job: Job): boolean => job.position === position;
+async function jobAt(search: FailedJobSearch, position: number): Promise<ConsumerJob | undefined> {
+  const isIt = (job: ConsumerJob): boolean => job.position === position;
   return [...search.consumer().open].find(isIt) ?? (await failingJobs(search, 1, isIt))[0];
 }
 
@@ -156,13 +160,13 @@ async function jobAt(search: Search, position: number): Promise<Job | undefined>
  * Returns the current status of a dead letter: the letter itself if it is still dead, its job if it was
  * redriven and is leased or failing, and otherwise `null`.
  */
-async function fateOf(search: Search, letter: StoredMessage): Promise<FailedJob | null> {
+async function fateOf(search: FailedJobSearch, letter: StoredMessage): Promise<FailedJob | null> {
   if (search.consumer().isDead(letter.position)) return ofLetter(search, letter);
   const job = await jobAt(search, letter.position);
   return job === undefined ? null : ofJob(search, job, letter);
 }
 
-function positionOf({ broker }: Search, id: string): number {
+function positionOf({ broker }: FailedJobSearch, id: string): number {
   try {
     return broker.positionOf(id);
   } catch (error) {
@@ -178,7 +182,7 @@ function positionOf({ broker }: Search, id: string): number {
  * Finds a job or dead letter by the event id of the original message or of the dead letter. Rejects with
  * `job_not_found` if there is none.
  */
-export async function findJob(search: Search, id: string): Promise<FailedJob> {
+export async function findJob(search: FailedJobSearch, id: string): Promise<FailedJob> {
   const { broker } = search;
   const position = positionOf(search, id);
   // Check that the id round-trips: after a restore, a lost message's id maps to another message's position.
@@ -208,11 +212,14 @@ export async function findJob(search: Search, id: string): Promise<FailedJob> {
  * includes the position of the previous letter, so that the state can store adjacent resolved letters as one
  * range.
  */
-export async function targetOf({ broker }: Search, found: FailedJob): Promise<SteerJobCommand["target"]> {
+export async function steerTargetOf(
+  { broker }: FailedJobSearch,
+  found: FailedJob,
+): Promise<SteerJobCommand["target"]> {
   if (found.job !== null) return found.job.number;
   const { position, topic } = found.letter;
   const through = position - 1;
-  const start = await broker.messages.startOfPast(new FilterSet([{ filter: topic.name, qos: 0 }]), {
+  const start = await broker.messages.startOfHistory(new FilterSet([{ filter: topic.name, qos: 0 }]), {
     last: 1,
     sinceMs: 0,
     through,

@@ -7,8 +7,8 @@ import { limits } from "../../base/limits/limits.js";
 import type { FillCommand, FillLanesCommand, JobSource, LaneFill } from "../../state-machine/command.js";
 import {
   type Consumer,
+  type ConsumerJob,
   deadTopicOf,
-  type Job,
   publisherOf,
 } from "../../state-machine/consumers/consumer-view.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
@@ -61,8 +61,8 @@ export async function readFill(
   };
 }
 
-interface Reading {
-  readonly bookmark: Job;
+interface LaneRead {
+  readonly bookmark: ConsumerJob;
   /** The position up to which all messages of the topic have been read. */
   through: number;
   readonly jobs: JobSource[];
@@ -74,7 +74,7 @@ interface Reading {
  */
 export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promise<FillLanesCommand | null> {
   const { number, revision, laneMax, cursor } = consumer;
-  const readings: Reading[] = [];
+  const readings: LaneRead[] = [];
   for (const bookmark of consumer.hungry)
     if (readings.push({ bookmark, through: bookmark.position - 1, jobs: [] }) === LANES_MAX) break;
   let rest = readings;
@@ -112,7 +112,7 @@ export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promi
  * Returns whether retention has removed messages from the range that was read for a topic. A missing topic
  * counts too, because a topic expires only after retention has removed all its messages.
  */
-function isTrimmed({ machine, broker }: ConsumerParts, { bookmark, through }: Reading): boolean {
+function isTrimmed({ machine, broker }: ConsumerParts, { bookmark, through }: LaneRead): boolean {
   const topic = machine().topics.byId(bookmark.topicId);
   const after = bookmark.position - 1;
   return (
@@ -125,12 +125,12 @@ function filtersOf(filters: readonly string[]): FilterSet {
 }
 
 /**
- * Returns the selection `topics` without the topic ids in `left`. The store's topic index then lets a read
+ * Returns the selection `topics` without the topic ids in `excluded`. The store's topic index then lets a read
  * skip a long backlog of the excluded topics.
  */
-function without(topics: TopicSelection, left: ReadonlyMap<number, unknown>): TopicSelection {
-  if ("ids" in topics) return { ids: topics.ids.filter((id) => !left.has(id)) };
-  return { accepts: (id) => !left.has(id) && topics.accepts(id) };
+function without(topics: TopicSelection, excluded: ReadonlyMap<number, unknown>): TopicSelection {
+  if ("ids" in topics) return { ids: topics.ids.filter((id) => !excluded.has(id)) };
+  return { accepts: (id) => !excluded.has(id) && topics.accepts(id) };
 }
 
 function jobOf(

@@ -7,7 +7,7 @@ import type { ReadPage, ReadQuery } from "../../store/message-store.js";
 import { type Original, originalOf } from "./dead-letter.js";
 import type { ConsumerParts } from "./parts.js";
 
-type Place = Pick<Lease, "topicId" | "position" | "isRedriven">;
+type JobLocation = Pick<Lease, "topicId" | "position" | "isRedriven">;
 
 /**
  * Reads a page of messages from the store. Rejects with `not_ready` unless the store was complete for the
@@ -27,7 +27,7 @@ export async function readPage(parts: ConsumerParts, query: ReadQuery): Promise<
 /** Reads the messages of `jobs` and returns them keyed by position. Deleted messages are omitted. */
 export async function readJobs(
   parts: ConsumerParts,
-  jobs: readonly Place[],
+  jobs: readonly JobLocation[],
 ): Promise<ReadonlyMap<number, StoredMessage>> {
   const found = new Map<number, StoredMessage>();
   const wanted = new Set(jobs.map(({ position }) => position));
@@ -51,7 +51,7 @@ export async function readJobs(
   return found;
 }
 
-export function originalAt({ broker }: ConsumerParts, job: Place, message: StoredMessage): Original {
+export function originalAt({ broker }: ConsumerParts, job: JobLocation, message: StoredMessage): Original {
   return job.isRedriven
     ? originalOf(message, broker.state.calendar)
     : { message, id: broker.eventId(message.position) };
@@ -66,7 +66,7 @@ export function hasExpired({ clock }: ConsumerParts, { expiresAtMs }: StoredMess
  * outcome with which the node itself acknowledges the job, or `null` if the lease has ended. The consumer's
  * filters and permissions are checked again, because they may have changed since the job was added.
  */
-export function judge(
+export function evaluateLease(
   parts: ConsumerParts,
   consumer: Consumer,
   lease: Lease,

@@ -6,7 +6,7 @@ import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Command } from "../../state-machine/command.js";
-import type { Consumer, Job } from "../../state-machine/consumers/consumer-view.js";
+import type { Consumer, ConsumerJob } from "../../state-machine/consumers/consumer-view.js";
 import { letterOf } from "./dead-letter.js";
 import { readFill, readLanes } from "./fills.js";
 import { originalAt, readJobs } from "./job-reader.js";
@@ -15,10 +15,10 @@ import { type ConsumerParts, RETRY_MS, submit } from "./parts.js";
 /** The maximum number of consumers maintained concurrently, which bounds the memory used by their reads. */
 const AT_ONCE_MAX = 8;
 const LETTERS_MAX = 256;
-const CROWDED =
+const JOBS_MEMORY_FULL =
   "its waiting jobs take half of the free memory, so its other messages wait too: discard or finish some, or give the nodes more memory";
 
-export class Keeper {
+export class ConsumerMaintenance {
   readonly #parts: ConsumerParts;
   readonly #log: RateLimitedLog;
   /** The numbers of the consumers waiting for maintenance, in FIFO order. */
@@ -43,7 +43,7 @@ export class Keeper {
   }
 
   #inNeed(number: number): Consumer | undefined {
-    const consumer = this.#parts.leads() ? this.#parts.machine().consumers.byNumber(number) : undefined;
+    const consumer = this.#parts.isLeader() ? this.#parts.machine().consumers.byNumber(number) : undefined;
     if (consumer === undefined) return undefined;
     return consumer.wanted + consumer.hungry.size + consumer.dying.size > 0 ? consumer : undefined;
   }
@@ -65,7 +65,7 @@ export class Keeper {
     const errors = outcomes.flatMap((outcome) => (outcome.status === "rejected" ? [outcome.reason] : []));
     this.#serving -= 1;
     for (const error of errors) {
-      if (error instanceof JangadaError && PASSING.has(error.code)) continue;
+      if (error instanceof JangadaError && UNLOGGED_ERRORS.has(error.code)) continue;
       this.#log.warn(
         name,
         { consumer: name, err: error },
@@ -95,7 +95,7 @@ export class Keeper {
         // Do not fail if topics already in the table were refilled, so that the retry delay does not slow
         // them down.
         if (lanes !== null) return;
-        throw new JangadaError("memory_full", CROWDED);
+        throw new JangadaError("memory_full", JOBS_MEMORY_FULL);
       }
       const fill = await readFill(parts, consumer, isRedrive);
       if (fill !== null) await this.#submit(fill);
@@ -111,7 +111,7 @@ export class Keeper {
   }
 
   async #bury({ number, dying }: Consumer): Promise<void> {
-    const jobs: Job[] = [];
+    const jobs: ConsumerJob[] = [];
     let bytes = 0;
     for (const job of dying) {
       if (jobs.length === LETTERS_MAX || bytes >= limits.fillBytesMax) break;
@@ -139,7 +139,7 @@ export class Keeper {
 }
 
 /** Error codes that are not logged here, because they are transient or are logged elsewhere. */
-const PASSING: ReadonlySet<string> = new Set([
+const UNLOGGED_ERRORS: ReadonlySet<string> = new Set([
   "consumer_not_found",
   "no_leader",
   "not_ready",

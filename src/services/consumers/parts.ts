@@ -1,18 +1,18 @@
 /** The node facilities that consumer pulls, pushes and maintenance depend on. */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import type { Broker } from "../../replica/broker.js";
-import type { Acknowledgement, Command, ReportPushCommand } from "../../state-machine/command.js";
+import type { NodeBroker } from "../../replica/broker.js";
+import type { Command, JobAcknowledgement, ReportPushCommand } from "../../state-machine/command.js";
 import type { CommandResult, Lease, SessionOwner } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
 import type { MessageStore, TopicSelection } from "../../store/message-store.js";
 import type { FilterSet } from "../../topics/filter-set.js";
 
 export interface ConsumerParts {
-  readonly broker: Pick<Broker, "submit" | "eventId" | "head" | "saturated" | "onceDrained" | "state"> & {
-    readonly messages: Pick<Broker["messages"], "trimmedThrough">;
+  readonly broker: Pick<NodeBroker, "submit" | "eventId" | "head" | "saturated" | "onceDrained" | "state"> & {
+    readonly messages: Pick<NodeBroker["messages"], "trimmedThrough">;
   };
   /** The node settings that apply to messages received through a bridge. */
   readonly config: { readonly autoCreate: boolean; readonly payloadBytesMax: number };
@@ -32,7 +32,7 @@ export interface ConsumerParts {
   readonly spareBytes: () => number;
   /** Returns the owner id that identifies this process in the replicated state. */
   readonly self: () => SessionOwner;
-  readonly leads: () => boolean;
+  readonly isLeader: () => boolean;
   /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
   readonly clock: Clock;
   readonly logger: Logger;
@@ -45,24 +45,28 @@ export function beforeRetry({ clock }: ConsumerParts): Promise<void> {
   return new Promise((resolve) => clock.after(RETRY_MS, resolve));
 }
 
-export function submit({ broker }: ConsumerParts, command: Command, login?: Login): Promise<CommandResult> {
-  return new Promise((resolve) => broker.submit(command, resolve, login));
+export function submit(
+  { broker }: ConsumerParts,
+  command: Command,
+  identity?: Identity,
+): Promise<CommandResult> {
+  return new Promise((resolve) => broker.submit(command, resolve, identity));
 }
 
 export function ackOf(
   { number, lease }: Pick<Lease, "number" | "lease">,
-  outcome: Acknowledgement["outcome"],
+  outcome: JobAcknowledgement["outcome"],
   reason = "",
-): Acknowledgement {
-  return { job: number, lease, outcome, afterMs: null, reason: printable(reason) };
+): JobAcknowledgement {
+  return { job: number, lease, outcome, afterMs: null, reason: sanitizeReason(reason) };
 }
 
-export function reportOf(
+export function pushReportOf(
   { number, revision }: { readonly number: number; readonly revision: number },
   endpoint: ReportPushCommand["endpoint"],
   reason: string,
 ): ReportPushCommand {
-  return { kind: "report-push", consumer: number, revision, endpoint, reason: printable(reason) };
+  return { kind: "report-push", consumer: number, revision, endpoint, reason: sanitizeReason(reason) };
 }
 
 const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]+/gu;
@@ -71,7 +75,7 @@ const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]+/gu;
  * Truncates a failure reason and replaces its unprintable characters. Reasons are stored in dead letter
  * properties, where a strict MQTT client would reject control characters.
  */
-export function printable(reason: string): string {
+export function sanitizeReason(reason: string): string {
   return reason === ""
     ? ""
     : reason.slice(0, limits.reasonLengthMax).toWellFormed().replace(UNPRINTABLE, " ");

@@ -2,16 +2,16 @@
  * Serves pull requests from the workers connected to this node: requests leases from the state machine, reads
  * the leased messages, and submits the workers' acknowledgements.
  */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel } from "../../base/runtime/clock.js";
-import type { Acknowledgement } from "../../state-machine/command.js";
+import type { JobAcknowledgement } from "../../state-machine/command.js";
 import { type Consumer, mayPull } from "../../state-machine/consumers/consumer-view.js";
 import type { Effect, Lease } from "../../state-machine/effects.js";
-import type { Answer, ConsumerPort, Delivery, Pull, PullRequest } from "./consumers.js";
-import { judge, readJobs } from "./job-reader.js";
-import { ackOf, type ConsumerParts, printable, submit } from "./parts.js";
+import type { AckRequest, ConsumerPort, JobDelivery, Pull, PullRequest } from "./consumers.js";
+import { evaluateLease, readJobs } from "./job-reader.js";
+import { ackOf, type ConsumerParts, sanitizeReason, submit } from "./parts.js";
 import { formatReceipt, parseReceipt } from "./receipt.js";
 
 /**
@@ -74,16 +74,20 @@ export class Pulls implements ConsumerPort {
     };
   }
 
-  async ack({ number }: Consumer, answers: readonly Answer[], login?: Login): Promise<readonly string[]> {
-    const acks = answers.map((answer) => this.#ackOf(number, answer));
+  async ack(
+    { number }: Consumer,
+    ackRequests: readonly AckRequest[],
+    identity?: Identity,
+  ): Promise<readonly string[]> {
+    const acks = ackRequests.map((ackRequest) => this.#ackOf(number, ackRequest));
     if (acks.length === 0) return [];
-    const result = await submit(this.#parts, { kind: "ack", consumer: number, acks }, login);
+    const result = await submit(this.#parts, { kind: "ack", consumer: number, acks }, identity);
     if (result.kind === "failed") throw new JangadaError(result.code, result.detail);
     // Wait for any dead letters to be written: a worker that gives up on a job expects to find its dead
     // letter.
     const failed = acks.filter(({ outcome }) => outcome === "dead" || outcome === "retry");
     await this.#until(number, (it) => failed.every(({ job }) => it.job(job)?.state !== "dying"));
-    return result.kind === "acked" ? result.stale.flatMap((at) => answers[at]?.receipt ?? []) : [];
+    return result.kind === "acked" ? result.stale.flatMap((at) => ackRequests[at]?.receipt ?? []) : [];
   }
 
   /** Hands newly leased jobs to the pull waiting on this process, or releases them if that pull has ended. */
@@ -115,7 +119,7 @@ export class Pulls implements ConsumerPort {
    * Converts a worker's acknowledgement to its form in the `ack` command. A receipt from before a restore, or
    * from a deleted consumer of the same name, maps to job 0, which never exists.
    */
-  #ackOf(consumer: number, { receipt: text, outcome, afterMs, reason = "" }: Answer): Acknowledgement {
+  #ackOf(consumer: number, { receipt: text, outcome, afterMs, reason = "" }: AckRequest): JobAcknowledgement {
     const { streamTag, consumers } = this.#parts.machine();
     const { tag, consumer: of, number, lease } = parseReceipt(text);
     const other = tag === streamTag && of !== consumer ? consumers.byNumber(of) : undefined;
@@ -125,10 +129,10 @@ export class Pulls implements ConsumerPort {
         `the receipt "${text}" is of another consumer: send it to that one`,
       );
     const job = tag === streamTag && of === consumer ? number : 0;
-    return { job, lease, outcome, afterMs: afterMs ?? null, reason: printable(reason) };
+    return { job, lease, outcome, afterMs: afterMs ?? null, reason: sanitizeReason(reason) };
   }
 
-  async #run(running: Running): Promise<readonly Delivery[]> {
+  async #run(running: Running): Promise<readonly JobDelivery[]> {
     const { clock } = this.#parts;
     const endsMs = clock.monotonicMs() + running.waitMs;
     while (!running.isCancelled) {
@@ -151,12 +155,12 @@ export class Pulls implements ConsumerPort {
   }
 
   /** Returns the pull's consumer. Throws if it was deleted or the worker may no longer pull from it. */
-  #present({ consumer: number, login }: Running): Consumer {
+  #present({ consumer: number, identity }: Running): Consumer {
     const { consumers, access } = this.#parts.machine();
     const consumer = consumers.byNumber(number);
     if (consumer === undefined) throw new JangadaError("consumer_not_found");
     if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
-    if (login !== undefined && !mayPull(access, login, consumer.settings))
+    if (identity !== undefined && !mayPull(access, identity, consumer.settings))
       throw new JangadaError("not_authorized", "the permission was revoked: an administrator can grant it");
     return consumer;
   }
@@ -171,7 +175,7 @@ export class Pulls implements ConsumerPort {
     isOver = (_: Consumer): boolean => false,
   ): Promise<readonly Lease[]> {
     const { broker, clock, machine } = this.#parts;
-    const { consumer, asks: max, login } = running;
+    const { consumer, asks: max, identity } = running;
     this.#lastPull += 1;
     const pull = this.#lastPull;
     return new Promise((resolve, reject) => {
@@ -213,12 +217,12 @@ export class Pulls implements ConsumerPort {
             look();
           }
         },
-        login,
+        identity,
       );
     });
   }
 
-  async #open(running: Running, leases: readonly Lease[]): Promise<readonly Delivery[]> {
+  async #open(running: Running, leases: readonly Lease[]): Promise<readonly JobDelivery[]> {
     const parts = this.#parts;
     const leased = parts.machine().consumers.byNumber(running.consumer);
     const bytes = leases.reduce((sum, { number }) => sum + (leased?.job(number)?.bytes ?? 0), 0);
@@ -226,13 +230,13 @@ export class Pulls implements ConsumerPort {
     const messages = await (running.reserve?.(leases.length, bytes, read) ?? read());
     const consumer = this.#present(running);
     const { streamTag } = parts.machine();
-    const deliveries: Delivery[] = [];
-    const acks: Acknowledgement[] = [];
+    const deliveries: JobDelivery[] = [];
+    const acks: JobAcknowledgement[] = [];
     for (const lease of leases) {
       const verdict =
         running.isCancelled || deliveries.length === running.max
           ? "release"
-          : judge(parts, consumer, lease, messages.get(lease.position));
+          : evaluateLease(parts, consumer, lease, messages.get(lease.position));
       if (typeof verdict === "string") acks.push(ackOf(lease, verdict));
       else if (verdict !== null) {
         const receipt = formatReceipt(streamTag, consumer.number, lease);
@@ -240,12 +244,12 @@ export class Pulls implements ConsumerPort {
         deliveries.push({ ...verdict, receipt, attempt: lease.attempt, ...alone });
       }
     }
-    this.#answer(consumer.number, acks);
+    this.#submitAcks(consumer.number, acks);
     return deliveries;
   }
 
   #release(consumer: number, leases: readonly Lease[]): void {
-    this.#answer(
+    this.#submitAcks(
       consumer,
       leases.map((lease) => ackOf(lease, "release")),
     );
@@ -255,7 +259,7 @@ export class Pulls implements ConsumerPort {
    * Submits acknowledgements without waiting for the result. If the command is lost, the leases simply
    * expire.
    */
-  #answer(consumer: number, acks: readonly Acknowledgement[]): void {
+  #submitAcks(consumer: number, acks: readonly JobAcknowledgement[]): void {
     if (acks.length > 0) this.#parts.broker.submit({ kind: "ack", consumer, acks }, () => undefined);
   }
 

@@ -6,16 +6,16 @@
 import { limits } from "../../base/limits/limits.js";
 import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import type { Cancel } from "../../base/runtime/clock.js";
-import type { Acknowledgement, ReportPushCommand } from "../../state-machine/command.js";
+import type { JobAcknowledgement, ReportPushCommand } from "../../state-machine/command.js";
 import {
   backoffMs,
   type Consumer,
+  type ConsumerJob,
   hasOwnRetries,
-  type Job,
 } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf } from "../../state-machine/effects.js";
-import { hasExpired, judge, readJobs } from "./job-reader.js";
-import { ackOf, beforeRetry, type ConsumerParts, printable, reportOf, submit } from "./parts.js";
+import { evaluateLease, hasExpired, readJobs } from "./job-reader.js";
+import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason, submit } from "./parts.js";
 import type { PushOutcome, PushSender } from "./sender.js";
 import { Throttle } from "./throttle.js";
 
@@ -23,7 +23,7 @@ import { Throttle } from "./throttle.js";
  * The fraction of the node's concurrent push capacity that one consumer may use, so that a hanging endpoint
  * does not block other consumers.
  */
-const SHARE_MAX = 1 / 4;
+const CONSUMER_RATIO_MAX = 1 / 4;
 
 /**
  * The bounds of the interval between first delivery attempts while an endpoint is down. The interval is 1% of
@@ -55,8 +55,8 @@ export class Load {
     this.bytes += sign * bytes;
   }
 
-  isFull(share: number): boolean {
-    return this.pushes >= share * limits.pushesMax || this.bytes >= share * limits.pushBytesMax;
+  isFull(ratio: number): boolean {
+    return this.pushes >= ratio * limits.pushesMax || this.bytes >= ratio * limits.pushBytesMax;
   }
 }
 
@@ -127,7 +127,7 @@ export class PushRun {
     for (const job of this.#idle(consumer)) {
       // Stop at the consumer's quota. During an outage, allow only one push, to test whether the endpoint is
       // back.
-      if (this.#load.isFull(SHARE_MAX) || (this.#outages > 0 && this.#load.pushes > 0)) return;
+      if (this.#load.isFull(CONSUMER_RATIO_MAX) || (this.#outages > 0 && this.#load.pushes > 0)) return;
       if (this.#shared.load.isFull(1)) {
         this.#shared.blocked.add(this);
         return;
@@ -177,7 +177,7 @@ export class PushRun {
   }
 
   /** Returns the leased jobs that are not being read, sent or acknowledged. */
-  #idle({ open }: Consumer): readonly Job[] {
+  #idle({ open }: Consumer): readonly ConsumerJob[] {
     const idle = new Map(
       [...open].filter(({ number }) => !this.#busy.has(number)).map((it) => [it.number, it]),
     );
@@ -190,7 +190,7 @@ export class PushRun {
   }
 
   /** Marks a job as busy while `work` runs, so that it is not started twice. */
-  async #whileBusy({ number }: Job, work: () => Promise<void>): Promise<void> {
+  async #whileBusy({ number }: ConsumerJob, work: () => Promise<void>): Promise<void> {
     this.#busy.set(number, () => undefined);
     this.#bounced.delete(number);
     await work();
@@ -218,19 +218,20 @@ export class PushRun {
     const outcome = await this.#send(lease).catch((error: unknown): Verdict => {
       return { kind: "down", reason: `this node cannot read the message: ${(error as Error).message}` };
     });
-    const isAnswer = outcome !== null && typeof outcome !== "string";
+    const isResponse = outcome !== null && typeof outcome !== "string";
     // Update the endpoint's health only if the consumer is unchanged since the push began, as its URL may
     // differ now.
-    const reported = isAnswer && revision === this.#revision ? this.#heard(lease, outcome, round) : undefined;
+    const reported =
+      isResponse && revision === this.#revision ? this.#updateHealth(lease, outcome, round) : undefined;
     this.#count(bytes, -1);
     if (typeof outcome === "string") await this.#ack(ackOf(lease, outcome));
     else if (outcome?.kind === "down" || outcome?.kind === "gone") this.#bounced.add(lease.number);
     else if (outcome !== null)
       await this.#ack({
         ...ackOf(lease, outcome.kind, outcome.reason),
-        afterMs: this.#restMs(lease, outcome),
+        afterMs: this.#retryDelayMs(lease, outcome),
       });
-    if (isAnswer && outcome.kind === "gone") await reported;
+    if (isResponse && outcome.kind === "gone") await reported;
   }
 
   async #send(lease: Lease): Promise<Verdict | "release" | "skip" | "lost" | null> {
@@ -238,7 +239,7 @@ export class PushRun {
     const messages = await readJobs(parts, [lease]);
     const consumer = this.#consumer();
     if (consumer === undefined) return null;
-    const verdict = judge(parts, consumer, lease, messages.get(lease.position));
+    const verdict = evaluateLease(parts, consumer, lease, messages.get(lease.position));
     if (verdict === null || typeof verdict === "string") return verdict;
     const { destination, ackWaitMs: timeoutMs } = consumer.settings;
     const push = { ...verdict, attempt: lease.attempt, consumer: consumer.name, destination, timeoutMs };
@@ -270,7 +271,7 @@ export class PushRun {
    * Returns the retry delay that the endpoint requested with `Retry-After`, or `null` to use the consumer's
    * backoff. The header can lengthen the backoff but never shorten it.
    */
-  #restMs({ attempt }: Lease, { kind, retryAfterMs = 0 }: Verdict): number | null {
+  #retryDelayMs({ attempt }: Lease, { kind, retryAfterMs = 0 }: Verdict): number | null {
     const settings = kind === "retry" ? this.#consumer()?.settings : undefined;
     const askedMs = Math.min(retryAfterMs, limits.retryAfterMsMax);
     return askedMs > (settings === undefined ? 0 : backoffMs(settings, attempt)) ? askedMs : null;
@@ -292,7 +293,7 @@ export class PushRun {
    * Updates the endpoint's health from the result of a push: starts or resets the backoff and reports
    * changes.
    */
-  async #heard(
+  async #updateHealth(
     { number }: Lease,
     { kind, reason = "", retryAfterMs }: Verdict,
     round: number,
@@ -312,7 +313,7 @@ export class PushRun {
     }
     const doubledMs = exponentialBackoffMs(this.#outages, limits.outageFirstMs, limits.outageMsMax);
     this.#pause(Math.min(Math.max(retryAfterMs ?? doubledMs, limits.outageFirstMs), limits.retryAfterMsMax));
-    if (kind === "down" || kind === "gone") await this.#report(consumer, kind, printable(reason));
+    if (kind === "down" || kind === "gone") await this.#report(consumer, kind, sanitizeReason(reason));
   }
 
   #pause(pauseMs: number): void {
@@ -334,14 +335,14 @@ export class PushRun {
     const { name, isPaused } = consumer;
     if (endpoint === "gone" && !isPaused)
       parts.logger.warn({ consumer: name, reason }, "a consumer's endpoint is gone: the consumer is paused");
-    await submit(parts, reportOf(consumer, endpoint, reason));
+    await submit(parts, pushReportOf(consumer, endpoint, reason));
   }
 
   /**
    * Submits an acknowledgement and retries until it is committed, because the state machine never expires the
    * lease of a pushed job.
    */
-  async #ack(ack: Acknowledgement): Promise<void> {
+  async #ack(ack: JobAcknowledgement): Promise<void> {
     const { parts } = this.#shared;
     while (this.#consumer() !== undefined) {
       const result = await submit(parts, { kind: "ack", consumer: this.#number, acks: [ack] });

@@ -3,7 +3,7 @@
  * which ends the previous owner's leases and makes the state machine ignore that owner's acknowledgements.
  * The state machine then leases every ready job to this process.
  */
-import { type Consumer, isBridge } from "../../state-machine/consumers/consumer-view.js";
+import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
 import { isSameOwner } from "../../state-machine/effects.js";
 import { beforeRetry, type ConsumerParts, submit } from "./parts.js";
 import { Load, PushRun, type Shared } from "./push-run.js";
@@ -42,7 +42,11 @@ export class Pusher {
     const consumer = this.#toPush(number);
     const run = this.#runs.get(number);
     const isOwn = consumer !== undefined && isSameOwner(consumer.owner, self());
-    if (isOwn && run !== undefined && run instanceof PushRun !== isBridge(consumer.settings.destination)) {
+    if (
+      isOwn &&
+      run !== undefined &&
+      run instanceof PushRun !== isBridgeDestination(consumer.settings.destination)
+    ) {
       run.look();
       return;
     }
@@ -57,8 +61,8 @@ export class Pusher {
   }
 
   #toPush(number: number): Consumer | undefined {
-    const { leads, machine } = this.#shared.parts;
-    const consumer = leads() ? machine().consumers.byNumber(number) : undefined;
+    const { isLeader, machine } = this.#shared.parts;
+    const consumer = isLeader() ? machine().consumers.byNumber(number) : undefined;
     return consumer?.settings.destination === "" ? undefined : consumer;
   }
 
@@ -67,7 +71,7 @@ export class Pusher {
     this.#claiming.add(number);
     const result = await submit(parts, { kind: "claim-push", consumer: number });
     if (result.kind === "failed") await beforeRetry(parts);
-    else if (isBridge(this.#toPush(number)?.settings.destination ?? ""))
+    else if (isBridgeDestination(this.#toPush(number)?.settings.destination ?? ""))
       this.#runs.set(number, this.#runBridge(parts, number));
     else this.#runs.set(number, new PushRun(this.#shared, number));
     this.#claiming.delete(number);

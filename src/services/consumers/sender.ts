@@ -4,9 +4,9 @@
  */
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { Dates } from "../../state-machine/stream/calendar.js";
-import type { Delivery } from "./consumers.js";
+import type { JobDelivery } from "./consumers.js";
 
-export interface Push extends Omit<Delivery, "receipt" | "isAlone"> {
+export interface Push extends Omit<JobDelivery, "receipt" | "isAlone"> {
   /** The consumer's name. */
   readonly consumer: string;
   /** The consumer's destination, in the format of `ConsumerSettings.destination`. */

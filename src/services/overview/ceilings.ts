@@ -4,9 +4,9 @@
  */
 import { FEATURES } from "../../state-machine/features.js";
 import type { Machine } from "../../state-machine/machine.js";
-import type { Ceiling } from "./problems.js";
+import type { LimitUsage } from "./problems.js";
 
-export function stateCeilings(machine: Machine, topicsMax: number): Ceiling[] {
+export function stateLimitUsage(machine: Machine, topicsMax: number): LimitUsage[] {
   const rows = FEATURES.flatMap((feature) => feature.ceilings?.(machine, { topicsMax }) ?? []);
   return rows.map(([subject, used, max, remedy]) => ({ subject, used, max, remedy, isReplicated: true }));
 }
@@ -20,6 +20,6 @@ const NODE_REMEDIES = {
   "commands waiting for commit": "Publish in batches, spread publishers over the nodes, and check the disks.",
 };
 
-export function nodeCeiling(subject: keyof typeof NODE_REMEDIES, used: number, max: number): Ceiling {
+export function nodeLimitUsage(subject: keyof typeof NODE_REMEDIES, used: number, max: number): LimitUsage {
   return { subject, used, max, remedy: NODE_REMEDIES[subject] };
 }

@@ -4,8 +4,8 @@
 
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
-import { type Consumer, isBridge } from "../../state-machine/consumers/consumer-view.js";
-import { foremost, stateOf } from "./consumers.js";
+import { type Consumer, isBridgeDestination } from "../../state-machine/consumers/consumer-view.js";
+import { stateOf, topConsumers } from "./consumers.js";
 import { forScrapes, type Lags, type LagTable } from "./lags.js";
 import { CONSUMER_STATES } from "./report.js";
 
@@ -64,7 +64,11 @@ export function registerConsumerMetrics(
       clock.soon(() => {
         chosen = null;
       });
-    chosen ??= foremost(all(), CONSUMERS_IN_METRICS, ({ size, backlog }) => size + Number(backlog !== null));
+    chosen ??= topConsumers(
+      all(),
+      CONSUMERS_IN_METRICS,
+      ({ size, backlog }) => size + Number(backlog !== null),
+    );
     return chosen;
   };
   const rows = (read: Figure[2]) => () => named().map((consumer) => [consumer.name, read(consumer)] as const);
@@ -72,7 +76,7 @@ export function registerConsumerMetrics(
   for (const [name, help, read] of TOTALS) metrics.totals(`consumer_${name}`, help, "consumer", rows(read));
   const bridgeRows = (read: Figure[2]) => () =>
     named()
-      .filter(({ settings }) => isBridge(settings.destination))
+      .filter(({ settings }) => isBridgeDestination(settings.destination))
       .map((bridge) => [bridge.name, read(bridge)] as const);
   metrics.gauges(
     "bridge_connected",

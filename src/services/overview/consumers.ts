@@ -3,11 +3,15 @@
  */
 
 import { formatCount, formatSpan } from "../../../common/format.js";
-import { type Consumer, deadTopicOf, isBridge } from "../../state-machine/consumers/consumer-view.js";
+import {
+  type Consumer,
+  deadTopicOf,
+  isBridgeDestination,
+} from "../../state-machine/consumers/consumer-view.js";
 import { type LagTable, NO_LAG } from "./lags.js";
-import { Leaders } from "./leaders.js";
+import { TopN } from "./leaders.js";
 import { HOUR_MS, problem, SLOW, trendOf } from "./problems.js";
-import type { CONSUMER_STATES, ConsumerRow, Lag, Problem } from "./report.js";
+import type { CONSUMER_STATES, ConsumerRow, Lag, OverviewProblem } from "./report.js";
 
 /** The maximum number of consumers listed per kind of problem, since one outage may affect thousands. */
 const NAMED_MAX = 5;
@@ -31,22 +35,22 @@ export function stateOf({
  * Returns the `count` consumers that most need attention: inactive consumers first, then those with dead
  * letters. Ties are broken by the highest `figure`, then by age, oldest first.
  */
-export function foremost(
+export function topConsumers(
   consumers: Iterable<Consumer>,
   count: number,
   figure: (consumer: Consumer) => number,
 ): Consumer[] {
   const trouble = (it: Consumer): number => (stateOf(it) === "active" ? Math.sign(it.counts.dead) : 2);
-  const leaders = new Leaders<Consumer>(
+  const top = new TopN<Consumer>(
     count,
     (one, other) => trouble(other) - trouble(one) || figure(other) - figure(one) || one.number - other.number,
   );
-  for (const consumer of consumers) leaders.offer(consumer);
-  return leaders.sorted();
+  for (const consumer of consumers) top.offer(consumer);
+  return top.sorted();
 }
 
 export function consumerRows(consumers: readonly Consumer[], lags: LagTable, count: number): ConsumerRow[] {
-  return foremost(consumers, count, ({ name }) => lags.get(name)?.lag ?? 0).map((consumer) => ({
+  return topConsumers(consumers, count, ({ name }) => lags.get(name)?.lag ?? 0).map((consumer) => ({
     name: consumer.name,
     state: stateOf(consumer),
     ...(lags.get(consumer.name) ?? NO_LAG),
@@ -72,7 +76,7 @@ export function* consumerProblems(
   consumers: readonly Consumer[],
   lags: LagTable,
   asked: Asked,
-): Iterable<Problem> {
+): Iterable<OverviewProblem> {
   const lagOf = ({ name }: Consumer): Lag => lags.get(name) ?? NO_LAG;
   const byLag = [...consumers].sort((one, other) => lagOf(other).lag - lagOf(one).lag);
   for (const { applies, describe } of RULES) {
@@ -104,14 +108,14 @@ function lastErrorOf({ lastError }: Consumer, { nowMs, isAdmin }: Asked): string
 
 interface Rule {
   applies(consumer: Consumer, lag: Lag, asked: Asked): boolean;
-  describe(consumer: Consumer, lag: Lag, asked: Asked): Problem;
+  describe(consumer: Consumer, lag: Lag, asked: Asked): OverviewProblem;
 }
 
 type Way = "pulled" | "webhook" | "bridge";
 
 function wayOf({ settings: { destination } }: Consumer): Way {
   if (destination === "") return "pulled";
-  return isBridge(destination) ? "bridge" : "webhook";
+  return isBridgeDestination(destination) ? "bridge" : "webhook";
 }
 
 const FOR_SLOWNESS: Readonly<Record<Way, string>> = {
@@ -163,10 +167,10 @@ const RULES: readonly Rule[] = [
     applies: ({ isUnauthorized }) => isUnauthorized,
     describe({ name, settings }, lag) {
       // A consumer without filters is an inbound-only bridge, which needs only write permission.
-      const [does, right] = settings.filters.length === 0 ? ["writes", "write"] : ["reads", "read"];
+      const [does, permission] = settings.filters.length === 0 ? ["writes", "write"] : ["reads", "read"];
       return problem("consumer_unauthorized", false, {
-        cause: `Consumer ${name} ${does} as user ${settings.user}, who may ${right} none of its filters. It is ${behind(lag)}.`,
-        remedy: `Let the user ${right} the filters (\`jangada consumer show ${name}\`, \`jangada grant\`), or give the consumer another user. The backlog waits.`,
+        cause: `Consumer ${name} ${does} as user ${settings.user}, who may ${permission} none of its filters. It is ${behind(lag)}.`,
+        remedy: `Let the user ${permission} the filters (\`jangada consumer show ${name}\`, \`jangada grant\`), or give the consumer another user. The backlog waits.`,
       });
     },
   },

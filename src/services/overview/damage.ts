@@ -3,7 +3,7 @@
  */
 import * as z from "zod";
 import { HOUR_MS, problem, whole } from "./problems.js";
-import type { Problem } from "./report.js";
+import type { OverviewProblem } from "./report.js";
 
 const hole = z.object({
   topic: z
@@ -78,7 +78,7 @@ export function damageText(
 export function* damageProblems(
   { nodeId: node, files, repairedAt }: DamageReport,
   nowMs: number,
-): Iterable<Problem> {
+): Iterable<OverviewProblem> {
   for (const file of files.slice(0, FILES_NAMED_MAX))
     yield problem("damaged", true, {
       node,

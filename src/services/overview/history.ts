@@ -7,8 +7,8 @@ import { LATENCY_BUCKETS } from "../../base/runtime/latencies.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import type { NodeLinks } from "./inquiry.js";
 import { type Meters, rounded, STEP_MS } from "./meters.js";
-import type { Point } from "./report.js";
-import { type Figures, WorkerTally } from "./worker-tally.js";
+import type { HistoryPoint } from "./report.js";
+import { type ProcessStats, WorkerTally } from "./worker-tally.js";
 
 export interface HistorySources {
   readonly metrics: Pick<Metrics, "values">;
@@ -31,7 +31,7 @@ const COUNTERS = {
 const TIMINGS = ["publish", "delivery", "log_append"] as const;
 
 /** Reads this process's counters and gauges. Each histogram bucket becomes a counter, such as `publish 3`. */
-async function figuresOf({ metrics, clientCount }: HistorySources): Promise<Figures> {
+async function figuresOf({ metrics, clientCount }: HistorySources): Promise<ProcessStats> {
   const counters: Record<string, number> = {};
   for (const [name, metric] of Object.entries(COUNTERS))
     counters[name] = (await metrics.values(`${metric}_total`)).reduce((all, value) => all + value, 0);
@@ -41,7 +41,7 @@ async function figuresOf({ metrics, clientCount }: HistorySources): Promise<Figu
   return { counters, gauges: { clients: clientCount(), ...memory() } };
 }
 
-interface Totals extends Figures {
+interface Totals extends ProcessStats {
   readonly atMs: number;
   readonly published: number;
 }
@@ -52,7 +52,7 @@ function growthOf(before: Totals, now: Totals, counter: string): number {
 
 export class History {
   readonly #sources: HistorySources;
-  readonly #steps: { readonly point: Point; readonly lost: number }[] = [];
+  readonly #steps: { readonly point: HistoryPoint; readonly lost: number }[] = [];
   readonly #workers: WorkerTally | undefined;
   #older: Promise<Totals>;
   #newer: Promise<Totals>;
@@ -79,11 +79,11 @@ export class History {
    * Returns the current rates and latencies, measured over the same window as the rates of clients and
    * topics.
    */
-  async now(): Promise<Point> {
+  async now(): Promise<HistoryPoint> {
     return this.#between(...(await Promise.all([this.#older, this.#totals()])));
   }
 
-  since(atMs: number): Point[] {
+  since(atMs: number): HistoryPoint[] {
     return this.#steps.map(({ point }) => point).filter(({ at }) => at > atMs);
   }
 
@@ -100,11 +100,11 @@ export class History {
     return { ...((await this.#workers?.addTo(own)) ?? own), atMs, published };
   }
 
-  #between(before: Totals, now: Totals): Point {
+  #between(before: Totals, now: Totals): HistoryPoint {
     const seconds = Math.max(STEP_MS, now.atMs - before.atMs) / 1_000;
     const rate = (name: keyof typeof COUNTERS): number => rounded(growthOf(before, now, name) / seconds);
-    const quantile = (timing: (typeof TIMINGS)[number], share: number): number | null =>
-      quantileMs((bucket) => growthOf(before, now, `${timing} ${bucket}`), share);
+    const quantile = (timing: (typeof TIMINGS)[number], fraction: number): number | null =>
+      quantileMs((bucket) => growthOf(before, now, `${timing} ${bucket}`), fraction);
     const { clients = 0, memoryBytes = 0, heapBytes = 0 } = now.gauges;
     return {
       at: this.#sources.clock.nowMs(),
@@ -126,7 +126,7 @@ export class History {
   }
 }
 
-function memory(): Pick<Point, "memoryBytes" | "heapBytes"> {
+function memory(): Pick<HistoryPoint, "memoryBytes" | "heapBytes"> {
   try {
     const { rss, heapUsed } = process.memoryUsage();
     return { memoryBytes: rss, heapBytes: heapUsed };
@@ -140,8 +140,8 @@ function memory(): Pick<Point, "memoryBytes" | "heapBytes"> {
  * Estimates a latency quantile in milliseconds from a histogram's cumulative bucket counts, so its precision
  * is limited by the buckets. Returns `null` if there are no observations.
  */
-function quantileMs(upTo: (bucket: number) => number, share: number): number | null {
-  const place = share * upTo(LATENCY_BUCKETS.length);
+function quantileMs(upTo: (bucket: number) => number, fraction: number): number | null {
+  const place = fraction * upTo(LATENCY_BUCKETS.length);
   if (place === 0) return null;
   let lower = 0;
   for (const [bucket, upper] of LATENCY_BUCKETS.entries()) {

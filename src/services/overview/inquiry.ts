@@ -42,38 +42,38 @@ interface Shape<Value> {
  * Defines a query between nodes. The schemas validate data from other nodes, which may run a different
  * release.
  */
-export interface QuestionKind<Question, Answer> {
+export interface QuestionKind<Question, Result> {
   readonly name: string;
   readonly question: Shape<Question>;
-  readonly answer: Shape<Answer>;
+  readonly answer: Shape<Result>;
 }
 
-export interface Gathered<Answer> {
+export interface Gathered<Result> {
   /** The responses, keyed by node name. */
-  readonly answers: ReadonlyMap<string, Answer>;
+  readonly responses: ReadonlyMap<string, Result>;
   readonly unanswered: readonly string[];
 }
 
-export class Inquiry<Question, Answer> {
+export class NodeQuery<Question, Result> {
   readonly #links: NodeLinks;
-  readonly #kind: QuestionKind<Question, Answer>;
-  readonly #answer: (question: Question) => Promise<Answer>;
+  readonly #kind: QuestionKind<Question, Result>;
+  readonly #handler: (question: Question) => Promise<Result>;
 
   /** Creates the query and registers `answer` as this node's handler for it. */
   constructor(
     links: NodeLinks,
-    kind: QuestionKind<Question, Answer>,
-    answer: (question: Question) => Promise<Answer>,
+    kind: QuestionKind<Question, Result>,
+    answer: (question: Question) => Promise<Result>,
   ) {
     this.#links = links;
     this.#kind = kind;
-    this.#answer = answer;
+    this.#handler = answer;
     links.serve(kind.name, async (question) => answer(kind.question.parse(question)));
   }
 
   /** Queries one node. Returns `null` if the node does not respond or its response is invalid. */
-  async at(node: string, question: Question): Promise<Answer | null> {
-    if (node === this.#links.self()) return this.#answer(question);
+  async at(node: string, question: Question): Promise<Result | null> {
+    if (node === this.#links.self()) return this.#handler(question);
     return this.#links
       .ask(node, this.#kind.name, question)
       .then((answer) => this.#kind.answer.parse(answer))
@@ -81,12 +81,12 @@ export class Inquiry<Question, Answer> {
   }
 
   /** Queries the nodes in parallel, so the call takes only as long as the slowest node. */
-  async atAll(question: Question, nodes = this.#links.nodes()): Promise<Gathered<Answer>> {
+  async atAll(question: Question, nodes = this.#links.nodes()): Promise<Gathered<Result>> {
     const given = await Promise.all(
       nodes.map(async (node) => [node, await this.at(node, question)] as const),
     );
-    const answers = new Map<string, Answer>();
-    for (const [node, answer] of given) if (answer !== null) answers.set(node, answer);
-    return { answers, unanswered: nodes.filter((node) => !answers.has(node)) };
+    const responses = new Map<string, Result>();
+    for (const [node, answer] of given) if (answer !== null) responses.set(node, answer);
+    return { responses, unanswered: nodes.filter((node) => !responses.has(node)) };
   }
 }

@@ -4,11 +4,15 @@
  */
 
 import { systemScheduler } from "../../../common/scheduler.js";
-import { ALL_RIGHTS } from "../../base/access/rights.js";
+import { ALL_PERMISSIONS } from "../../base/access/rights.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { type Consumer, deadTopicOf, rightsOfUser } from "../../state-machine/consumers/consumer-view.js";
+import {
+  type Consumer,
+  deadTopicOf,
+  permissionsOfUser,
+} from "../../state-machine/consumers/consumer-view.js";
 import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.js";
 import type { Filter } from "../../topics/filter-set.js";
 import { type NodeLinks, roleOf } from "./inquiry.js";
@@ -26,22 +30,22 @@ import { UnreadAtMember } from "./unread-at-member.js";
 type Stretch = Filter & Partial<Pick<SessionSubscription, "share" | "since" | "until">>;
 
 /** Describes the messages that are still to be delivered to a connection or acknowledged by it. */
-export interface Backlog {
+export interface ConnectionBacklog {
   readonly cursor: number;
   readonly subscriptions: readonly Stretch[];
   readonly unacknowledged: number;
 }
 
-export interface Subscriber extends Metered {
+export interface MeteredSubscriber extends Metered {
   /** Returns the client's pending messages, or `null` if it is caught up and has acknowledged everything. */
-  backlog(): Backlog | null;
+  backlog(): ConnectionBacklog | null;
 }
 
 /** The lag of each connection, session or consumer, keyed by its name. Entries without lag are omitted. */
 export type LagTable = ReadonlyMap<string, Lag>;
 
 export interface LagSources extends UnreadSources {
-  readonly clients: () => readonly Subscriber[];
+  readonly clients: () => readonly MeteredSubscriber[];
   /** The transport to other processes. If omitted, this process must have the message store. */
   readonly links?: NodeLinks;
   /**
@@ -77,7 +81,7 @@ interface Term {
   readonly sign: 1 | -1;
 }
 
-type Look = { readonly lag: number; readonly atMs: number };
+type LagSample = { readonly lag: number; readonly atMs: number };
 
 export const NO_LAG: Lag = { lag: 0, lagExact: true, lagTrend: 0 };
 
@@ -85,7 +89,7 @@ export const NO_LAG: Lag = { lag: 0, lagExact: true, lagTrend: 0 };
 const TREND_MS_MIN = 4_000;
 const TREND_MS_MAX = 60_000;
 /** How long `UnreadCounter` caches the results of its store reads after the last lag query. */
-const READS_KEPT_MS = 600_000;
+const READ_CACHE_MS = 600_000;
 
 export class Lags {
   /** Returns the lag of this process's connections, keyed by `clientKey`. */
@@ -97,7 +101,7 @@ export class Lags {
   readonly #sources: LagSources;
   readonly #counter: UnreadCounter;
   readonly #countUnread: UnreadCounter["count"];
-  readonly #looks = new Map<string, { older: Look | null; newer: Look }>();
+  readonly #samples = new Map<string, { older: LagSample | null; newer: LagSample }>();
   #askedAtMs = 0;
 
   constructor(sources: LagSources) {
@@ -173,7 +177,7 @@ export class Lags {
    * Returns the lag of each shared subscription, keyed by `$share/name/filter`. The lag is the number of
    * messages waiting for a subscriber with free capacity.
    */
-  ofShares(): LagTable {
+  ofSharedSubscriptions(): LagTable {
     const lags = new Map<string, Lag>();
     for (const { share, filter, backlog } of this.#sources.machine().shares.byNumber.values()) {
       if (backlog.size === 0) continue;
@@ -186,10 +190,10 @@ export class Lags {
   /** Evicts the cached reads and trend samples that have not been used recently. */
   step(): void {
     const nowMs = this.#sources.clock.monotonicMs();
-    if (nowMs - this.#askedAtMs > READS_KEPT_MS) this.#counter.forget();
-    for (const [key, { newer }] of this.#looks) {
+    if (nowMs - this.#askedAtMs > READ_CACHE_MS) this.#counter.forget();
+    for (const [key, { newer }] of this.#samples) {
       if (nowMs - newer.atMs < TREND_MS_MAX) break;
-      this.#looks.delete(key);
+      this.#samples.delete(key);
     }
   }
 
@@ -210,13 +214,13 @@ export class Lags {
   #readerOf(session: Session): Reader {
     const { clientId, live, inflight, owner, shared, subscriptions } = session;
     // Exclude QoS 0 subscriptions, which receive no backlog when the client reconnects.
-    const owed = subscriptions.filter(({ qos }) => qos > 0);
+    const withBacklog = subscriptions.filter(({ qos }) => qos > 0);
     const open = inflight?.filter(({ source }) => source === 0).length ?? 0;
     const waiting = this.#waitingFor(session);
     return {
       key: clientId,
       isOffline: owner === null,
-      cursors: cursorsOf(owed, Math.max(live.through, live.inflightThrough)),
+      cursors: cursorsOf(withBacklog, Math.max(live.through, live.inflightThrough)),
       more: open - live.done.length + shared.length + waiting,
       outflow: owner === null && waiting === 0 ? 0 : null,
     };
@@ -251,14 +255,14 @@ export class Lags {
    */
   #trend(key: string, lag: number): number | null {
     const atMs = this.#sources.clock.monotonicMs();
-    let looks = this.#looks.get(key);
-    if (looks === undefined || atMs - looks.newer.atMs >= TREND_MS_MIN) {
-      looks = { older: looks?.newer ?? null, newer: { lag, atMs } };
+    let samples = this.#samples.get(key);
+    if (samples === undefined || atMs - samples.newer.atMs >= TREND_MS_MIN) {
+      samples = { older: samples?.newer ?? null, newer: { lag, atMs } };
       // Delete and reinsert the entry to keep the map ordered by age.
-      this.#looks.delete(key);
-      this.#looks.set(key, looks);
+      this.#samples.delete(key);
+      this.#samples.set(key, samples);
     }
-    const { older } = looks;
+    const { older } = samples;
     return older && rounded((1_000 * (lag - older.lag)) / (atMs - older.atMs));
   }
 }
@@ -291,8 +295,9 @@ function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer)
     void terms.push({ name, sign, cursors: new Map(filters.map((filter) => [filter, after])) });
   if (backlog !== null) {
     // Count the whole backlog of an unauthorized consumer, because it is preserved until access is granted.
-    const rights = settings.user === "" || isUnauthorized ? ALL_RIGHTS : rightsOfUser(access, settings.user);
-    const filters = settings.filters.flatMap((filter) => rights.within(filter) ?? filter);
+    const permissions =
+      settings.user === "" || isUnauthorized ? ALL_PERMISSIONS : permissionsOfUser(access, settings.user);
+    const filters = settings.filters.flatMap((filter) => permissions.within(filter) ?? filter);
     add(1, filters, backlog.after);
     // Subtract the consumer's own dead letters, which it receives only when they are redriven.
     if (filters.some((filter) => filterMatches(filter, dead))) add(-1, [dead], backlog.after);
@@ -319,7 +324,7 @@ function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer)
  * forever, so they are limited to about 1% of the node's time.
  */
 const SCRAPE_REST_FACTOR = 100;
-const PATIENCE_MS = 50;
+const SCRAPE_TIMEOUT_MS = 50;
 
 /**
  * Wraps an expensive count for use in a metric. A scrape starts the count, but gets the previous result if
@@ -337,7 +342,7 @@ export function forScrapes<Result>(
   const recount = throttled(clock, note, SCRAPE_REST_FACTOR);
   return async () => {
     await new Promise<void>((resolve) => {
-      const cancel = clock.after(PATIENCE_MS, resolve);
+      const cancel = clock.after(SCRAPE_TIMEOUT_MS, resolve);
       // Ignore errors, so that a failed store read does not fail the whole scrape.
       void recount().then(resolve, resolve).finally(cancel);
     });
@@ -354,7 +359,10 @@ export function registerLagGauge(metrics: Metrics, lags: Lags, clock: Clock, isM
   const count = async (): Promise<[string, number][]> => {
     const rows: [string, number][] = [["connection", worst(await lags.ofConnections())]];
     if (isMember)
-      rows.push(["session", worst(await lags.ofOfflineSessions())], ["share", worst(lags.ofShares())]);
+      rows.push(
+        ["session", worst(await lags.ofOfflineSessions())],
+        ["share", worst(lags.ofSharedSubscriptions())],
+      );
     return rows;
   };
   const help = "The highest lag of this node's connections, of offline sessions and of shared subscriptions";

@@ -3,7 +3,7 @@
 /**
  * Keeps the first `count` items in sort order from all items passed to `offer`, without sorting all of them.
  */
-export class Leaders<Item> {
+export class TopN<Item> {
   readonly #count: number;
   readonly #order: (one: Item, other: Item) => number;
   #items: Item[] = [];
@@ -28,7 +28,7 @@ export class Leaders<Item> {
 
 /** Returns up to `count` items with the highest positive values of `figure`, in descending order. */
 export function highest<Item>(items: Iterable<Item>, count: number, figure: (item: Item) => number): Item[] {
-  const leaders = new Leaders<Item>(count, (one, other) => figure(other) - figure(one));
-  for (const item of items) if (figure(item) > 0) leaders.offer(item);
-  return leaders.sorted();
+  const top = new TopN<Item>(count, (one, other) => figure(other) - figure(one));
+  for (const item of items) if (figure(item) > 0) top.offer(item);
+  return top.sorted();
 }

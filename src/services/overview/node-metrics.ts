@@ -5,7 +5,7 @@
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import { type NodeLinks, roleOf } from "./inquiry.js";
-import { type Combine, combined, type Figures, type Numbers, WorkerTally } from "./worker-tally.js";
+import { type Combine, combined, type Numbers, type ProcessStats, WorkerTally } from "./worker-tally.js";
 
 /**
  * Matches the metrics that only cluster members export. An edge has no log or store and is never the leader,
@@ -47,7 +47,7 @@ export class NodeMetrics {
   constructor(metrics: Pick<Metrics, "expose">, links: NodeLinks, clock: Clock) {
     this.#metrics = metrics;
     this.#links = links;
-    const read = (withGauges: boolean): Promise<Figures> => this.#ofThisWorker(withGauges);
+    const read = (withGauges: boolean): Promise<ProcessStats> => this.#ofThisWorker(withGauges);
     this.#tally = new WorkerTally({ links, clock, name: "figures-metrics", read, combine });
   }
 
@@ -65,7 +65,7 @@ export class NodeMetrics {
     await this.#tally.gather(false);
   }
 
-  async #ofThisWorker(withGauges: boolean): Promise<Figures> {
+  async #ofThisWorker(withGauges: boolean): Promise<ProcessStats> {
     const read = async (isWanted: (name: string, isGauge: boolean) => boolean): Promise<Numbers> =>
       seriesOf((await this.#metrics.expose(isWanted)).text);
     const gauges = await read(
@@ -94,7 +94,7 @@ function seriesOf(text: string): Numbers {
  * Merges the workers' values into the main process's Prometheus `text`. That text has the HELP and TYPE lines
  * of every metric, even if only the workers have series for it.
  */
-function withWorkers(text: string, { counters, gauges }: Figures): string {
+function withWorkers(text: string, { counters, gauges }: ProcessStats): string {
   const more = [...Object.entries(counters), ...Object.entries(gauges)];
   const merged = text.split(/^(?=# HELP )/m).map((metric) => {
     const [head = "", name = "", type] = /^# HELP .*\n# TYPE (\S+) (\S+)\n/.exec(metric) ?? [];

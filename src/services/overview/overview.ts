@@ -7,20 +7,20 @@ import { systemScheduler } from "../../../common/scheduler.js";
 import type { MemoryUse } from "../../base/limits/limits.js";
 import { version } from "../../base/runtime/package.js";
 import type { NodeStatus } from "../../replica/broker.js";
-import { NEWEST_BEHAVIOUR } from "../../state-machine/behaviour.js";
-import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
+import { NEWEST_CLUSTER_VERSION } from "../../state-machine/behaviour.js";
+import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, NO_LAG } from "./lags.js";
-import { highest, Leaders } from "./leaders.js";
+import { highest, TopN } from "./leaders.js";
 import { type Metered, STEP_MS } from "./meters.js";
 import {
+  catchUpProblems,
   type DiskUse,
   diskProblems,
   floodProblems,
   memberProblems,
   memoryProblems,
-  returnProblems,
   silenceProblems,
   slowProblems,
   USER_LIMIT,
@@ -30,9 +30,9 @@ import {
   type ClientRow,
   clientKey,
   type NodeReport,
+  type OverviewProblem,
   type OverviewReport,
   type OverviewSection,
-  type Problem,
 } from "./report.js";
 import { StoppedDelays } from "./stopped-delays.js";
 
@@ -43,7 +43,7 @@ export interface OverviewSources extends LagSources, HistorySources {
   /** Returns the overview sections contributed by a member's services. */
   readonly sections?: (mayRead: (name: string) => boolean) => readonly OverviewSection[];
   /** Returns the problems that only this node can detect. */
-  readonly ownProblems: (history: History) => Iterable<Problem>;
+  readonly ownProblems: (history: History) => Iterable<OverviewProblem>;
   /**
    * Fetches the `nodeReport` of any member, edge or worker, including this process. Resolves with `null` if
    * it does not respond.
@@ -94,11 +94,11 @@ export class Overview {
       this.#history.now(),
     ]);
     const byNode = reportsByNode(new Map(given));
-    const answerOf = (id: string) => ({ build: byNode.get(id)?.build, now: byNode.get(id)?.now ?? null });
+    const responseOf = (id: string) => ({ build: byNode.get(id)?.build, now: byNode.get(id)?.now ?? null });
     const reports = [...byNode.values()];
     const clients = reports.flatMap((report) => report.clients);
     const slow = highest(clients, ROWS, ({ lag }) => lag);
-    const waiting = [...this.lags.ofShares()].map(([name, lag]) => ({
+    const waiting = [...this.lags.ofSharedSubscriptions()].map(([name, lag]) => ({
       name: mayRead(name) ? name : "",
       ...lag,
     }));
@@ -125,15 +125,15 @@ export class Overview {
     return {
       nodeId: status.nodeId,
       at: clock.nowMs(),
-      behaviour: machine().behaviour,
+      behaviour: machine().clusterVersion,
       problems: distinct(problems)
         .filter(({ kind }) => isAdmin || kind !== USER_LIMIT)
         .map((it) => ({ ...it, topics: it.topics.filter(mayRead) }))
         .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical")),
       now,
       history: { stepMs: STEP_MS, points: this.#history.since(sinceMs) },
-      nodes: status.members.map(({ id, role, alive }) => ({ id, role, alive, ...answerOf(id) })),
-      edges: edges.map((id) => ({ id, ...answerOf(id) })),
+      nodes: status.members.map(({ id, role, alive }) => ({ id, role, alive, ...responseOf(id) })),
+      edges: edges.map((id) => ({ id, ...responseOf(id) })),
       publishers: highest(clients, ROWS, ({ rates }) => rates.messagesIn),
       subscribers: highest(clients, ROWS, ({ rates }) => rates.messagesOut),
       slow,
@@ -160,7 +160,7 @@ export class Overview {
     const rowOf = (client: Metered): ClientRow => {
       const { id, edge, user, address } = client.view();
       return {
-        node: nodeOf(status.nodeId),
+        node: nodeOfProcess(status.nodeId),
         id,
         edge,
         user,
@@ -170,9 +170,9 @@ export class Overview {
       };
     };
     return {
-      build: { version: version(), behaviour: NEWEST_BEHAVIOUR },
+      build: { version: version(), behaviour: NEWEST_CLUSTER_VERSION },
       now,
-      problems: [...returnProblems(status), ...ownProblems(this.#history)],
+      problems: [...catchUpProblems(status), ...ownProblems(this.#history)],
       clients: [...new Set([...busiest, ...slowest])].map(rowOf),
       clientCount: now.clients + meters.httpPublishers.size,
     };
@@ -181,21 +181,21 @@ export class Overview {
   /** Calls `visit` for every topic with a value by which it can be sorted on the requested statistic. */
   measureTopics(figure: TopicFigure, visit: (name: string, value: number) => void): Promise<void> {
     const { machine, meters, store } = this.#sources;
-    const isKept = figure === "messages" || figure === "bytes";
+    const isStored = figure === "messages" || figure === "bytes";
     return systemScheduler.each(machine().topics.all(), ({ id, name }) =>
-      visit(name, isKept ? store.stats(id)[figure] : (meters.topics.get(id)?.[figure] ?? 0)),
+      visit(name, isStored ? store.stats(id)[figure] : (meters.topics.get(id)?.[figure] ?? 0)),
     );
   }
 
   async #busiestTopics(mayRead: (topic: string) => boolean): Promise<OverviewReport["topics"]> {
     const { machine, meters } = this.#sources;
     type Row = { id: number; name: string; count: number };
-    const leaders = new Leaders<Row>(ROWS, (one, other) => other.count - one.count);
+    const top = new TopN<Row>(ROWS, (one, other) => other.count - one.count);
     await systemScheduler.each(meters.topics, ([id, { messagesIn: count }]) => {
       const name = machine().topics.byId(id)?.name;
-      if (name !== undefined && mayRead(name)) leaders.offer({ id, name, count });
+      if (name !== undefined && mayRead(name)) top.offer({ id, name, count });
     });
-    return leaders.sorted().map(({ id, name }) => ({ name, rates: meters.topicRates(id) }));
+    return top.sorted().map(({ id, name }) => ({ name, rates: meters.topicRates(id) }));
   }
 }
 
@@ -203,7 +203,7 @@ export class Overview {
  * Deduplicates problems, keeping the most severe. Every member reports the limits of the replicated state,
  * and several workers may report the same problem.
  */
-function distinct(problems: readonly Problem[]): Problem[] {
+function distinct(problems: readonly OverviewProblem[]): OverviewProblem[] {
   const mildFirst = problems.toSorted(
     (one, other) => Number(one.severity === "critical") - Number(other.severity === "critical"),
   );

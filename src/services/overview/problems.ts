@@ -8,13 +8,13 @@ import {
   formatNumber,
   formatSpan,
   quoted,
-  spelledOut,
+  shellPrintfExpression,
 } from "../../../common/format.js";
 import { ANONYMOUS } from "../../base/access/model.js";
 import { limits, type MemoryUse } from "../../base/limits/limits.js";
 import type { NodeStatus } from "../../replica/broker.js";
-import { isEdge, nodeOf, nodeOfWorker } from "../../state-machine/effects.js";
-import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
+import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
+import type { ClientRow, Lag, NodeReport, OverviewProblem } from "./report.js";
 
 /** The usage ratio of a limit, disk or memory above which a problem is reported. */
 const HIGH = 0.8;
@@ -42,7 +42,7 @@ const USERS_NAMED_MAX = 5;
 const COUNTED = ["connections", "subscriptions"] as const;
 type Counted = (typeof COUNTED)[number];
 
-export interface Ceiling {
+export interface LimitUsage {
   readonly subject: string;
   readonly used: number;
   readonly max: number;
@@ -63,8 +63,8 @@ export interface DiskUse {
 export function problem(
   kind: string,
   isCritical: boolean,
-  fields: Pick<Problem, "cause" | "remedy"> & Partial<Problem>,
-): Problem {
+  fields: Pick<OverviewProblem, "cause" | "remedy"> & Partial<OverviewProblem>,
+): OverviewProblem {
   return {
     kind,
     severity: isCritical ? "critical" : "warning",
@@ -79,7 +79,7 @@ export function problem(
 export const whole = (value: number): string => formatNumber(Math.round(value));
 const percent = (part: number): string => `${Math.floor(100 * part)}%`;
 
-export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<Problem> {
+export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<OverviewProblem> {
   const voters = members.filter(({ role }) => role !== "learner");
   const alive = voters.filter((voter) => voter.alive).length;
   const spare = alive - Math.floor(voters.length / 2) - 1;
@@ -103,7 +103,7 @@ export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iter
  * Yields a problem for each edge or worker in `silent`, the processes that did not respond. Workers are not
  * reported if their member did not respond either.
  */
-export function* silenceProblems(silent: readonly string[]): Iterable<Problem> {
+export function* silenceProblems(silent: readonly string[]): Iterable<OverviewProblem> {
   for (const name of silent.filter(isEdge)) {
     const node = nodeOfWorker(name);
     if (node === null)
@@ -126,7 +126,7 @@ export function* silenceProblems(silent: readonly string[]): Iterable<Problem> {
  * Yields a problem for each member that is catching up. Only the leader reports these, because only it knows
  * the progress of all members.
  */
-export function* returnProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<Problem> {
+export function* catchUpProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<OverviewProblem> {
   for (const { id: node, catchUp } of nodeId === leaderId ? members : []) {
     if (catchUp === undefined) continue;
     const { by, bytesLeft, bytesTotal, secondsLeft } = catchUp;
@@ -144,7 +144,7 @@ export function* returnProblems({ nodeId, leaderId, members }: NodeStatus): Iter
  * Returns the problem for an exhausted disk quota. It omits the user's name, because the overview is also
  * visible to non-administrators.
  */
-export function diskQuotaProblem(node: string): Problem {
+export function diskQuotaProblem(node: string): OverviewProblem {
   return problem("disk_full", true, {
     node,
     subject: "quota",
@@ -154,7 +154,7 @@ export function diskQuotaProblem(node: string): Problem {
   });
 }
 
-export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Problem> {
+export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<OverviewProblem> {
   for (const [node, { state, freeBytes, totalBytes }] of disks) {
     const used = 1 - freeBytes / totalBytes;
     const free = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} free`;
@@ -174,7 +174,7 @@ export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Pro
   }
 }
 
-export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<Problem> {
+export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<OverviewProblem> {
   for (const { node, usedBytes, limitBytes, advice } of uses) {
     const use = `state and clients take ${formatBytes(usedBytes)} of ${formatBytes(limitBytes)}`;
     const relief = advice
@@ -194,8 +194,8 @@ export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<Problem> {
 /**
  * Yields a problem for each limit that `process` is close to or has reached. Each worker has its own limits.
  */
-export function* ceilingProblems(process: string, ceilings: Iterable<Ceiling>): Iterable<Problem> {
-  const node = nodeOf(process);
+export function* limitProblems(process: string, ceilings: Iterable<LimitUsage>): Iterable<OverviewProblem> {
+  const node = nodeOfProcess(process);
   const own = node === process ? `Node ${node}` : `A worker of node ${node}`;
   for (const { subject, used, max, remedy, isReplicated } of ceilings) {
     if (max === 0 || used <= HIGH * max) continue;
@@ -206,7 +206,7 @@ export function* ceilingProblems(process: string, ceilings: Iterable<Ceiling>): 
 }
 
 /** A user's resource usage and limits on one node. A limit of 0 means unlimited. */
-export interface UserUse extends Record<Counted, number> {
+export interface UserLimitUsage extends Record<Counted, number> {
   readonly user: string;
   readonly limits: Readonly<Record<Counted, number>>;
   readonly waitMs: number;
@@ -216,7 +216,7 @@ export interface UserUse extends Record<Counted, number> {
  * Yields a problem for each user that is near a limit or is being throttled. Only a few users are listed,
  * because a fleet may have one user per device.
  */
-export function* userProblems(node: string, users: Iterable<UserUse>): Iterable<Problem> {
+export function* userProblems(node: string, users: Iterable<UserLimitUsage>): Iterable<OverviewProblem> {
   let named = 0;
   for (const use of users) {
     const { limits: max, waitMs } = use;
@@ -236,7 +236,7 @@ export function* userProblems(node: string, users: Iterable<UserUse>): Iterable<
   }
 }
 
-export function certificateProblem(node: string, leftMs: number): Problem {
+export function certificateProblem(node: string, leftMs: number): OverviewProblem {
   const when = leftMs > 0 ? `expires in ${formatSpan(leftMs)}` : `expired ${formatSpan(-leftMs)} ago`;
   return problem("certificate", leftMs <= 0, {
     node,
@@ -245,7 +245,7 @@ export function certificateProblem(node: string, leftMs: number): Problem {
   });
 }
 
-export function proxyProblem(node: string, sign: string): Problem {
+export function proxyProblem(node: string, sign: string): OverviewProblem {
   return problem("open_behind_proxy", false, {
     node,
     cause: `Node ${node} has no users, and a proxy seems to have passed a request on to it: ${sign}. Every visitor of that proxy is an administrator.`,
@@ -269,7 +269,7 @@ const OUTAGE_FAILURES = 3;
 export function* loginServiceProblems(
   node: string,
   trouble: { readonly reason: string; readonly ageMs: number; readonly inRow: number } | null,
-): Iterable<Problem> {
+): Iterable<OverviewProblem> {
   if (trouble === null || trouble.ageMs >= (trouble.inRow > 0 ? HOUR_MS : RECOVERED_MS)) return;
   const { reason, ageMs, inRow } = trouble;
   const which =
@@ -298,11 +298,11 @@ export function trendOf({ lagTrend }: Lag): string {
  * would end the displayed command early and a leading dash would be parsed as a flag.
  */
 function limitCommand(user: string, flag: string): string {
-  const name = quoted(user).replaceAll("`", () => `'${spelledOut("`")}'`);
+  const name = quoted(user).replaceAll("`", () => `'${shellPrintfExpression("`")}'`);
   return `jangada user limit ${user.startsWith("-") ? `${flag} -- ${name}` : `${name} ${flag}`}`;
 }
 
-export function* floodProblems(reports: readonly NodeReport[]): Iterable<Problem> {
+export function* floodProblems(reports: readonly NodeReport[]): Iterable<OverviewProblem> {
   const others = Math.max(1, reports.reduce((sum, { clientCount }) => sum + clientCount, 0) - 1);
   const floods = ({ rates }: ClientRow, figure: "messagesIn" | "bytesIn"): boolean => {
     const rest = reports.reduce((sum, { now }) => sum + now[figure], 0) - rates[figure];
@@ -329,7 +329,7 @@ export function* floodProblems(reports: readonly NodeReport[]): Iterable<Problem
 export function* slowProblems(
   clients: readonly ClientRow[],
   shares: readonly (Lag & { name: string })[],
-): Iterable<Problem> {
+): Iterable<OverviewProblem> {
   for (const client of clients) {
     const { node, id, address, lag, lagExact, rates } = client;
     const isGrowing = (client.lagTrend ?? 0) > rates.messagesOut;
@@ -353,7 +353,7 @@ export function* slowProblems(
  * Returns the problem for a node that knows the leader but still cannot serve clients (see
  * src/replica/contact-watch.ts).
  */
-export function cutOffProblem(node: string): Problem {
+export function cutOffProblem(node: string): OverviewProblem {
   return problem("cut_off", true, {
     node,
     cause: `Node ${node} does not reach the leader, or is far behind it, and sends its clients away.`,

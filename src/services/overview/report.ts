@@ -187,8 +187,8 @@ export type ClientName = z.infer<typeof clientName>;
 export type ClientRow = z.infer<typeof clientRow>;
 export type ConsumerRow = z.infer<typeof consumerRow>;
 export type RuleRow = z.infer<typeof ruleRow>;
-export type Problem = z.infer<typeof problem>;
-export type Point = z.infer<typeof point>;
+export type OverviewProblem = z.infer<typeof problem>;
+export type HistoryPoint = z.infer<typeof point>;
 export type NodeReport = z.infer<typeof nodeReport>;
 export type OverviewReport = z.infer<typeof overview>;
 

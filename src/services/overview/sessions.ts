@@ -1,12 +1,13 @@
 /** Session statistics that are shared by several routes. */
 import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.js";
 
-export const isStanding = ({ until }: SessionSubscription): boolean => until === Number.POSITIVE_INFINITY;
+export const isActiveSubscription = ({ until }: SessionSubscription): boolean =>
+  until === Number.POSITIVE_INFINITY;
 
 /** Returns the session's active subscriptions, with each filter in the form that the client sent. */
-export function standingFilters({ subscriptions }: Session): { filter: string; qos: number }[] {
+export function activeFilters({ subscriptions }: Session): { filter: string; qos: number }[] {
   return subscriptions
-    .filter(isStanding)
+    .filter(isActiveSubscription)
     .map(({ filter, share, qos }) => ({ filter: share === "" ? filter : `$share/${share}/${filter}`, qos }));
 }
 

@@ -7,7 +7,7 @@ import type { Clock } from "../../base/runtime/clock.js";
 import { type DelayedView, STOP_REASONS, type StopReason } from "../../state-machine/delays/delay-view.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { problem, whole } from "./problems.js";
-import type { Problem } from "./report.js";
+import type { OverviewProblem } from "./report.js";
 
 /**
  * How long a scan of all delayed messages is cached, since there may be a million. A change to the access
@@ -54,7 +54,7 @@ export class StoppedDelays {
     this.#clock = clock;
   }
 
-  async problems(machine: Machine): Promise<Problem[]> {
+  async problems(machine: Machine): Promise<OverviewProblem[]> {
     const groups = STOP_REASONS.map((reason) => ({ reason, count: 0, topics: new Set<string>() }));
     await systemScheduler.each(await this.#candidates(machine), (waiting) => {
       const now = reasonOf(machine, waiting);

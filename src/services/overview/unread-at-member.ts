@@ -3,7 +3,7 @@
  * store.
  */
 import * as z from "zod";
-import { Inquiry, MY_MEMBER, type NodeLinks } from "./inquiry.js";
+import { MY_MEMBER, type NodeLinks, NodeQuery } from "./inquiry.js";
 import type { Cursors, Unread, UnreadCounter } from "./unread.js";
 
 const kind = {
@@ -26,19 +26,19 @@ const FILTER_LENGTHS_MAX = 2 * 1024 * 1024;
 const CURSOR_LENGTH = 8;
 
 export class UnreadAtMember {
-  readonly #inquiry: Inquiry<Question, Unread[]>;
+  readonly #inquiry: NodeQuery<Question, Unread[]>;
   readonly #head: () => number;
 
   /** Registers `count` as the handler with which a member responds to its edges' queries. */
   constructor(links: NodeLinks, head: () => number, count: UnreadCounter["count"]) {
     this.#head = head;
-    this.#inquiry = new Inquiry(links, kind, async (question) => {
-      const answer = question.map(() => UNKNOWN);
+    this.#inquiry = new NodeQuery(links, kind, async (question) => {
+      const response = question.map(() => UNKNOWN);
       const readers = question.map((cursors, at) => ({ at, cursors: new Map(cursors) }));
       await count(readers, ({ at }, unread) => {
-        answer[at] = unread;
+        response[at] = unread;
       });
-      return answer;
+      return response;
     });
   }
 
@@ -53,8 +53,8 @@ export class UnreadAtMember {
       if (length > FILTER_LENGTHS_MAX) break;
       question.push([...cursors]);
     }
-    const answer = question.length === 0 ? null : await this.#inquiry.at(MY_MEMBER, question);
-    const found = new Map(behind.map((reader, at) => [reader, answer?.[at] ?? UNKNOWN]));
+    const response = question.length === 0 ? null : await this.#inquiry.at(MY_MEMBER, question);
+    const found = new Map(behind.map((reader, at) => [reader, response?.[at] ?? UNKNOWN]));
     for (const reader of readers) counted(reader, found.get(reader) ?? NOTHING);
   };
 }

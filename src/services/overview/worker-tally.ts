@@ -1,11 +1,11 @@
 /** Aggregates statistics across a node's worker processes. A node without workers sends no queries. */
 import * as z from "zod";
 import type { Clock } from "../../base/runtime/clock.js";
-import { Inquiry, type NodeLinks, workersOf } from "./inquiry.js";
+import { type NodeLinks, NodeQuery, workersOf } from "./inquiry.js";
 
 export type Numbers = Readonly<Record<string, number>>;
 
-export interface Figures {
+export interface ProcessStats {
   /**
    * Cumulative totals since startup. The totals of exited workers stay included, so a node's totals never
    * decrease.
@@ -24,7 +24,7 @@ export interface TallyOptions {
   /** The name under which the statistics query is sent between processes. */
   readonly name: string;
   /** Reads the statistics of this worker. If `withGauges` is false, the returned gauges are ignored. */
-  readonly read: (withGauges: boolean) => Promise<Figures>;
+  readonly read: (withGauges: boolean) => Promise<ProcessStats>;
   /** How to combine gauges across processes. Defaults to summing them. */
   readonly combine?: Combine;
 }
@@ -36,7 +36,7 @@ const figures = z.object({ counters: numbers, gauges: numbers });
  * How long to wait for a worker before using its previous statistics. The node may itself be responding to a
  * query, which times out after two seconds.
  */
-const PATIENCE_MS = 1_000;
+const TIMEOUT_MS = 1_000;
 /**
  * The number of recently departed workers whose totals are still tracked by name. A worker that was only
  * frozen returns with its totals, which must not be counted twice.
@@ -56,15 +56,15 @@ export function combined(parts: readonly Numbers[], combine = sum): Numbers {
 
 export class WorkerTally {
   readonly #options: TallyOptions;
-  readonly #inquiry: Inquiry<boolean, Figures>;
+  readonly #inquiry: NodeQuery<boolean, ProcessStats>;
   /** The latest statistics of each worker, keyed by worker name, least recently updated first. */
-  readonly #latest = new Map<string, Figures>();
+  readonly #latest = new Map<string, ProcessStats>();
   #ofEnded: Numbers = {};
 
   constructor(options: TallyOptions) {
     const { links, name, read } = options;
     this.#options = options;
-    this.#inquiry = new Inquiry(links, { name, question: z.boolean(), answer: figures }, read);
+    this.#inquiry = new NodeQuery(links, { name, question: z.boolean(), answer: figures }, read);
   }
 
   /** Whether this process has, or has ever had, a worker process. */
@@ -73,12 +73,12 @@ export class WorkerTally {
   }
 
   /** Returns the combined statistics of all workers, or `null` if this process has never had a worker. */
-  async gather(withGauges = true): Promise<Figures | null> {
+  async gather(withGauges = true): Promise<ProcessStats | null> {
     const { links, clock, combine } = this.#options;
     if (!this.isUsed) return null;
     const workers = workersOf(links);
     await new Promise<unknown>((resolve) => {
-      const cancel = clock.after(PATIENCE_MS, () => resolve(null));
+      const cancel = clock.after(TIMEOUT_MS, () => resolve(null));
       void Promise.all(workers.map((worker) => this.#ask(worker, withGauges)))
         .then(resolve)
         .finally(cancel);
@@ -94,7 +94,7 @@ export class WorkerTally {
   }
 
   /** Returns the statistics of the whole node by adding those of the workers to the main process's `own`. */
-  async addTo(own: Figures): Promise<Figures> {
+  async addTo(own: ProcessStats): Promise<ProcessStats> {
     const more = await this.gather();
     if (more === null) return own;
     return {
@@ -104,11 +104,11 @@ export class WorkerTally {
   }
 
   async #ask(worker: string, withGauges: boolean): Promise<void> {
-    const answer = await this.#inquiry.at(worker, withGauges);
-    if (answer === null) return;
-    const gauges = withGauges ? answer.gauges : (this.#latest.get(worker)?.gauges ?? {});
+    const response = await this.#inquiry.at(worker, withGauges);
+    if (response === null) return;
+    const gauges = withGauges ? response.gauges : (this.#latest.get(worker)?.gauges ?? {});
     this.#latest.delete(worker);
-    this.#latest.set(worker, { counters: answer.counters, gauges });
+    this.#latest.set(worker, { counters: response.counters, gauges });
   }
 
   #forgetEnded(workers: readonly string[]): void {

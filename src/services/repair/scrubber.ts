@@ -40,13 +40,13 @@ export class Scrubber {
   readonly #options: ScrubberOptions;
   #running: Promise<void> | null = null;
   /**
-   * The number of scrub passes requested through `ask`. `#answered` counts the requests made before the start
+   * The number of scrub passes requested through `ask`. `#completed` counts the requests made before the start
    * of the most recently finished pass.
    */
-  #asked = 0;
-  #answered = 0;
+  #requested = 0;
+  #completed = 0;
   #isStopped = true;
-  #owedMs = 0;
+  #pendingDelayMs = 0;
   /** Cancels the pause between scrub passes, or ends a rate-limiting sleep within a pass. */
   #interrupt: Cancel = () => undefined;
 
@@ -55,7 +55,7 @@ export class Scrubber {
   }
 
   get isAsked(): boolean {
-    return this.#asked > this.#answered;
+    return this.#requested > this.#completed;
   }
 
   start(): void {
@@ -65,7 +65,7 @@ export class Scrubber {
 
   /** Requests a full scrub pass. It starts now, or after the pass in progress. */
   ask(): void {
-    this.#asked += 1;
+    this.#requested += 1;
     if (this.#running !== null) return;
     this.#interrupt();
     this.#rest(0);
@@ -86,7 +86,7 @@ export class Scrubber {
 
   async #pass(): Promise<void> {
     const { clock, limits, pass, onFailed } = this.#options;
-    const asked = this.#asked;
+    const asked = this.#requested;
     const bytesBefore = this.bytes;
     try {
       await pass((bytes) => this.#pace(bytes), this.checkedAt === null && asked === 0);
@@ -94,7 +94,7 @@ export class Scrubber {
     } catch (error) {
       if (!this.#isStopped) onFailed(asError(error));
     }
-    this.#answered = asked;
+    this.#completed = asked;
     this.#running = null;
     const restMs = Math.max(limits.restMsMin, limits.restFactor * this.#msFor(this.bytes - bytesBefore));
     this.#rest(this.isAsked ? 0 : Math.min(limits.restMsMax, restMs));
@@ -106,16 +106,16 @@ export class Scrubber {
 
   async #pace(bytes: number): Promise<void> {
     this.bytes += bytes;
-    this.#owedMs += this.#msFor(bytes);
-    if (this.#owedMs >= WAIT_MS_MIN && !this.#isStopped) {
+    this.#pendingDelayMs += this.#msFor(bytes);
+    if (this.#pendingDelayMs >= WAIT_MS_MIN && !this.#isStopped) {
       await new Promise<void>((resolve) => {
-        const cancel = this.#options.clock.after(Math.ceil(this.#owedMs), resolve);
+        const cancel = this.#options.clock.after(Math.ceil(this.#pendingDelayMs), resolve);
         this.#interrupt = () => {
           cancel();
           resolve();
         };
       });
-      this.#owedMs = 0;
+      this.#pendingDelayMs = 0;
     }
     if (this.#isStopped) throw new Error("the node is stopping");
   }

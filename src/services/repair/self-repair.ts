@@ -20,7 +20,7 @@ import { GROUP, NAMES } from "../../replica/data-directory.js";
 import { EventIds } from "../../replica/event-id.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
-import { HOLES_SINCE, PACKING_SINCE } from "../../state-machine/behaviour.js";
+import { COMPRESSION_SINCE, HOLES_SINCE } from "../../state-machine/behaviour.js";
 import { messagesDamaged } from "../../store/message-store.js";
 import type { Hole, RepairOutcome, Repairs, Shortfall } from "../../store/repairs.js";
 import {
@@ -31,8 +31,8 @@ import {
   type DamageState,
   damageProblems,
 } from "../overview/damage.js";
-import type { Problem } from "../overview/report.js";
-import type { Service } from "../service.js";
+import type { OverviewProblem } from "../overview/report.js";
+import type { MemberService } from "../service.js";
 import { RepairPeers } from "./repair-peers.js";
 import { Scrubber, type ScrubLimits } from "./scrubber.js";
 
@@ -50,7 +50,7 @@ export interface SelfRepairOptions {
 const RETRY_MS_MIN = 250;
 const RETRY_MS_MAX = 5_000;
 /** How long a read that hits corruption waits for the first repair attempt, which usually succeeds. */
-const READER_PATIENCE_MS = 3_000;
+const READER_TIMEOUT_MS = 3_000;
 const HOLES_NAMED_MAX = 100;
 const GROUP_DIR = `${NAMES.groups}/${GROUP}`;
 const MESSAGES_DIR = `${GROUP_DIR}/messages`;
@@ -64,7 +64,7 @@ const STATES: Readonly<Record<RepairOutcome["kind"], DamageState>> = {
   removed: "no-copy",
 };
 
-export class SelfRepair implements DamageControl, Service {
+export class SelfRepair implements DamageControl, MemberService {
   readonly scrubber: Scrubber;
   /**
    * The number of corrupt files replaced since startup, either fully repaired or with some messages
@@ -77,7 +77,7 @@ export class SelfRepair implements DamageControl, Service {
   /** The outcome of the last repair attempt for each message file, keyed by file name. */
   readonly #attempts = new Map<string, RepairOutcome>();
   /** The last logged state of each corrupt file, keyed by path. */
-  #told = new Map<string, DamageState>();
+  #logged = new Map<string, DamageState>();
   /**
    * The snapshot found to be corrupt. `null` means that it could not be opened at startup, and `undefined`
    * that no corrupt snapshot has been found.
@@ -98,7 +98,7 @@ export class SelfRepair implements DamageControl, Service {
     this.#options = options;
     const { nodeId, raft, storage, clock, logger } = options;
     this.#warnings = new RateLimitedLog(logger, clock);
-    const isDamaged = (): boolean => this.damagedFiles > 0 || !this.hasSoundMessages;
+    const isDamaged = (): boolean => this.damagedFiles > 0 || !this.hasIntactMessages;
     this.#peers = new RepairPeers({ nodeId, raft, isDamaged, repairs: () => this.#repairs });
     this.scrubber = new Scrubber({
       clock,
@@ -129,7 +129,7 @@ export class SelfRepair implements DamageControl, Service {
     );
   }
 
-  problems(): Iterable<Problem> {
+  problems(): Iterable<OverviewProblem> {
     return damageProblems(this.report(), this.#options.clock.nowMs());
   }
 
@@ -148,12 +148,12 @@ export class SelfRepair implements DamageControl, Service {
     await this.#turn;
   }
 
-  get hasSoundMessages(): boolean {
-    return this.#repairs?.isSound !== false;
+  get hasIntactMessages(): boolean {
+    return this.#repairs?.isIntact !== false;
   }
 
   get damagedFiles(): number {
-    return this.#told.size;
+    return this.#logged.size;
   }
 
   report(): DamageReport {
@@ -181,9 +181,9 @@ export class SelfRepair implements DamageControl, Service {
    * Waits briefly for any repair of corrupt messages, and rejects with `not_ready` if corruption remains.
    * Called before a backup, which would otherwise block the repair and then fail.
    */
-  async assertSoundMessages(): Promise<void> {
-    if (!this.hasSoundMessages) await this.#attempted();
-    if (!this.hasSoundMessages) throw messagesDamaged();
+  async assertIntactMessages(): Promise<void> {
+    if (!this.hasIntactMessages) await this.#attempted();
+    if (!this.hasIntactMessages) throw messagesDamaged();
   }
 
   giveUp(path: string, messagesMax: number): Promise<Pick<DamagedFileRow, "messages" | "holes">> {
@@ -194,9 +194,10 @@ export class SelfRepair implements DamageControl, Service {
       if (file === undefined) throw refused("This node has no such damaged file of messages.");
       if (file.messages > messagesMax)
         throw refused(`By now ${file.messages} messages of the file are damaged.`);
-      if (this.#options.replica.machine.behaviour < HOLES_SINCE) throw new JangadaError("upgrade_pending");
+      if (this.#options.replica.machine.clusterVersion < HOLES_SINCE)
+        throw new JangadaError("upgrade_pending");
       const outcome = await this.#attempt(basename(path), ["removed", "damaged"]);
-      this.#tell();
+      this.#logChanges();
       this.#wake();
       if (outcome.kind === "repaired") return this.#described(outcome.lost);
       const busy = "A snapshot is being taken, or the damage has changed. Try again.";
@@ -248,7 +249,7 @@ export class SelfRepair implements DamageControl, Service {
     await this.#turn;
     // Skip the snapshot while message files are corrupt. It shares those files, so they would be reported
     // twice.
-    if (this.hasSoundMessages) await this.#scrubSnapshot(pace);
+    if (this.hasIntactMessages) await this.#scrubSnapshot(pace);
     if (!followsStart) {
       await this.#options.storage.log.repairs?.scrub(pace);
       this.#isStateDamaged = (await unlessDamaged(this.#scrubState(pace))) === null;
@@ -290,7 +291,7 @@ export class SelfRepair implements DamageControl, Service {
 
   #attempted(): Promise<void> {
     return new Promise((resolve) => {
-      const cancel = this.#options.clock.after(READER_PATIENCE_MS, resolve);
+      const cancel = this.#options.clock.after(READER_TIMEOUT_MS, resolve);
       void this.#turn.then(cancel).then(resolve);
     });
   }
@@ -303,7 +304,7 @@ export class SelfRepair implements DamageControl, Service {
       if (!this.#isRunning) return;
       await this.#round().catch((error: unknown) => this.#failed(error));
       this.#cancelRetry?.();
-      if (this.damagedFiles === 0 && this.hasSoundMessages) this.#retries = 0;
+      if (this.damagedFiles === 0 && this.hasIntactMessages) this.#retries = 0;
       else if (this.#isRunning) {
         const pauseMs = exponentialBackoffMs(this.#retries++, RETRY_MS_MIN, RETRY_MS_MAX);
         this.#cancelRetry = this.#options.clock.after(pauseMs, () => this.#wake());
@@ -322,16 +323,16 @@ export class SelfRepair implements DamageControl, Service {
   async #round(): Promise<void> {
     const { raft, replica, storage } = this.#options;
     await this.#repairs?.examine();
-    this.#tell();
+    this.#logChanges();
     if (this.damagedFiles > 0) void this.#peers.handOver();
     // Abandon messages that retention has already removed on all other members. The cluster no longer has
     // them, so no confirmation from the operator is needed.
-    const givesUp: Shortfall[] = replica.machine.behaviour < HOLES_SINCE ? [] : ["removed"];
+    const givesUp: Shortfall[] = replica.machine.clusterVersion < HOLES_SINCE ? [] : ["removed"];
     for (const { name } of this.#repairs?.damaged ?? []) {
       if (this.#isRunning) await this.#attempt(name, givesUp).catch((error: unknown) => this.#failed(error));
     }
     if (!this.#isRunning) return;
-    if (this.hasSoundMessages && (this.#hasStaleLinks || this.#isSnapshotDamaged)) {
+    if (this.hasIntactMessages && (this.#hasStaleLinks || this.#isSnapshotDamaged)) {
       raft.renewSnapshot(
         new ClusterError("snapshot_corrupt", "one of its files is damaged"),
         this.#hasStaleLinks,
@@ -339,17 +340,17 @@ export class SelfRepair implements DamageControl, Service {
       this.#hasStaleLinks = false;
     }
     if ((await storage.log.repairs?.dropDamaged()) === false) raft.cutLog();
-    this.#tell();
+    this.#logChanges();
   }
 
   async #attempt(name: string, givesUp: readonly Shortfall[]): Promise<RepairOutcome> {
     const { replica, storage } = this.#options;
     const outcome = (await this.#repairs?.repair(name, {
       givesUp,
-      mayPack: replica.machine.behaviour >= PACKING_SINCE,
+      mayCompress: replica.machine.clusterVersion >= COMPRESSION_SINCE,
       sources: this.#peers.sources(),
       // Use at most half of the free disk space, leaving the rest for the Raft log.
-      roomBytes: storage.space.freeBytes() / 2,
+      freeSpaceBytes: storage.space.freeBytes() / 2,
       atCheckpoint: (work) => replica.atCheckpoint(work),
     })) ?? { kind: "busy" };
     this.#attempts.set(name, outcome);
@@ -357,17 +358,17 @@ export class SelfRepair implements DamageControl, Service {
   }
 
   /** Logs and counts the files that became corrupt, changed state or were replaced since the last call. */
-  #tell(): void {
+  #logChanges(): void {
     const { logger, clock, storage } = this.#options;
     const files = this.#files();
-    const before = this.#told;
-    this.#told = new Map(files.map(({ path, state }) => [path, state]));
+    const before = this.#logged;
+    this.#logged = new Map(files.map(({ path, state }) => [path, state]));
     for (const { path, state, messages } of files) {
       if (before.get(path) === state) continue;
       logger.error({ code: codeOf(path), path, messages, remedy: DAMAGE_ADVICE[state] }, "a file is damaged");
     }
     for (const path of before.keys()) {
-      if (this.#told.has(path)) continue;
+      if (this.#logged.has(path)) continue;
       const outcome = this.#attempts.get(basename(path));
       const lost = outcome?.kind === "repaired" ? outcome.lost : [];
       this.#attempts.delete(basename(path));

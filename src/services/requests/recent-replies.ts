@@ -2,7 +2,7 @@
  * Caches the first reply to each recent request that had an idempotency key. A process cannot distinguish a
  * real reply from a publish to a made-up reply topic, so eviction starts with the user who has sent the most.
  */
-import { packed, unpacked } from "../../base/codec/owned-copy.js";
+import { fromLatin1, toLatin1 } from "../../base/codec/owned-copy.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { bodyBytes, type Reply } from "../../state-machine/effects.js";
@@ -20,9 +20,9 @@ const STEP_BYTES = 4_096;
  */
 const WANTED_MS = 10 * 60_000;
 /** The fraction of a full cache that is evicted at once, so that entries rarely need to be ranked. */
-const FREED_SHARE = 1 / 8;
+const EVICTION_RATIO = 1 / 8;
 
-interface Kept extends Readonly<Record<keyof Reply, string>> {
+interface CachedReply extends Readonly<Record<keyof Reply, string>> {
   readonly user: string;
   readonly bytes: number;
   readonly atMs: number;
@@ -31,7 +31,7 @@ interface Kept extends Readonly<Record<keyof Reply, string>> {
 export class RecentReplies {
   readonly #clock: Pick<Clock, "monotonicMs">;
   /** The cached replies, keyed by reply topic, oldest first. */
-  readonly #kept = new Map<string, Kept>();
+  readonly #cache = new Map<string, CachedReply>();
   #bytes = 0;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
@@ -46,19 +46,19 @@ export class RecentReplies {
     const { payload, contentType, properties } = reply;
     const bytes = ENTRY_BYTES + user.length + contentType.length + bodyBytes(reply);
     const { recentReplyBytesMax: bytesMax } = limits;
-    if (bytes > bytesMax / 2 || this.#kept.has(topic)) return;
+    if (bytes > bytesMax / 2 || this.#cache.has(topic)) return;
     const atMs = this.#clock.monotonicMs();
-    if (this.#bytes + bytes > bytesMax) this.#shrinkTo(bytesMax * (1 - FREED_SHARE) - bytes, atMs);
-    const body = { payload: packed(payload), contentType, properties: packed(properties) };
-    this.#kept.set(topic, { user, bytes, atMs, ...body });
+    if (this.#bytes + bytes > bytesMax) this.#shrinkTo(bytesMax * (1 - EVICTION_RATIO) - bytes, atMs);
+    const body = { payload: toLatin1(payload), contentType, properties: toLatin1(properties) };
+    this.#cache.set(topic, { user, bytes, atMs, ...body });
     this.#bytes += bytes;
   }
 
   get(topic: string): Reply | undefined {
-    const kept = this.#kept.get(topic);
-    if (kept === undefined) return undefined;
-    const { payload, contentType, properties } = kept;
-    return { payload: unpacked(payload), contentType, properties: unpacked(properties) };
+    const cached = this.#cache.get(topic);
+    if (cached === undefined) return undefined;
+    const { payload, contentType, properties } = cached;
+    return { payload: fromLatin1(payload), contentType, properties: fromLatin1(properties) };
   }
 
   /**
@@ -67,14 +67,14 @@ export class RecentReplies {
    */
   #shrinkTo(bytesMax: number, nowMs: number): void {
     const sent = new Map<string, number>();
-    const ranked = [...this.#kept].reverse().map(([topic, { user, bytes, atMs }]) => {
+    const ranked = [...this.#cache].reverse().map(([topic, { user, bytes, atMs }]) => {
       const fromHere = (sent.get(user) ?? 0) + bytes;
       sent.set(user, fromHere);
       return { topic, bytes, rank: nowMs - atMs > WANTED_MS ? bytesMax : Math.floor(fromHere / STEP_BYTES) };
     });
     for (const { topic, bytes } of ranked.reverse().sort((a, b) => b.rank - a.rank)) {
       if (this.#bytes <= bytesMax) return;
-      this.#kept.delete(topic);
+      this.#cache.delete(topic);
       this.#bytes -= bytes;
     }
   }

@@ -2,11 +2,11 @@
  * Implements request-reply: publishes requests and waits for their replies. Every process applies every
  * reply, so a request needs no replicated state and survives a leader change.
  */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import { assertInvariant } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
-import type { Broker } from "../../replica/broker.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import { REQUESTS_SINCE } from "../../state-machine/behaviour.js";
 import type { PublishCommand } from "../../state-machine/command.js";
 import type { CommandResult, Failed, Published, Reply, StoredMessage } from "../../state-machine/effects.js";
@@ -23,7 +23,7 @@ export type RequestOutcome =
   | Failed;
 
 export interface Caller {
-  readonly login: Login | undefined;
+  readonly identity: Identity | undefined;
   readonly timeoutMs: number;
   readonly field: MatchedField | null;
   /** A filter for the topics on which the device replies, if it does not reply under `$reply/`. */
@@ -37,7 +37,7 @@ export interface Caller {
   done(outcome: RequestOutcome): void;
 }
 
-type RequestBroker = Pick<Broker, "state" | "submit" | "subscribe" | "topics" | "messages" | "nowMs">;
+type RequestBroker = Pick<NodeBroker, "state" | "submit" | "subscribe" | "topics" | "messages" | "nowMs">;
 
 interface Waiting {
   readonly caller: Caller;
@@ -113,13 +113,13 @@ export class Requests {
     this.#waiting.add(waiting);
     // Reject the request if the cluster version is too old. Otherwise the device would act on the request,
     // but its reply would be rejected.
-    if (this.#broker.state.behaviour < REQUESTS_SINCE)
+    if (this.#broker.state.clusterVersion < REQUESTS_SINCE)
       this.#end(waiting, { kind: "failed", code: "upgrade_pending" });
     else
       this.#broker.submit(
         { ...command, messages: [{ ...message, expiresAtMs }] },
         (result) => this.#applied(waiting, properties, result),
-        caller.login,
+        caller.identity,
       );
     return () => void this.#forget(waiting);
   }

@@ -3,10 +3,10 @@
  * topics.
  */
 
-import { packed } from "../../base/codec/owned-copy.js";
+import { toLatin1 } from "../../base/codec/owned-copy.js";
 import type { FieldPath } from "../../base/fields/syntax.js";
 import type { Cancel } from "../../base/runtime/clock.js";
-import type { Broker } from "../../replica/broker.js";
+import type { NodeBroker } from "../../replica/broker.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import {
   BACKLOG_PROPERTY,
@@ -39,7 +39,7 @@ export interface WantedReply {
 /** Returns the MQTT Correlation Data in a message's properties as a string, or "" if there is none. */
 export function correlationOf(properties: Uint8Array): string {
   const { correlationData } = readMessageProperties(properties);
-  return correlationData === null ? "" : packed(correlationData);
+  return correlationData === null ? "" : toLatin1(correlationData);
 }
 
 /**
@@ -118,12 +118,12 @@ class ReplyIndex implements BatchEncoder<IndexedBatch> {
 }
 
 export class TopicReplies {
-  readonly #broker: Pick<Broker, "subscribe">;
+  readonly #broker: Pick<NodeBroker, "subscribe">;
   readonly #fields = new ReplyFields();
   /** The reply indexes of the pending requests, keyed by reply filter. */
   readonly #indexes = new Map<string, ReplyIndex>();
 
-  constructor(broker: Pick<Broker, "subscribe">) {
+  constructor(broker: Pick<NodeBroker, "subscribe">) {
     this.#broker = broker;
   }
 

@@ -12,10 +12,10 @@ import { JangadaError } from "../../base/errors.js";
 import { exponentialBackoffMs } from "../../base/runtime/backoff.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import { askingMembers } from "../../replica/ask-members.js";
+import { createMemberQuery } from "../../replica/ask-members.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
-import type { Housekeeping } from "./housekeeping.js";
+import type { ReplicaMaintenance } from "./housekeeping.js";
 
 export interface ErasureLimits {
   readonly afterMs: number;
@@ -40,7 +40,7 @@ export interface EraserOptions {
   readonly raft: Pick<RaftNode, "calls" | "peers" | "cutLog">;
   readonly replica: Replica;
   readonly storage: Storage;
-  readonly housekeeping: Pick<Housekeeping, "erase">;
+  readonly maintenance: Pick<ReplicaMaintenance, "erase">;
   /** Proposes an entry whose only purpose is to advance the Raft log. */
   readonly tick: () => void;
   /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
@@ -66,12 +66,12 @@ type Obstacle = Exclude<keyof typeof DOING, "working">;
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 60_000;
 
-const answer = z.object({ pending: z.string().nullable() });
+const responseShape = z.object({ pending: z.string().nullable() });
 
 /**
  * Aborts an erasure because the node is stopping, or a peer's snapshot has replaced the data being erased.
  */
-class Overtaken extends Error {}
+class ErasureAborted extends Error {}
 
 export class Eraser {
   readonly #options: EraserOptions;
@@ -86,7 +86,7 @@ export class Eraser {
 
   constructor(options: EraserOptions) {
     this.#options = options;
-    this.#ask = askingMembers(options, "erase", answer, async ({ through }) => ({
+    this.#ask = createMemberQuery(options, "erase", responseShape, async ({ through }) => ({
       pending: this.#pending(Number(through) || 0),
     }));
   }
@@ -123,7 +123,7 @@ export class Eraser {
 
   #pending(through: number): string | null {
     const { replica } = this.#options;
-    if (replica.debt.erasedThrough >= through) return null;
+    if (replica.pendingErasure.erasedThrough >= through) return null;
     if (!this.#isStarted || replica.appliedIndex < through) return DOING.behind;
     this.#wantedThrough = Math.max(this.#wantedThrough, through);
     this.#look();
@@ -132,13 +132,18 @@ export class Eraser {
 
   #look(): void {
     const { replica, clock, limits, onFailed } = this.#options;
-    const { debt } = replica;
+    const { pendingErasure } = replica;
     const isDue =
-      debt.erasedThrough < this.#wantedThrough || debt.reachesBackTo(clock.nowMs() - limits.afterMs);
+      pendingErasure.erasedThrough < this.#wantedThrough ||
+      pendingErasure.reachesBackTo(clock.nowMs() - limits.afterMs);
     if (!isDue || this.#running !== null) return;
     this.#running = this.#erase()
       .catch((error: unknown) => {
-        if (this.#isStarted && replica.debt === debt && !(error instanceof Overtaken))
+        if (
+          this.#isStarted &&
+          replica.pendingErasure === pendingErasure &&
+          !(error instanceof ErasureAborted)
+        )
           onFailed(asError(error));
       })
       .finally(() => {
@@ -148,17 +153,17 @@ export class Eraser {
   }
 
   async #erase(): Promise<void> {
-    const { raft, replica, storage, housekeeping, tick, logger } = this.#options;
-    const { debt } = replica;
-    const isWanted = (): boolean => this.#isStarted && replica.debt === debt;
+    const { raft, replica, storage, maintenance, tick, logger } = this.#options;
+    const { pendingErasure } = replica;
+    const isWanted = (): boolean => this.#isStarted && replica.pendingErasure === pendingErasure;
     const until = (attempt: () => Promise<Obstacle | null>): Promise<void> => this.#until(isWanted, attempt);
-    const owed = debt.begin();
+    const deletions = pendingErasure.begin();
     const through = replica.machine.head;
     let after = 0;
     do {
       await until(async () => {
         if (replica.needsSnapshot) return "behind";
-        const step = await housekeeping.erase({ after, through, deleted: owed.deleted });
+        const step = await maintenance.erase({ after, through, deleted: deletions.deleted });
         after = step.erasedThrough;
         return step.obstacle ?? null;
       });
@@ -178,8 +183,11 @@ export class Eraser {
       raft.cutLog();
       return "log";
     });
-    replica.erased(owed);
-    logger.info({ index: owed.index }, "the payloads of deleted topics are erased from this node's files");
+    replica.erased(deletions);
+    logger.info(
+      { index: deletions.index },
+      "the payloads of deleted topics are erased from this node's files",
+    );
   }
 
   async #until(isWanted: () => boolean, attempt: () => Promise<Obstacle | null>): Promise<void> {
@@ -197,6 +205,6 @@ export class Eraser {
         this.#endPause = () => resolve(cancel());
       });
     }
-    throw new Overtaken();
+    throw new ErasureAborted();
   }
 }

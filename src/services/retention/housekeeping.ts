@@ -5,10 +5,10 @@
 
 import { asError } from "../../../common/errors.js";
 import { asJob } from "../../../common/job-notes.js";
-import { RestingTimer } from "../../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../../common/resting-timer.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Replica } from "../../replica/replica.js";
-import { PACKING_SINCE, SPARSE_FILES_SINCE } from "../../state-machine/behaviour.js";
+import { COMPRESSION_SINCE, SPARSE_FILES_SINCE } from "../../state-machine/behaviour.js";
 import type {
   EarlyRemoval,
   Erasure,
@@ -22,7 +22,7 @@ import type {
 } from "../../store/message-store.js";
 import type { PostponedRemoval, RetentionPreview } from "./control.js";
 import { NeededMessages } from "./needed-messages.js";
-import type { Postponement } from "./postponement.js";
+import type { GracePeriod } from "./postponement.js";
 import { asksForMore } from "./rule-advice.js";
 import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
 
@@ -35,7 +35,7 @@ export interface SessionLoss {
   readonly sessions: number;
 }
 
-export interface HousekeepingOptions {
+export interface ReplicaMaintenanceOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
   readonly store: Pick<MessageStore, "retain" | "rewrite" | "erase" | "wantsRound" | "held" | "bytes">;
   /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
@@ -51,13 +51,13 @@ export interface HousekeepingOptions {
     RuleKeeper,
     "defaults" | "wantsRound" | "beginRound" | "removedEarly" | "excess" | "due"
   >;
-  readonly postponement: Pick<Postponement, "review" | "wantsRound" | "notice">;
+  readonly gracePeriod: Pick<GracePeriod, "review" | "wantsRound" | "notice">;
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
   /** Called when a rewrite finds a corrupt file. See `RewritePolicy.onDamaged`. */
   readonly onDamaged?: (error: Error) => void;
   /** Returns the number of bytes that a periodic retention round may write. Unlimited by default. */
-  readonly roomBytes?: () => number;
+  readonly freeSpaceBytes?: () => number;
   /**
    * Returns whether a full disk requires frequent retention rounds that reclaim even small amounts of space.
    */
@@ -85,20 +85,20 @@ const IDLE_PERIODS = 4;
  */
 const REST_MS_MAX = 30_000;
 
-export class Housekeeping {
-  readonly #options: HousekeepingOptions;
+export class ReplicaMaintenance {
+  readonly #options: ReplicaMaintenanceOptions;
   #retainNotBeforeMs = 0;
   readonly #removals = new EarlyRemovals();
   /** A promise that resolves when all queued retention rounds have finished. New rounds are chained to it. */
   #rounds: Promise<unknown> = Promise.resolve();
-  #timer: RestingTimer | null = null;
+  #timer: IdleAwareTimer | null = null;
   #cancelRounds: Cancel = () => undefined;
   #idlePeriods = 0;
   #checkpointAtMs = 0;
   #isStopped = false;
   #running: Promise<void> = Promise.resolve();
 
-  constructor(options: HousekeepingOptions) {
+  constructor(options: ReplicaMaintenanceOptions) {
     this.#options = options;
   }
 
@@ -107,7 +107,7 @@ export class Housekeeping {
    * messages after a long downtime.
    */
   async start(): Promise<void> {
-    const { clock, store, rules, postponement, checkpointPeriodMs, retentionPeriodMs } = this.#options;
+    const { clock, store, rules, gracePeriod, checkpointPeriodMs, retentionPeriodMs } = this.#options;
     await this.#inTurn(() => this.#retain(true));
     const isUrgent = (): boolean => store.wantsRound || this.#options.isEager?.() === true;
     this.#checkpointAtMs = clock.monotonicMs();
@@ -117,13 +117,13 @@ export class Housekeeping {
     });
     const round = this.#oneAtATime(() => this.#roundUnlessTooSoon());
     this.#cancelRounds = clock.every(retentionPeriodMs, round);
-    this.#timer = new RestingTimer({
+    this.#timer = new IdleAwareTimer({
       clock,
       periodMs: checkpointPeriodMs,
       task: () => {
         this.#idlePeriods += 1;
         if (isUrgent() || this.#isCheckpointDue()) checkpoint();
-        if (isUrgent() || rules.wantsRound || postponement.wantsRound) round();
+        if (isUrgent() || rules.wantsRound || gracePeriod.wantsRound) round();
       },
       restMs: () => (this.#idlePeriods < IDLE_PERIODS || isUrgent() ? 0 : IDLE_PERIODS * checkpointPeriodMs),
     });
@@ -149,8 +149,8 @@ export class Housekeeping {
 
   report(): RetentionReport {
     const { early, latest } = this.#removals;
-    const { store, postponement } = this.#options;
-    return { held: store.held, early, latest, postponed: postponement.notice };
+    const { store, gracePeriod } = this.#options;
+    return { held: store.held, early, latest, postponed: gracePeriod.notice };
   }
 
   /**
@@ -163,16 +163,16 @@ export class Housekeeping {
   }
 
   /**
-   * Runs a retention round now that reclaims even small amounts of space, writing at most about `roomBytes`.
+   * Runs a retention round now that reclaims even small amounts of space, writing at most about `freeSpaceBytes`.
    * Rejects on a disk error.
    */
-  reclaim(roomBytes: number): Promise<RewriteOutcome> {
+  reclaim(freeSpaceBytes: number): Promise<RewriteOutcome> {
     return this.#inTurn(async () => {
       const { store } = this.#options;
       const before = store.bytes();
       await this.#retain();
       const droppedBytes = Math.max(0, before - store.bytes());
-      const { freedBytes, writtenBytes } = await this.#rewrite(roomBytes, 0);
+      const { freedBytes, writtenBytes } = await this.#rewrite(freeSpaceBytes, 0);
       return { freedBytes: droppedBytes + freedBytes, writtenBytes };
     });
   }
@@ -182,9 +182,9 @@ export class Housekeeping {
    * round.
    */
   erase(erasure: Erasure): Promise<ErasureStep> {
-    const { store, roomBytes } = this.#options;
+    const { store, freeSpaceBytes } = this.#options;
     return this.#inTurn(async () => {
-      const erasing = store.erase?.(erasure, this.#policy(roomBytes?.() ?? Number.POSITIVE_INFINITY, 0));
+      const erasing = store.erase?.(erasure, this.#policy(freeSpaceBytes?.() ?? Number.POSITIVE_INFINITY, 0));
       return erasing ? asJob("erasure", erasing) : { erasedThrough: erasure.through };
     });
   }
@@ -225,7 +225,7 @@ export class Housekeeping {
   }
 
   #roundUnlessTooSoon(): Promise<void> {
-    const { clock, rules, store, roomBytes, isEager } = this.#options;
+    const { clock, rules, store, freeSpaceBytes, isEager } = this.#options;
     return this.#inTurn(async () => {
       const startMs = clock.monotonicMs();
       if (startMs < this.#retainNotBeforeMs) return;
@@ -233,22 +233,22 @@ export class Housekeeping {
       const endMs = clock.monotonicMs();
       this.#retainNotBeforeMs = endMs + Math.min(REST_MS_MAX, REST_FACTOR * (endMs - startMs));
       await this.#rewrite(
-        roomBytes?.() ?? Number.POSITIVE_INFINITY,
+        freeSpaceBytes?.() ?? Number.POSITIVE_INFINITY,
         isEager?.() ? 0 : rules.defaults.bytes + store.held.rule,
       );
     });
   }
 
-  #rewrite(roomBytes: number, bytesMax: number): Promise<RewriteOutcome> {
-    return asJob("rewrite", this.#options.store.rewrite(this.#policy(roomBytes, bytesMax)));
+  #rewrite(freeSpaceBytes: number, bytesMax: number): Promise<RewriteOutcome> {
+    return asJob("rewrite", this.#options.store.rewrite(this.#policy(freeSpaceBytes, bytesMax)));
   }
 
-  #policy(roomBytes: number, bytesMax: number): RewritePolicy {
+  #policy(freeSpaceBytes: number, bytesMax: number): RewritePolicy {
     const { replica, onDamaged } = this.#options;
     return {
-      roomBytes,
+      freeSpaceBytes,
       bytesMax,
-      mayPack: replica.machine.behaviour >= PACKING_SINCE,
+      mayCompress: replica.machine.clusterVersion >= COMPRESSION_SINCE,
       isWanted: () => !this.#isStopped,
       atCheckpoint: (work) => replica.atCheckpoint(work),
       onDamaged: (error) => onDamaged?.(error),
@@ -256,8 +256,8 @@ export class Housekeeping {
   }
 
   #review(): Promise<void> {
-    const { rules, postponement } = this.#options;
-    return postponement.review((strict, lenient) => rules.excess(strict, lenient, this.#holders().policy));
+    const { rules, gracePeriod } = this.#options;
+    return gracePeriod.review((strict, lenient) => rules.excess(strict, lenient, this.#holders().policy));
   }
 
   async #retain(isStart = false): Promise<void> {
@@ -267,7 +267,7 @@ export class Housekeeping {
     const { lost, lostMessages } = await store.retain({
       ...rules.beginRound(isStart),
       ...policy,
-      isSparseKnown: replica.machine.behaviour >= SPARSE_FILES_SINCE,
+      isSparseKnown: replica.machine.clusterVersion >= SPARSE_FILES_SINCE,
       onEarly: (all) => {
         const removals = all.filter(
           ({ rule, isProtected }) => isProtected || rule === undefined || asksForMore(rule),

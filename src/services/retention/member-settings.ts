@@ -9,11 +9,11 @@ import {
   type ServeConfig,
 } from "../../config/serve-config.js";
 import { SETTINGS } from "../../config/settings.js";
-import { askingMembers } from "../../replica/ask-members.js";
+import { createMemberQuery } from "../../replica/ask-members.js";
 import { retentionSettingsShape } from "../../replica/cluster-control.js";
 import type { DataDirectory } from "../../replica/data-directory.js";
-import type { Problem } from "../overview/report.js";
-import type { Service } from "../service.js";
+import type { OverviewProblem } from "../overview/report.js";
+import type { MemberService } from "../service.js";
 import { snapshotSourceCheck } from "./snapshot-source.js";
 
 export interface MemberSettingsOptions {
@@ -32,7 +32,7 @@ const COMPARISON_PERIOD_MS = 30_000;
 const REMEDY =
   "Give all members the same retention settings, or set a rule with `jangada retention set`, which applies on all of them.";
 
-export class MemberSettings implements Service {
+export class MemberSettings implements MemberService {
   readonly #options: MemberSettingsOptions;
   readonly #askMembers;
   /** Maps the flag of each setting that differs between members to a sentence listing each member's value. */
@@ -41,7 +41,7 @@ export class MemberSettings implements Service {
 
   constructor(options: MemberSettingsOptions) {
     this.#options = options;
-    this.#askMembers = askingMembers(options, CALL, retentionSettingsShape, async () => this.current());
+    this.#askMembers = createMemberQuery(options, CALL, retentionSettingsShape, async () => this.current());
     options.raft.maySendSnapshot = snapshotSourceCheck({
       ...options,
       own: () => this.current(),
@@ -85,7 +85,7 @@ export class MemberSettings implements Service {
    * Returns a problem for each retention setting that differs between members. All members see the same
    * differences, so only the member serving the overview reports them.
    */
-  overview(): { readonly problems: Problem[] } {
+  overview(): { readonly problems: OverviewProblem[] } {
     const common = { kind: "settings_differ", severity: "warning", node: null, remedy: REMEDY } as const;
     return {
       problems: Array.from(this.#differences, ([subject, cause]) => ({

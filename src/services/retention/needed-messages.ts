@@ -18,7 +18,7 @@ type Source = Pick<Machine, "sessions" | "shares" | "consumers" | "topics">;
 const SESSIONS_PER_PAGE = 256;
 
 /** The placeholder session number for a cursor that belongs to a shared subscription or a consumer. */
-const SHARE = 0;
+const NO_SESSION = 0;
 
 /** The owner of a backlog: a session, or the cursors of one shared subscription or consumer. */
 type Reader = Session | { readonly cursors: BacklogCursor[]; readonly index: CursorIndex };
@@ -48,11 +48,11 @@ class SessionCursors {
 
   /** Yields the numbers of the sessions that still need a message at or before `position`. */
   *sessionsBelow(position: number): Iterable<number> {
-    if (this.#firstAbove < position && this.#first !== SHARE) yield this.#first;
+    if (this.#firstAbove < position && this.#first !== NO_SESSION) yield this.#first;
     const others = this.#others ?? [];
     for (let at = 0; at < others.length; at += 2) {
-      const session = others[at] ?? SHARE;
-      if ((others[at + 1] ?? position) < position && session !== SHARE) yield session;
+      const session = others[at] ?? NO_SESSION;
+      if ((others[at + 1] ?? position) < position && session !== NO_SESSION) yield session;
     }
   }
 }
@@ -117,7 +117,7 @@ export class NeededMessages {
       eachFilter(session, (filter, above) => this.#add(this.#ofSessions, session.number, filter, above)),
     );
     await this.#scheduler.each(this.#otherCursors(), ([{ filter, position }, index]) =>
-      this.#add(index, SHARE, filter, position - 1),
+      this.#add(index, NO_SESSION, filter, position - 1),
     );
   }
 
@@ -193,7 +193,7 @@ export class NeededMessages {
       if (readers === undefined) byUser.set(user, [reader]);
       else readers.push(reader);
     };
-    await this.#eachSession((session) => session.isKept && add(session.login.user, session));
+    await this.#eachSession((session) => session.isPersistent && add(session.identity.user, session));
     // Group the cursors by reader, relying on each reader's cursors being consecutive.
     let cursors: BacklogCursor[] = [];
     for (const [cursor, index] of this.#otherCursors()) {
@@ -261,21 +261,21 @@ function eachFilter(
     for (const part of within) visit(part, Math.max(live.through, since));
   }
   for (const pass of passes) {
-    if (pass.pastAfter === undefined) continue;
+    if (pass.historyAfter === undefined) continue;
     for (const { filter, qos, within = [filter] } of pass.subscriptions) {
-      if (qos > 0) for (const part of within) visit(part, cursorInPast(pass));
+      if (qos > 0) for (const part of within) visit(part, historyCursor(pass));
     }
   }
 }
 
 function lowestCursor({ live, passes }: Session): number {
-  return passes.reduce((lowest, pass) => Math.min(lowest, cursorInPast(pass)), live.through);
+  return passes.reduce((lowest, pass) => Math.min(lowest, historyCursor(pass)), live.through);
 }
 
 /**
  * Returns the position after which a session's history replay still needs stored messages, or Infinity if the
  * pass needs none.
  */
-function cursorInPast({ pastAfter = Number.POSITIVE_INFINITY, through }: RetainedPass): number {
-  return Math.max(pastAfter, through);
+function historyCursor({ historyAfter = Number.POSITIVE_INFINITY, through }: RetainedPass): number {
+  return Math.max(historyAfter, through);
 }

@@ -5,11 +5,11 @@
 
 import * as z from "zod";
 import type { RaftNode } from "../../../cluster/node.js";
-import { askingMembers } from "../../replica/ask-members.js";
+import { createMemberQuery } from "../../replica/ask-members.js";
 import type { PostponedRemovals } from "./control.js";
-import type { Postponement } from "./postponement.js";
+import type { GracePeriod } from "./postponement.js";
 
-const answer = z.object({
+const responseShape = z.object({
   removal: z
     .object({ messages: z.number(), bytes: z.number(), leftMs: z.number(), cause: z.string() })
     .nullable(),
@@ -22,11 +22,16 @@ const answer = z.object({
 export function postponedByMembers(
   nodeId: string,
   raft: Pick<RaftNode, "calls" | "peers">,
-  own: Pick<Postponement, "notice" | "goAhead">,
+  own: Pick<GracePeriod, "notice" | "goAhead">,
 ): (goAhead: boolean) => Promise<PostponedRemovals> {
-  const ask = askingMembers({ nodeId, raft }, "postponed-removal", answer, async ({ goAhead }) => ({
-    removal: goAhead === true ? await own.goAhead() : own.notice,
-  }));
+  const ask = createMemberQuery(
+    { nodeId, raft },
+    "postponed-removal",
+    responseShape,
+    async ({ goAhead }) => ({
+      removal: goAhead === true ? await own.goAhead() : own.notice,
+    }),
+  );
   return async (goAhead) => {
     const { members, unanswered } = await ask({ goAhead });
     return {

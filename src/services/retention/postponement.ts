@@ -14,7 +14,7 @@ import type { PostponedRemoval } from "./control.js";
 import { POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
 const HOUR_MS = 3_600_000;
-const POSTPONED_MS = 24 * HOUR_MS;
+const GRACE_PERIOD_MS = 24 * HOUR_MS;
 /**
  * The largest jump in time that counts as normal downtime, such as a long weekend. A clock that is ahead by
  * less is indistinguishable from a machine that was switched off.
@@ -29,7 +29,7 @@ const START_MS = 1_000;
  * The threshold for a grace period: the fraction of the affected topics' messages that would be removed, or
  * the fraction by which the retention age was lowered.
  */
-const MUCH = 1 / 10;
+const SIGNIFICANT_RATIO = 1 / 10;
 /**
  * How far a stopped node's data may normally exceed its retention limits: messages may be overdue by `ms`,
  * and files may exceed the size limit by the factor `bytes`.
@@ -78,7 +78,7 @@ const noteShape = z.object({
 type Note = z.infer<typeof noteShape>;
 
 /** The node-wide limits that a retention round applies, in addition to the rules and per-topic settings. */
-export interface Terms extends Settings {
+export interface NodeRetentionLimits extends Settings {
   readonly cutoffOf: (ageMs: number) => number;
 }
 
@@ -96,9 +96,9 @@ export interface Excess {
  * Computes what `strict` limits would remove beyond `lenient` ones. Resolves with `null` if the store cannot
  * determine that now.
  */
-type Compare = (strict: Terms, lenient: Terms) => Promise<Excess | null>;
+type Compare = (strict: NodeRetentionLimits, lenient: NodeRetentionLimits) => Promise<Excess | null>;
 
-export interface PostponementOptions {
+export interface GracePeriodOptions {
   readonly settings: Settings;
   readonly directory: Pick<DataDirectory, "restoredFrom" | "retentionNote" | "keepRetentionNote">;
   /**
@@ -113,18 +113,18 @@ export interface PostponementOptions {
    */
   readonly currentAtMs: () => number;
   readonly storedBytes: () => number;
-  readonly needsRoom: () => boolean;
+  readonly needsFreeSpace: () => boolean;
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly logger: Pick<Logger, "info" | "warn">;
 }
 
-export class Postponement {
+export class GracePeriod {
   /**
    * Whether a retention round should run soon, because an operator ended the grace period since the last
    * round.
    */
   wantsRound = false;
-  readonly #options: PostponementOptions;
+  readonly #options: GracePeriodOptions;
   readonly #note: Note;
   readonly #hadNote: boolean;
   #seenMs: number;
@@ -135,7 +135,7 @@ export class Postponement {
   #saving: Promise<void> = Promise.resolve();
   #isSaveFailing = false;
 
-  constructor(options: PostponementOptions) {
+  constructor(options: GracePeriodOptions) {
     const { settings: now, directory } = options;
     const note = parsed(directory.retentionNote);
     const fresh = { timeMs: 0, guessedAtMs: null, isRestored: false, leap: null, messages: 0, spentMs: 0 };
@@ -193,11 +193,16 @@ export class Postponement {
   get notice(): PostponedRemoval | null {
     if (this.#excess === null) return null;
     const { messages, bytes } = this.#excess;
-    return { messages, bytes, leftMs: Math.max(0, POSTPONED_MS - this.#note.spentMs), cause: this.#cause() };
+    return {
+      messages,
+      bytes,
+      leftMs: Math.max(0, GRACE_PERIOD_MS - this.#note.spentMs),
+      cause: this.#cause(),
+    };
   }
 
   /** Returns the limits for a retention round that starts now, relaxed if a grace period is active. */
-  terms(): Terms {
+  terms(): NodeRetentionLimits {
     const nowMs = this.#options.currentAtMs();
     this.saw(nowMs);
     const strict = this.#strict(nowMs);
@@ -253,14 +258,14 @@ export class Postponement {
     const excess = await compare(strict, { ...strict, ...each(Math.max, note.earlier, strict) });
     if (excess === null) return;
     this.#isGuessChecked = true;
-    if (this.#isMuch(excess)) return;
+    if (this.#isSignificant(excess)) return;
     note.earlier = this.#options.settings;
     note.guessedAtMs = null;
   }
 
   #decide(excess: Excess | null): void {
-    const { logger, needsRoom } = this.#options;
-    if (!this.isLenient || (excess !== null && !this.#isMuch(excess))) {
+    const { logger, needsFreeSpace } = this.#options;
+    if (!this.isLenient || (excess !== null && !this.#isSignificant(excess))) {
       if (this.#note.messages > 0)
         logger.info({}, "no removal is postponed any more, because retention would no longer remove much");
       this.#settle();
@@ -269,8 +274,8 @@ export class Postponement {
     const isNews = this.#excess === null;
     this.#excess = excess ?? this.#excess;
     const { notice } = this;
-    if (needsRoom() || this.#note.spentMs >= POSTPONED_MS) {
-      const reason = needsRoom() ? "the disk is short of room" : "its day is over";
+    if (needsFreeSpace() || this.#note.spentMs >= GRACE_PERIOD_MS) {
+      const reason = needsFreeSpace() ? "the disk is short of room" : "its day is over";
       if (notice !== null)
         logger.warn(notice, `the removal of many messages is postponed no longer, because ${reason}`);
       this.#settle();
@@ -284,10 +289,14 @@ export class Postponement {
    * Returns whether a removal is large enough for a grace period. It is also compared with the number of
    * messages initially protected, so that newly published messages cannot make it look small.
    */
-  #isMuch({ messages, ofMessages }: Excess): boolean {
+  #isSignificant({ messages, ofMessages }: Excess): boolean {
     const { earlier, guessedAtMs, messages: saved } = this.#note;
-    const isFarShorter = guessedAtMs === null && this.#options.settings.ageMs < (1 - MUCH) * earlier.ageMs;
-    return messages > 0 && (isFarShorter || messages >= MUCH * Math.min(ofMessages, saved || ofMessages));
+    const isFarShorter =
+      guessedAtMs === null && this.#options.settings.ageMs < (1 - SIGNIFICANT_RATIO) * earlier.ageMs;
+    return (
+      messages > 0 &&
+      (isFarShorter || messages >= SIGNIFICANT_RATIO * Math.min(ofMessages, saved || ofMessages))
+    );
   }
 
   #settle(): void {
@@ -308,7 +317,7 @@ export class Postponement {
     return this.#note.isRestored ? HOUR_MS : ORDINARY_DOWNTIME_MS;
   }
 
-  #strict(nowMs: number): Terms {
+  #strict(nowMs: number): NodeRetentionLimits {
     const { settings: now, machine } = this.#options;
     return { ...now, cutoffOf: (ageMs) => machine().calendar.cutoffOf(nowMs, ageMs) };
   }

@@ -2,7 +2,7 @@
 
 import { formatBytes, formatSpan } from "../../../common/format.js";
 import { HOUR_MS, problem, whole } from "../overview/problems.js";
-import type { Problem, RuleRow } from "../overview/report.js";
+import type { OverviewProblem, RuleRow } from "../overview/report.js";
 import { RULE_STATES } from "../overview/report.js";
 import type { PostponedRemoval, RuleView } from "./control.js";
 import type { EarlyTopic } from "./housekeeping.js";
@@ -39,7 +39,7 @@ export function ruleRows(views: readonly RuleView[]): RuleRow[] {
 export function ruleProblems(
   views: readonly RuleView[],
   evictedTopics: (rule: RuleView["rule"]) => readonly string[] = () => [],
-): Problem[] {
+): OverviewProblem[] {
   const troubled = views.filter(({ rule, state }) => state !== "ok" && rule.bytes !== undefined);
   return worstFirst(troubled)
     .slice(0, RULES_NAMED_MAX)
@@ -49,7 +49,7 @@ export function ruleProblems(
 function problemOf(
   { rule, state, usedBytes, reachMs, budgetReachMs }: RuleView,
   evicted: readonly string[],
-): Problem {
+): OverviewProblem {
   const { filter: subject, ageMs = Number.POSITIVE_INFINITY, bytes = 0, whenFull } = rule;
   const budget = `The budget of the retention rule ${subject}`;
   const asked = Number.isFinite(ageMs) ? ` instead of ${formatSpan(ageMs)}` : "";
@@ -71,15 +71,15 @@ function problemOf(
   return problem("rule_filling", false, { subject, cause, remedy });
 }
 
-export function postponedProblem(node: string, removal: PostponedRemoval): Problem {
+export function postponedProblem(node: string, removal: PostponedRemoval): OverviewProblem {
   const cause = postponedText(`Node ${node}`, removal);
   return problem("removal_postponed", true, { node, cause, remedy: POSTPONED_REMEDY });
 }
 
-export function overbookedProblem({ node, neededBytes, roomBytes }: Overbooked): Problem {
+export function overbookedProblem({ node, neededBytes, capacityBytes }: Overbooked): OverviewProblem {
   return problem("budgets_exceed_disk", false, {
     node,
-    cause: `The budgets of the retention rules and \`--retention-bytes\` add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has space for ${formatBytes(roomBytes)}.`,
+    cause: `The budgets of the retention rules and \`--retention-bytes\` add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has space for ${formatBytes(capacityBytes)}.`,
     remedy:
       "Lower the budgets (`jangada retention ls`) or enlarge the disk, because a full disk refuses all publishes.",
   });
@@ -92,7 +92,7 @@ export function overbookedProblem({ node, neededBytes, roomBytes }: Overbooked):
 export function* removalProblems(
   node: string,
   { latest, lost, nowMs }: { latest: readonly EarlyTopic[]; lost: number; nowMs: number },
-): Iterable<Problem> {
+): Iterable<OverviewProblem> {
   const recent = latest.filter(({ atMs }) => nowMs - atMs < HOUR_MS);
   const own = recent.filter(({ isProtected }) => isProtected);
   const limit = own.length > 0 ? "their topics' own retention or rule" : "`--retention-age`";

@@ -4,7 +4,7 @@
 
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
 import type { RetentionRule } from "../../state-machine/command.js";
-import type { RuleFigures } from "../../store/message-store.js";
+import type { RetentionRuleStats } from "../../store/message-store.js";
 import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js";
 
 /**
@@ -21,7 +21,7 @@ const NEARLY_FULL = 0.8;
 const RATE_SPAN_MS_MIN = 60_000;
 
 export interface RuleFacts {
-  readonly figures: RuleFigures | undefined;
+  readonly figures: RetentionRuleStats | undefined;
   readonly nowMs: number;
   readonly isRefusing: boolean;
   readonly isCutShort: boolean;
@@ -31,7 +31,7 @@ export interface RuleFacts {
 export interface Overbooked {
   readonly node: string;
   readonly neededBytes: number;
-  readonly roomBytes: number;
+  readonly capacityBytes: number;
 }
 
 /** Counts the existing topics that match the filter of a changed retention rule, by how they are affected. */
@@ -62,10 +62,12 @@ export function viewOf(rule: RetentionRule, { figures, nowMs, isRefusing, isCutS
   const { topics = 0, messages = 0, diskBytes: usedBytes = 0, oldestMs = nowMs } = figures ?? {};
   const { ageMs = Number.POSITIVE_INFINITY, bytes = Number.POSITIVE_INFINITY, last } = rule;
   const reachMs = messages === 0 ? null : Math.max(0, Math.round(nowMs - oldestMs));
-  const share = usedBytes / bytes;
+  const usedRatio = usedBytes / bytes;
   const budgetReachMs =
-    reachMs === null || share === 0 ? null : Math.min(Math.round(reachMs / share), Number.MAX_SAFE_INTEGER);
-  const isHigh = share >= (Number.isFinite(ageMs) && last === undefined ? FORECAST_FROM : NEARLY_FULL);
+    reachMs === null || usedRatio === 0
+      ? null
+      : Math.min(Math.round(reachMs / usedRatio), Number.MAX_SAFE_INTEGER);
+  const isHigh = usedRatio >= (Number.isFinite(ageMs) && last === undefined ? FORECAST_FROM : NEARLY_FULL);
   const isFilling = asksForMore(rule) && isHigh && (budgetReachMs ?? ageMs) < ageMs;
   const state = isRefusing ? "refusing" : isCutShort ? "cut_short" : isFilling ? "filling" : "ok";
   return { rule, state, topics, messages, usedBytes, reachMs, budgetReachMs };
@@ -103,8 +105,8 @@ export function* topicWarnings(
     yield `${topics(unruled)} will have the node's retention of ${formatSpan(ageMs)} and ${formatBytes(bytes)} in all. To keep more, set another rule first.`;
 }
 
-export function diskWarning({ node, neededBytes, roomBytes }: Overbooked): string {
-  return `All budgets and --retention-bytes add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has space for ${formatBytes(roomBytes)}, and a full disk refuses all publishes. Lower them, or enlarge the disk.`;
+export function diskWarning({ node, neededBytes, capacityBytes }: Overbooked): string {
+  return `All budgets and --retention-bytes add up to ${formatBytes(neededBytes)}, but the disk of node ${node} has space for ${formatBytes(capacityBytes)}, and a full disk refuses all publishes. Lower them, or enlarge the disk.`;
 }
 
 export const POSTPONED_REMEDY =

@@ -8,7 +8,7 @@ import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { PACKING_SINCE } from "../../state-machine/behaviour.js";
+import { COMPRESSION_SINCE } from "../../state-machine/behaviour.js";
 import type {
   BudgetUse,
   Command,
@@ -18,13 +18,13 @@ import type {
 } from "../../state-machine/command.js";
 import type { Machine, Topic } from "../../state-machine/machine.js";
 import { RuleSet } from "../../state-machine/retention/rule-set.js";
-import { checkChange } from "../../state-machine/retention/rules/rule-commands.js";
+import { checkRetentionChange } from "../../state-machine/retention/rules/rule-commands.js";
 import type {
   EarlyRemoval,
   MessageStore,
   RetentionLimits,
   RetentionPolicy,
-  Survey,
+  RetentionSurvey,
   TopicLimits,
 } from "../../store/message-store.js";
 import type {
@@ -34,7 +34,7 @@ import type {
   RuleView,
   TopicRetention,
 } from "./control.js";
-import type { Excess, Terms } from "./postponement.js";
+import type { Excess, NodeRetentionLimits } from "./postponement.js";
 import {
   diskWarning,
   limitWarnings,
@@ -56,7 +56,7 @@ export interface RuleKeeperOptions {
   /**
    * Returns the limits for a retention round that starts now. They exceed `defaults` during a grace period.
    */
-  readonly terms: () => Terms;
+  readonly terms: () => NodeRetentionLimits;
   readonly postponed: RetentionControl["postponed"];
   readonly defaults: RetentionControl["defaults"];
   /** Returns the free disk space of every member, keyed by node id. */
@@ -82,14 +82,14 @@ const TOPICS_SORTED_PER_TURN = 5_000;
  * The largest fraction of all topics for which a dry run (`survey`) is restricted to the affected topics. A
  * restricted run copies its topics and caches nothing, so a full run is cheaper above this fraction.
  */
-const PARTIAL_SHARE_MAX = 1 / 4;
+const PARTIAL_RATIO_MAX = 1 / 4;
 const UNCOUNTED =
   "What this removes could not be counted, because stored messages on this node are damaged or being replaced. Ask another member.";
 
 export class RuleKeeper implements RetentionControl {
   readonly defaults: RetentionControl["defaults"];
   readonly #options: RuleKeeperOptions;
-  #figures: Survey["rules"] = new Map();
+  #figures: RetentionSurvey["rules"] = new Map();
   /** The rule set that the last full retention round applied. */
   #applied: RuleSet | null = null;
   /** Each budget's `BudgetUse.addedBytes` at the last full retention round, keyed by the rule's filter. */
@@ -141,7 +141,7 @@ export class RuleKeeper implements RetentionControl {
       },
       onMeasured: (figures) => {
         this.#figures = figures;
-        this.#tellMachine(uses);
+        this.#reportBudgetUsage(uses);
       },
     };
   }
@@ -227,13 +227,13 @@ export class RuleKeeper implements RetentionControl {
     if (budgets === 0) return [];
     const neededBytes = budgets + this.defaults.bytes;
     return [...disks()]
-      .map(([node, { freeBytes }]) => ({ node, neededBytes, roomBytes: freeBytes + store.bytes() }))
-      .filter(({ roomBytes }) => roomBytes < neededBytes);
+      .map(([node, { freeBytes }]) => ({ node, neededBytes, capacityBytes: freeBytes + store.bytes() }))
+      .filter(({ capacityBytes }) => capacityBytes < neededBytes);
   }
 
   async preview(change: RetentionChange): Promise<RetentionPreview> {
     const { machine, store, clock } = this.#options;
-    const result = checkChange(machine(), change);
+    const result = checkRetentionChange(machine(), change);
     if (result.kind === "failed") throw new JangadaError(result.code, result.detail);
     const rule = change.kind === "set-retention" ? change.rule : undefined;
     const { filter } = change.kind === "set-retention" ? change.rule : change;
@@ -293,13 +293,13 @@ export class RuleKeeper implements RetentionControl {
    * determine that now.
    */
   async excess(
-    strict: Terms,
-    lenient: Terms,
+    strict: NodeRetentionLimits,
+    lenient: NodeRetentionLimits,
     { holds, rankHeld }: Pick<RetentionPolicy, "holds" | "rankHeld">,
   ): Promise<Excess | null> {
     const { machine, store } = this.#options;
     const { current } = machine().retention;
-    const limitsBy = (terms: Terms): RetentionLimits => ({
+    const limitsBy = (terms: NodeRetentionLimits): RetentionLimits => ({
       ...this.#limits((topic) => current.of(topic), terms),
       ...(rankHeld && { rankHeld }),
     });
@@ -358,7 +358,7 @@ export class RuleKeeper implements RetentionControl {
       if (next === undefined && topic.retention.ageMs === undefined) matched.unruled += 1;
       else if (old?.whenFull === "refuse" && next?.whenFull !== "refuse") matched.exposed += 1;
     }
-    const isPartial = !competes && topicIds.length <= PARTIAL_SHARE_MAX * topics.length;
+    const isPartial = !competes && topicIds.length <= PARTIAL_RATIO_MAX * topics.length;
     return { ...matched, topicIds: isPartial ? topicIds : undefined };
   }
 
@@ -370,13 +370,13 @@ export class RuleKeeper implements RetentionControl {
     }
   }
 
-  #limits(ruleOf: RuleOf, terms: Terms = this.#options.terms()): RetentionLimits {
+  #limits(ruleOf: RuleOf, terms: NodeRetentionLimits = this.#options.terms()): RetentionLimits {
     const { machine } = this.#options;
     return {
       cutoffOf: terms.cutoffOf,
       bytesMax: terms.bytes,
       heldBytesMax: terms.heldBytes,
-      mayPack: machine().behaviour >= PACKING_SINCE,
+      mayCompress: machine().clusterVersion >= COMPRESSION_SINCE,
       topic: (id) => {
         const topic = machine().topics.byId(id);
         return topic === undefined ? null : this.#limitsOf(topic.retention, ruleOf(topic), terms);
@@ -389,7 +389,11 @@ export class RuleKeeper implements RetentionControl {
    * its own retention stays in its rule's budget, because raising its age would otherwise move it under a
    * smaller size limit.
    */
-  #limitsOf(own: Retention, rule: RetentionRule | undefined, node: Pick<Terms, "ageMs">): TopicLimits {
+  #limitsOf(
+    own: Retention,
+    rule: RetentionRule | undefined,
+    node: Pick<NodeRetentionLimits, "ageMs">,
+  ): TopicLimits {
     return {
       ageMs: own.ageMs ?? (rule ?? node).ageMs ?? Number.POSITIVE_INFINITY,
       bytes: own.bytes ?? Number.POSITIVE_INFINITY,
@@ -403,7 +407,7 @@ export class RuleKeeper implements RetentionControl {
    * On the leader, reports the measured budget usage to the state machine. Unchanged values are omitted, so
    * an idle cluster writes nothing. If the report is lost, the next round repeats it.
    */
-  #tellMachine(before: readonly BudgetUse[]): void {
+  #reportBudgetUsage(before: readonly BudgetUse[]): void {
     const { isLeader, submit } = this.#options;
     const uses = before.flatMap((use) => {
       const usedBytes = this.#figures.get(use.filter)?.diskBytes ?? 0;
@@ -422,8 +426,8 @@ function isOwn({ ageMs, bytes }: Retention): boolean {
  * loses more, with the number of its messages that would be removed anyway.
  */
 function removedBeyond(
-  changed?: Survey,
-  unchanged?: Survey,
+  changed?: RetentionSurvey,
+  unchanged?: RetentionSurvey,
   onTopic?: (id: number, due: number) => void,
 ): RetentionPreview["removes"] {
   const removes = { topics: 0, messages: 0, bytes: 0 };

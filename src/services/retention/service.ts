@@ -12,25 +12,28 @@ import type { RetentionSettings } from "../../config/serve-config.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
 import type { Submitter } from "../../replica/submitter.js";
-import { ceilingProblems } from "../overview/problems.js";
-import type { Service } from "../service.js";
+import { limitProblems } from "../overview/problems.js";
+import type { MemberService } from "../service.js";
 import type { RetentionControl, RuleView } from "./control.js";
-import { Housekeeping, type HousekeepingOptions } from "./housekeeping.js";
-import { Postponement, type PostponementOptions } from "./postponement.js";
+import { ReplicaMaintenance, type ReplicaMaintenanceOptions } from "./housekeeping.js";
+import { GracePeriod, type GracePeriodOptions } from "./postponement.js";
 import { postponedByMembers } from "./postponement-peers.js";
 import { overbookedProblem, postponedProblem, removalProblems, ruleProblems, ruleRows } from "./problems.js";
 import { RuleKeeper } from "./rule-keeper.js";
 
 export interface RetentionParts
-  extends Pick<PostponementOptions, "directory">,
-    Pick<HousekeepingOptions, "onFailed"> {
+  extends Pick<GracePeriodOptions, "directory">,
+    Pick<ReplicaMaintenanceOptions, "onFailed"> {
   readonly config: Pick<ServeConfig, "nodeId">;
   /**
    * Returns the member's retention settings. This is a function because a joining member learns its settings
    * after the service is created.
    */
   readonly settings: () => RetentionSettings;
-  readonly limits: Pick<HousekeepingOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs">;
+  readonly limits: Pick<
+    ReplicaMaintenanceOptions,
+    "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"
+  >;
   readonly storage: Storage;
   readonly raft: RaftNode;
   readonly replica: Replica;
@@ -43,9 +46,9 @@ export interface RetentionParts
   readonly metrics: Pick<Metrics, "sessionMessagesLost">;
 }
 
-export interface RetentionService extends Service {
+export interface RetentionService extends MemberService {
   readonly rules: RetentionControl;
-  readonly housekeeping: Pick<Housekeeping, "report" | "erase" | "preview">;
+  readonly maintenance: Pick<ReplicaMaintenance, "report" | "erase" | "preview">;
 }
 
 const SHRINK_BACKLOG =
@@ -53,25 +56,25 @@ const SHRINK_BACKLOG =
 
 export function createRetention(parts: RetentionParts): RetentionService {
   const { nodeId } = parts.config;
-  const postponement = createPostponement(parts);
-  const rules = createRuleKeeper(parts, postponement);
-  const housekeeping = createHousekeeping(parts, rules, postponement);
+  const gracePeriod = createGracePeriod(parts);
+  const rules = createRuleKeeper(parts, gracePeriod);
+  const maintenance = createMaintenance(parts, rules, gracePeriod);
   return {
     rules,
-    housekeeping,
-    open: () => postponement.open(),
-    start: () => housekeeping.start(),
+    maintenance,
+    open: () => gracePeriod.open(),
+    start: () => maintenance.start(),
     applied() {
-      postponement.saw(parts.replica.machine.timeMs);
-      housekeeping.applied();
+      gracePeriod.saw(parts.replica.machine.timeMs);
+      maintenance.applied();
     },
-    stop: () => housekeeping.stop(),
-    metrics: (metrics) => registerMetrics(metrics, rules, housekeeping),
+    stop: () => maintenance.stop(),
+    metrics: (metrics) => registerMetrics(metrics, rules, maintenance),
     *problems({ lost }) {
-      const { latest, held, postponed } = housekeeping.report();
+      const { latest, held, postponed } = maintenance.report();
       if (postponed !== null) yield postponedProblem(nodeId, postponed);
       yield* removalProblems(nodeId, { latest, lost, nowMs: parts.clock.nowMs() });
-      yield* ceilingProblems(nodeId, [
+      yield* limitProblems(nodeId, [
         {
           subject: "bytes held for sessions",
           used: held.sessions,
@@ -91,7 +94,7 @@ export function createRetention(parts: RetentionParts): RetentionService {
   };
 }
 
-function createPostponement({
+function createGracePeriod({
   settings,
   directory,
   storage: { store, space },
@@ -100,8 +103,8 @@ function createPostponement({
   replica,
   clock,
   contact,
-}: RetentionParts): Postponement {
-  return new Postponement({
+}: RetentionParts): GracePeriod {
+  return new GracePeriod({
     settings: {
       get ageMs() {
         return settings().retentionAgeMs;
@@ -121,7 +124,7 @@ function createPostponement({
         : Math.max(replica.machine.timeMs, contact.currentAtMs),
     storedBytes: () => store.bytes(),
     // End the grace period shortly before low disk space would cause publishes to be rejected.
-    needsRoom: () => space.bytesAbove("resume") < 0,
+    needsFreeSpace: () => space.bytesAbove("resume") < 0,
     clock,
     logger,
   });
@@ -129,14 +132,14 @@ function createPostponement({
 
 function createRuleKeeper(
   { config, settings, storage, raft, replica, submitter, clock }: RetentionParts,
-  postponement: Postponement,
+  gracePeriod: GracePeriod,
 ): RuleKeeper {
   return new RuleKeeper({
     machine: () => replica.machine,
     store: storage.store,
     clock,
-    terms: () => postponement.terms(),
-    postponed: postponedByMembers(config.nodeId, raft, postponement),
+    terms: () => gracePeriod.terms(),
+    postponed: postponedByMembers(config.nodeId, raft, gracePeriod),
     defaults: {
       get ageMs() {
         return settings().retentionAgeMs;
@@ -151,7 +154,7 @@ function createRuleKeeper(
   });
 }
 
-function createHousekeeping(
+function createMaintenance(
   {
     limits,
     storage: { store, space },
@@ -164,9 +167,9 @@ function createHousekeeping(
     feeds,
   }: RetentionParts,
   rules: RuleKeeper,
-  postponement: Postponement,
-): Housekeeping {
-  return new Housekeeping({
+  gracePeriod: GracePeriod,
+): ReplicaMaintenance {
+  return new ReplicaMaintenance({
     replica,
     store,
     clock,
@@ -174,10 +177,10 @@ function createHousekeeping(
     checkpointAt: limits.checkpointAt,
     retentionPeriodMs: limits.retentionPeriodMs,
     rules,
-    postponement,
+    gracePeriod,
     // Use at most half of the free disk space. The rest is for the log and the snapshot that releases the old
     // files.
-    roomBytes: () => space.freeBytes() / 2,
+    freeSpaceBytes: () => space.freeBytes() / 2,
     // Reclaim space eagerly if any member's disk is full: a paused peer waits until this node's messages fit
     // on its disk.
     isEager: () => [...raft.diskPressure.disks().values()].some(({ state }) => state !== "ok"),
@@ -216,25 +219,25 @@ function createHousekeeping(
   });
 }
 
-function registerMetrics(metrics: Metrics, rules: RuleKeeper, housekeeping: Housekeeping): void {
+function registerMetrics(metrics: Metrics, rules: RuleKeeper, maintenance: ReplicaMaintenance): void {
   metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they are kept", "reason", () =>
-    Object.entries(housekeeping.report().held),
+    Object.entries(maintenance.report().held),
   );
   for (const unit of ["messages", "bytes"] as const) {
     const help = `The ${unit} that --retention-bytes or a budget removed within the node's, a topic's or a rule's retention`;
     metrics.totals(`retention_early_${unit}`, help, "retention", () =>
-      Object.entries(housekeeping.report().early).map(([retention, count]) => [retention, count[unit]]),
+      Object.entries(maintenance.report().early).map(([retention, count]) => [retention, count[unit]]),
     );
   }
   metrics.gauge(
     "retention_postponed_messages",
     "Messages whose removal is postponed, because the settings or the clock have changed",
-    () => housekeeping.report().postponed?.messages ?? 0,
+    () => maintenance.report().postponed?.messages ?? 0,
   );
   metrics.gauge(
     "retention_postponed_seconds",
     "Seconds of running time left in the grace period before postponed messages are removed",
-    () => (housekeeping.report().postponed?.leftMs ?? 0) / 1000,
+    () => (maintenance.report().postponed?.leftMs ?? 0) / 1000,
   );
   const gauge = (name: string, help: string, figure: (view: RuleView) => number | undefined): void =>
     metrics.gauges(name, help, "filter", () =>

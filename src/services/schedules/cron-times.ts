@@ -2,7 +2,7 @@
  * Computes the occurrences of cron expressions for the leader. If the leader does not know a time zone, it
  * asks its peers, because a node with newer time zone data may have accepted the schedule.
  */
-import type { CallAnswer, Calls } from "../../../cluster/calls.js";
+import type { CallResponse, Calls } from "../../../cluster/calls.js";
 import { isCount } from "../../../cluster/log/snapshot-meta.js";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -20,7 +20,7 @@ export interface CronTimesOptions {
 }
 
 /** The last occurrence of a schedule at or before a given time, and the next occurrence after it. */
-export interface Around {
+export interface AdjacentOccurrences {
   readonly lastMs: number;
   readonly nextMs: number;
 }
@@ -29,7 +29,7 @@ export interface Around {
  * The cached occurrences of a cron rule. `times` holds the last occurrence after `fromMs` and at or before
  * `nowMs`, if there is one, followed by future occurrences.
  */
-interface Answer {
+interface CachedTimes {
   readonly fromMs: number;
   readonly nowMs: number;
   readonly times: readonly number[];
@@ -41,9 +41,9 @@ const TIMEOUT_MS = 1_000;
  * The number of future occurrences in a peer's response. The first may have passed by the time the leader
  * uses it.
  */
-const TIMES_PER_ANSWER = 8;
-const QUESTIONS_MAX = 16;
-const ANSWERS_MAX = 4_096;
+const TIMES_PER_RESPONSE = 8;
+const PENDING_REQUESTS_MAX = 16;
+const CACHE_ENTRIES_MAX = 4_096;
 
 export class CronTimes {
   readonly #options: CronTimesOptions;
@@ -51,8 +51,8 @@ export class CronTimes {
   /**
    * The cached occurrences, keyed by time zone and cron expression. Pending peer requests use the same keys.
    */
-  readonly #answers = new Map<string, Answer>();
-  readonly #questions = new Set<string>();
+  readonly #cache = new Map<string, CachedTimes>();
+  readonly #pendingRequests = new Set<string>();
 
   constructor(options: CronTimesOptions) {
     this.#options = options;
@@ -60,7 +60,7 @@ export class CronTimes {
     options.calls.handle(METHOD, async (_, params) => {
       const { cron, zone, afterMs, fromMs } = params;
       const rule = { cron: String(cron), zone: String(zone) };
-      const times = this.#ownTimes(rule, Number(fromMs ?? afterMs), Number(afterMs), TIMES_PER_ANSWER);
+      const times = this.#ownTimes(rule, Number(fromMs ?? afterMs), Number(afterMs), TIMES_PER_RESPONSE);
       return { params: { times } };
     });
   }
@@ -69,10 +69,10 @@ export class CronTimes {
    * Returns the occurrences just before and after `nowMs` for a schedule that has been due since `dueMs`.
    * Returns `null` if they must first be fetched from peers.
    */
-  around(rule: CronRule, dueMs: number, nowMs: number): Around | null {
+  around(rule: CronRule, dueMs: number, nowMs: number): AdjacentOccurrences | null {
     const key = `${rule.zone}\n${rule.cron}`;
-    if (this.#questions.has(key)) return null;
-    const known = this.#answers.get(key);
+    if (this.#pendingRequests.has(key)) return null;
+    const known = this.#cache.get(key);
     const fits =
       known !== undefined &&
       known.nowMs <= nowMs &&
@@ -85,7 +85,7 @@ export class CronTimes {
     const nextMs = times.find((ms) => ms > nowMs);
     if (nextMs !== undefined)
       return { lastMs: Math.max(dueMs, ...times.filter((ms) => ms <= nowMs)), nextMs };
-    if (this.#questions.size < QUESTIONS_MAX) void this.#ask(key, rule, dueMs, nowMs);
+    if (this.#pendingRequests.size < PENDING_REQUESTS_MAX) void this.#ask(key, rule, dueMs, nowMs);
     return null;
   }
 
@@ -105,23 +105,23 @@ export class CronTimes {
     }
   }
 
-  #remember(key: string, answer: Answer): void {
-    if (this.#answers.size >= ANSWERS_MAX) this.#answers.clear();
-    this.#answers.set(key, answer);
+  #remember(key: string, entry: CachedTimes): void {
+    if (this.#cache.size >= CACHE_ENTRIES_MAX) this.#cache.clear();
+    this.#cache.set(key, entry);
   }
 
   async #ask(key: string, { cron, zone }: CronRule, fromMs: number, afterMs: number): Promise<void> {
     const { calls, peers } = this.#options;
-    this.#questions.add(key);
-    const answers = await Promise.all(
+    this.#pendingRequests.add(key);
+    const responses = await Promise.all(
       peers().map((peer) =>
         calls
           .call(peer, METHOD, { cron, zone, fromMs, afterMs }, { timeoutMs: TIMEOUT_MS })
           .then(timesIn, () => []),
       ),
     );
-    this.#questions.delete(key);
-    const times = answers.find(({ length }) => length > 0);
+    this.#pendingRequests.delete(key);
+    const times = responses.find(({ length }) => length > 0);
     if (times !== undefined) this.#remember(key, { fromMs, nowMs: afterMs, times });
     else
       this.#log.warn(
@@ -132,7 +132,7 @@ export class CronTimes {
   }
 }
 
-function timesIn({ params }: CallAnswer): readonly number[] {
+function timesIn({ params }: CallResponse): readonly number[] {
   const { times } = params;
   return Array.isArray(times) ? times.filter(isCount) : [];
 }

@@ -27,12 +27,12 @@ const FIXED_TIME = /^[\d, -]+(?: \S+){3}$/;
 const WITH_YEAR = /^(?:(?:\S+ ){6}\S+|(?:\S+ ){5}\d{4}\S*|(?:\S+ ){2}(?:\? \S+ \S+|\S+ \S+ \?) \S+)$/;
 const WEEKDAYS = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"] as const;
 const OPTIONS = { mode: "5-or-6-parts", fixedTimeRule: "no-wildcard", sloppyRanges: true } as const;
-const ANSWERS_MAX = 4_096;
+const CACHE_ENTRIES_MAX = 4_096;
 
 /**
  * Caches the last computed occurrence per cron rule, since a fleet's many schedules share only a few rules.
  */
-const answers = new Map<string, { readonly afterMs: number; readonly nextMs: number }>();
+const cache = new Map<string, { readonly afterMs: number; readonly nextMs: number }>();
 
 const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
 
@@ -42,7 +42,7 @@ const invalid = (detail: string): JangadaError => new JangadaError("invalid_requ
  */
 export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): number {
   const key = `${zone}\n${cron}`;
-  const known = answers.get(key);
+  const known = cache.get(key);
   if (known !== undefined && known.afterMs <= afterMs && afterMs < known.nextMs) return known.nextMs;
   if (cron.length > CRON_LENGTH_MAX) throw invalid(`cron has at most ${CRON_LENGTH_MAX} characters`);
   if (WITH_YEAR.test(cron))
@@ -52,10 +52,10 @@ export function nextOccurrence({ cron, zone }: CronRule, afterMs: number): numbe
   if (!EXPRESSION.test(cron)) throw invalid(`cron is ${CRON_RULE}`);
   const found = zoneNamed(zone);
   const nextMs = search(cron, found.name, afterMs);
-  const answer = { afterMs, nextMs: Math.min(nextMs, skippedBeforeMidnight(cron, found, afterMs) ?? nextMs) };
-  if (answers.size >= ANSWERS_MAX) answers.clear();
-  answers.set(key, answer);
-  return answer.nextMs;
+  const result = { afterMs, nextMs: Math.min(nextMs, skippedBeforeMidnight(cron, found, afterMs) ?? nextMs) };
+  if (cache.size >= CACHE_ENTRIES_MAX) cache.clear();
+  cache.set(key, result);
+  return result.nextMs;
 }
 
 /**

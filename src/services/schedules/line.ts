@@ -1,7 +1,7 @@
 /** A priority queue of one user's due schedules, ordered by each schedule's last missed occurrence. */
 import { DueTimes } from "../../state-machine/due-times.js";
 
-export interface Place {
+export interface QueuedSchedule {
   readonly number: number;
   /**
    * The schedule's last missed occurrence as of `foundMs`. It can only have increased since then, so it is
@@ -12,24 +12,24 @@ export interface Place {
   readonly foundMs: number;
 }
 
-export class Line {
+export class ScheduleQueue {
   readonly #numbers = new Set<number>();
-  readonly #places = new DueTimes<Place>();
+  readonly #entries = new DueTimes<QueuedSchedule>();
 
   get size(): number {
     return this.#numbers.size;
   }
 
   /** Adds a schedule to the queue. A schedule that is already queued keeps its position. */
-  add(place: Place): void {
-    if (this.#numbers.has(place.number)) return;
-    this.#numbers.add(place.number);
-    this.#places.changed(place);
+  add(entry: QueuedSchedule): void {
+    if (this.#numbers.has(entry.number)) return;
+    this.#numbers.add(entry.number);
+    this.#entries.changed(entry);
   }
 
-  take(): Place | undefined {
-    const place = this.#places.take(Number.POSITIVE_INFINITY);
-    if (place !== undefined) this.#numbers.delete(place.number);
-    return place;
+  take(): QueuedSchedule | undefined {
+    const entry = this.#entries.take(Number.POSITIVE_INFINITY);
+    if (entry !== undefined) this.#numbers.delete(entry.number);
+    return entry;
   }
 }

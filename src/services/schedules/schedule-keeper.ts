@@ -9,14 +9,14 @@
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { LATE_OCCURRENCES_SINCE } from "../../state-machine/behaviour.js";
 import type { Command, Occurrence } from "../../state-machine/command.js";
-import { loginIn } from "../../state-machine/delays/delay-records.js";
-import type { Repeating } from "../../state-machine/delays/delays.js";
+import { identityIn } from "../../state-machine/delays/delay-records.js";
+import type { RepeatingPublish } from "../../state-machine/delays/delays.js";
 import { isLate, lastOnGrid, UNTIMED } from "../../state-machine/delays/schedule-times.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
-import { type Account, hasRates, Usage } from "../security/usage.js";
-import type { Around, CronTimes } from "./cron-times.js";
-import { Line } from "./line.js";
+import { hasRates, UsageTracker, type UserAccount } from "../security/usage.js";
+import type { AdjacentOccurrences, CronTimes } from "./cron-times.js";
+import { ScheduleQueue } from "./line.js";
 
 export interface ScheduleKeeperOptions {
   /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
@@ -27,10 +27,10 @@ export interface ScheduleKeeperOptions {
    * Returns the current state machine. This is a function because installing a snapshot replaces the
    * instance.
    */
-  readonly machine: () => Pick<Machine, "schedules" | "access" | "behaviour" | "offsetMs">;
+  readonly machine: () => Pick<Machine, "schedules" | "access" | "clusterVersion" | "offsetMs">;
   readonly cronTimes: Pick<CronTimes, "around">;
-  /** Returns the number of bytes left in a user's disk quota. See `DiskShares.roomOf`. */
-  readonly diskRoomOf?: (user: string) => number;
+  /** Returns the number of bytes left in a user's disk quota. See `DiskQuotas.roomOf`. */
+  readonly freeQuotaOf?: (user: string) => number;
 }
 
 /**
@@ -42,7 +42,7 @@ const STEP = { messages: 1_024, bytes: 1024 * 1024, ms: 5 } as const;
  * The maximum number of due schedules queued per step. It exceeds what a step can publish, so that a backlog
  * accumulates in the per-user queues, where it does not delay other users.
  */
-const LINED_UP_PER_STEP = 8 * STEP.messages;
+const QUEUED_PER_STEP = 8 * STEP.messages;
 /** The minimum interval between scheduling steps, each of which causes a disk write. */
 const GAP_MS = 10;
 /** The delay before retrying an occurrence that could not be published. */
@@ -68,11 +68,11 @@ const emptyBatch = (): Batch => ({ occurrences: [], messages: 0, bytes: 0 });
 
 export class ScheduleKeeper {
   readonly #options: ScheduleKeeperOptions;
-  readonly #usage: Usage;
+  readonly #usage: UsageTracker;
   /**
    * The queues of due schedules, keyed by user. A queued schedule may since have been removed or published.
    */
-  readonly #lines = new Map<string, Line>();
+  readonly #queues = new Map<string, ScheduleQueue>();
   /**
    * The numbers of the schedules that could not be published. They are retried together to preserve their
    * order.
@@ -103,7 +103,7 @@ export class ScheduleKeeper {
 
   constructor(options: ScheduleKeeperOptions) {
     this.#options = options;
-    this.#usage = new Usage(options.clock);
+    this.#usage = new UsageTracker(options.clock);
   }
 
   start(): void {
@@ -125,7 +125,7 @@ export class ScheduleKeeper {
     if (!this.#isRunning || this.#isProposing || !isLeader()) return;
     const { schedules } = machine();
     const hasWork =
-      this.#lines.size + this.#returning.size + this.#batch.messages > 0 || schedules.holdsDelays();
+      this.#queues.size + this.#returning.size + this.#batch.messages > 0 || schedules.holdsDelays();
     const workMs = hasWork ? 0 : Math.min(this.#retryMs, schedules.nextDueMs() || this.#retryMs);
     const dueMs = Math.max(workMs, this.#pausedUntilMs);
     if (dueMs >= (this.#alarm?.dueMs ?? Number.POSITIVE_INFINITY)) return;
@@ -152,17 +152,17 @@ export class ScheduleKeeper {
     const isBehind = (): boolean => isLate(schedules.nextDueMs() || nowMs, nowMs);
     const wasStopped = isLate(this.#workedMs, nowMs);
     if (wasStopped) this.#resumedMs = nowMs;
-    if (wasStopped || (this.#lines.size === 0 && this.#batch.messages === 0)) {
-      const isOwing = isBehind() || schedules.holdsDelays() || this.#lines.size > 0;
-      this.#catchesUpUntilMs = isOwing ? nowMs + CATCH_UP_MS : 0;
+    if (wasStopped || (this.#queues.size === 0 && this.#batch.messages === 0)) {
+      const hasOverdue = isBehind() || schedules.holdsDelays() || this.#queues.size > 0;
+      this.#catchesUpUntilMs = hasOverdue ? nowMs + CATCH_UP_MS : 0;
     }
     const catchesUp = nowMs < this.#catchesUpUntilMs;
-    this.#lineUp(nowMs);
+    this.#enqueueDue(nowMs);
     // While catching up, propose nothing until all overdue schedules are queued, as their order is unknown
     // until then.
     const isReady = !(catchesUp && isBehind()) && (this.#choose(nowMs) || !catchesUp);
     this.#workedMs = clock.nowMs();
-    if (isReady) this.#propose(catchesUp && this.#lines.size > 0 ? 0 : nowMs);
+    if (isReady) this.#propose(catchesUp && this.#queues.size > 0 ? 0 : nowMs);
   }
 
   #propose(delaysThroughMs: number): void {
@@ -171,7 +171,7 @@ export class ScheduleKeeper {
     if (occurrences.length === 0 && !(delaysThroughMs > 0 && machine().schedules.holdsDelays())) return;
     this.#batch = emptyBatch();
     this.#isProposing = true;
-    const isOrdered = machine().behaviour >= LATE_OCCURRENCES_SINCE;
+    const isOrdered = machine().clusterVersion >= LATE_OCCURRENCES_SINCE;
     submit({ kind: "recur", occurrences, ...(isOrdered && { delaysThroughMs }) }, ({ kind }) => {
       this.#isProposing = false;
       this.#workedMs = clock.nowMs();
@@ -186,15 +186,15 @@ export class ScheduleKeeper {
     });
   }
 
-  #add({ user, number, dueMs }: Repeating): void {
-    const line = this.#lines.get(user) ?? new Line();
-    line.add({ number, dueMs, foundMs: 0 });
-    this.#lines.set(user, line);
+  #add({ user, number, dueMs }: RepeatingPublish): void {
+    const queue = this.#queues.get(user) ?? new ScheduleQueue();
+    queue.add({ number, dueMs, foundMs: 0 });
+    this.#queues.set(user, queue);
   }
 
-  #lineUp(nowMs: number): void {
+  #enqueueDue(nowMs: number): void {
     const { schedules } = this.#options.machine();
-    for (let left = LINED_UP_PER_STEP; left > 0; left -= 1) {
+    for (let left = QUEUED_PER_STEP; left > 0; left -= 1) {
       const due = schedules.takeDue(nowMs);
       if (due === undefined) break;
       this.#add(due);
@@ -204,7 +204,7 @@ export class ScheduleKeeper {
       this.#fullTopics.clear();
       this.#retryMs = Number.POSITIVE_INFINITY;
     }
-    let left = LINED_UP_PER_STEP;
+    let left = QUEUED_PER_STEP;
     for (const number of this.#returning) {
       if (left === 0) return;
       left -= 1;
@@ -222,24 +222,24 @@ export class ScheduleKeeper {
     const { clock } = this.#options;
     const endMs = clock.monotonicMs() + STEP.ms;
     let slowed = 0;
-    for (const [user, line] of this.#lines) {
+    for (const [user, queue] of this.#queues) {
       const { messages, bytes } = this.#batch;
-      if (slowed >= this.#lines.size || messages >= STEP.messages || bytes >= STEP.bytes) break;
+      if (slowed >= this.#queues.size || messages >= STEP.messages || bytes >= STEP.bytes) break;
       if (clock.monotonicMs() >= endMs) return false;
-      slowed = this.#takeTurn(line, nowMs) ? 0 : slowed + 1;
-      this.#lines.delete(user);
-      if (line.size > 0) this.#lines.set(user, line);
+      slowed = this.#takeTurn(queue, nowMs) ? 0 : slowed + 1;
+      this.#queues.delete(user);
+      if (queue.size > 0) this.#queues.set(user, queue);
     }
     return true;
   }
 
   /** Processes the first schedule in a user's queue. Returns false if the user is over its rate limit. */
-  #takeTurn(line: Line, nowMs: number): boolean {
-    const { machine, diskRoomOf } = this.#options;
+  #takeTurn(queue: ScheduleQueue, nowMs: number): boolean {
+    const { machine, freeQuotaOf } = this.#options;
     const { schedules, access } = machine();
-    const place = line.take();
-    const due = place && schedules.byNumber(place.number);
-    if (place === undefined || due === undefined) return true;
+    const entry = queue.take();
+    const due = entry && schedules.byNumber(entry.number);
+    if (entry === undefined || due === undefined) return true;
     // Put the schedule back if it is not due after all: a node's time can move backwards between its terms as
     // leader.
     if (due.dueMs > nowMs) {
@@ -248,18 +248,18 @@ export class ScheduleKeeper {
     }
     const account = this.#accountOf(due);
     if (account !== null && account.waitMs > 0) {
-      line.add(place);
+      queue.add(entry);
       return false;
     }
     const { number, dueMs, topic } = due;
-    const hasShare = !access.hasSeveralUsers || due.bodyBytes <= (diskRoomOf?.(due.user) ?? due.bodyBytes);
-    if (!hasShare || schedules.exceedsBudget(due)) this.#fullTopics.add(topic);
+    const fitsQuota = !access.hasSeveralUsers || due.bodyBytes <= (freeQuotaOf?.(due.user) ?? due.bodyBytes);
+    if (!fitsQuota || schedules.exceedsBudget(due)) this.#fullTopics.add(topic);
     const times = this.#fullTopics.has(topic) ? null : this.#timesOf(due, nowMs);
     if (times === null) this.#retryLater(number, nowMs);
     // Requeue the schedule under its last missed occurrence, but only once. Otherwise a schedule that fires
     // faster than its user's rate limit would never reach the front.
-    else if (times.lastMs > place.dueMs && place.foundMs < this.#resumedMs)
-      line.add({ number, dueMs: times.lastMs, foundMs: nowMs });
+    else if (times.lastMs > entry.dueMs && entry.foundMs < this.#resumedMs)
+      queue.add({ number, dueMs: times.lastMs, foundMs: nowMs });
     else {
       const { lastMs, nextMs } = times;
       this.#batch.occurrences.push({
@@ -279,7 +279,7 @@ export class ScheduleKeeper {
    * Returns a schedule's last missed and next occurrence (see `Occurrence`), or `null` if they are not known
    * yet.
    */
-  #timesOf({ schedule, dueMs }: Repeating, nowMs: number): Around | null {
+  #timesOf({ schedule, dueMs }: RepeatingPublish, nowMs: number): AdjacentOccurrences | null {
     if (!("cron" in schedule)) return { lastMs: lastOnGrid(dueMs, schedule.everyMs, nowMs), nextMs: 0 };
     const { offsetMs } = this.#options.machine();
     const sinceMs = dueMs === UNTIMED ? nowMs : dueMs;
@@ -293,9 +293,9 @@ export class ScheduleKeeper {
   }
 
   /** Returns the rate limit account of the schedule's user, or `null` if the user has no rate limit. */
-  #accountOf(due: Repeating): Account | null {
+  #accountOf(due: RepeatingPublish): UserAccount | null {
     const { access } = this.#options.machine();
-    const { limits } = access.rightsOf(loginIn(due.body), "");
+    const { limits } = access.permissionsOf(identityIn(due.body), "");
     this.#usage.revision = access.revision;
     return hasRates(limits) ? this.#usage.of(due.user, limits) : null;
   }

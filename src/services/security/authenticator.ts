@@ -2,15 +2,15 @@
  * Authenticates clients: recognizes passwords, tokens, certificates, cookies and the local admin secret, and
  * resolves each to an identity. `Gate` then decides whether that identity is allowed in.
  */
-import { LOCAL_LOGIN, type Login, NO_LOGIN } from "../../base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity, LOCAL_IDENTITY } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import { isSameSecret } from "../../base/runtime/same-secret.js";
-import { certificateLogin } from "./client-certificate.js";
+import { certificateIdentity } from "./client-certificate.js";
 import { readCookie, writeCookie } from "./cookies.js";
 import type { Authenticator, Credentials, Withdrawals } from "./credentials.js";
 import { GroupDigests } from "./group-digests.js";
@@ -18,7 +18,7 @@ import { HashThread } from "./hash-thread.js";
 import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
 import type { LoginQuestion } from "./login-question.js";
 import { PasswordChecker, type Passwords } from "./password-checker.js";
-import { questionOf } from "./questioning.js";
+import { loginRequestOf } from "./questioning.js";
 import { TICKET_PREFIX } from "./tickets.js";
 import { readToken, TokenChecker } from "./token-checker.js";
 
@@ -36,7 +36,9 @@ export interface AuthenticatorOptions {
   /**
    * The external login service, if one is configured. `logIn` returns `null` if it rejects the credentials.
    */
-  readonly service?: { logIn(question: LoginQuestion): Login | null | Promise<Login | null> } | undefined;
+  readonly service?:
+    | { logIn(question: LoginQuestion): Identity | null | Promise<Identity | null> }
+    | undefined;
 }
 
 export interface OwnAuthenticator extends Authenticator {
@@ -94,16 +96,16 @@ class NodeAuthenticator implements OwnAuthenticator {
     return this.#tokens;
   }
 
-  verify(credentials: Credentials, address: string): Login | Promise<Login> {
+  verify(credentials: Credentials, address: string): Identity | Promise<Identity> {
     if (credentials.kind === "password") return this.#byPassword(credentials, address);
     if (credentials.kind === "cookie") {
-      const login = this.#byCookie(credentials.value);
-      return this.#tokens.lookUpKey(login)?.then(() => login) ?? login;
+      const identity = this.#byCookie(credentials.value);
+      return this.#tokens.lookUpKey(identity)?.then(() => identity) ?? identity;
     }
     if (credentials.kind === "certificate")
-      return certificateLogin(credentials, this.#rules(), this.#clock.nowMs());
+      return certificateIdentity(credentials, this.#rules(), this.#clock.nowMs());
     const token = credentials.token.trim();
-    if (isSameSecret(Buffer.from(token), this.#localSecret)) return LOCAL_LOGIN;
+    if (isSameSecret(Buffer.from(token), this.#localSecret)) return LOCAL_IDENTITY;
     return (
       this.#tokens.logIn(token, address) ??
       this.#byService({ kind: "bearer", token }, address, "the token is not accepted") ??
@@ -115,7 +117,7 @@ class NodeAuthenticator implements OwnAuthenticator {
     return this.#checker.hash(password);
   }
 
-  cookieOf(login: Login): { readonly value: string; readonly expiresAtMs: number } {
+  cookieOf(identity: Identity): { readonly value: string; readonly expiresAtMs: number } {
     const rules = this.#rules();
     const { key } = rules;
     if (key === "")
@@ -123,16 +125,16 @@ class NodeAuthenticator implements OwnAuthenticator {
         "invalid_request",
         "there are no cookies before the first user: jangada user add NAME",
       );
-    const latestMs = this.#clock.nowMs() + loginLimits.cookieMs;
-    const expiresAtMs = Math.min(login.expiresAtMs || latestMs, latestMs);
+    const latestMs = this.#clock.nowMs() + authenticationLimits.cookieMs;
+    const expiresAtMs = Math.min(identity.expiresAtMs || latestMs, latestMs);
     // Use the current revision of the access rules. A connection caches its identity, and a cookie with that
     // old revision could count as logged out as soon as it is issued.
-    const revision = rules.admits(login) ? rules.revision : login.revision;
-    const value = writeCookie({ ...login, revision, expiresAtMs }, key);
-    if (value.length <= loginLimits.cookieBytesMax) return { value, expiresAtMs };
+    const revision = rules.admits(identity) ? rules.revision : identity.revision;
+    const value = writeCookie({ ...identity, revision, expiresAtMs }, key);
+    if (value.length <= authenticationLimits.cookieBytesMax) return { value, expiresAtMs };
     throw new JangadaError(
       "invalid_request",
-      login.by === "service"
+      identity.by === "service"
         ? "the identity has too many grants or groups for a cookie, which holds about 2,500 bytes of filters; let the login service respond with wildcards or groups, or use Authorization and tickets"
         : "the token has too many groups for a cookie, which holds about 300; send it in Authorization, or issue it with fewer",
     );
@@ -146,9 +148,9 @@ class NodeAuthenticator implements OwnAuthenticator {
   #byPassword(
     credentials: Extract<Credentials, { kind: "password" }>,
     address: string,
-  ): Login | Promise<Login> {
+  ): Identity | Promise<Identity> {
     const { user, password } = credentials;
-    if (isSameSecret(password, this.#localSecret)) return LOCAL_LOGIN;
+    if (isSameSecret(password, this.#localSecret)) return LOCAL_IDENTITY;
     const text = Buffer.from(password).toString("latin1");
     const token = TOKEN_AS_PASSWORD.exec(text)?.[1];
     const byToken = token === undefined ? null : this.#tokens.logIn(token, address);
@@ -160,10 +162,11 @@ class NodeAuthenticator implements OwnAuthenticator {
       ? null
       : this.#byService(credentials, address, WRONG_PASSWORD);
     if (byService !== null) return byService;
-    const login: Login = { ...NO_LOGIN, by: "password", user, revision: rules.revision };
-    const answer = (isRight: boolean): Login => (isRight ? login : refuse(token ?? text, WRONG_PASSWORD));
+    const identity: Identity = { ...ANONYMOUS_IDENTITY, by: "password", user, revision: rules.revision };
+    const toIdentity = (isCorrect: boolean): Identity =>
+      isCorrect ? identity : refuse(token ?? text, WRONG_PASSWORD);
     const verdict = this.passwords.fits(user, rules.user(user)?.password ?? "", password, address);
-    return typeof verdict === "boolean" ? answer(verdict) : verdict.then(answer);
+    return typeof verdict === "boolean" ? toIdentity(verdict) : verdict.then(toIdentity);
   }
 
   /**
@@ -171,26 +174,26 @@ class NodeAuthenticator implements OwnAuthenticator {
    * and tickets are never sent to it, even if they are outdated.
    */
   #byService(
-    credentials: Parameters<typeof questionOf>[0],
+    credentials: Parameters<typeof loginRequestOf>[0],
     address: string,
     refusal: string,
-  ): Login | Promise<Login> | null {
+  ): Identity | Promise<Identity> | null {
     if (this.#service === undefined) return null;
-    const question = questionOf(credentials, address);
+    const question = loginRequestOf(credentials, address);
     const secret = question.password || question.token;
     if (secret === "" || secret.startsWith(LOCAL_SECRET_PREFIX) || secret.startsWith(TICKET_PREFIX))
       return null;
-    const answer = (login: Login | null): Login => {
-      if (login === null) throw new JangadaError("login_failed", refusal);
-      return login;
+    const toIdentity = (identity: Identity | null): Identity => {
+      if (identity === null) throw new JangadaError("login_failed", refusal);
+      return identity;
     };
-    const login = this.#service.logIn(question);
-    return login instanceof Promise ? login.then(answer) : answer(login);
+    const identity = this.#service.logIn(question);
+    return identity instanceof Promise ? identity.then(toIdentity) : toIdentity(identity);
   }
 
-  #byCookie(value: string): Login {
-    const login = readCookie(value, this.#rules().key, this.#groups);
-    if (login !== null && login.expiresAtMs > this.#clock.nowMs()) return login;
+  #byCookie(value: string): Identity {
+    const identity = readCookie(value, this.#rules().key, this.#groups);
+    if (identity !== null && identity.expiresAtMs > this.#clock.nowMs()) return identity;
     throw new JangadaError(
       "login_failed",
       "the cookie has expired or is not from this cluster; log in again",

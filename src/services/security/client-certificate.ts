@@ -5,7 +5,7 @@
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { isUserName } from "../../base/access/check.js";
-import { type Login, NO_LOGIN } from "../../base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
 import type { ClientCertificate } from "./credentials.js";
@@ -46,7 +46,11 @@ export function certificateOf(socket: Duplex): ClientCertificate | null {
 }
 
 /** Returns the identity for a client certificate, or throws `login_failed` if it is not acceptable. */
-export function certificateLogin(certificate: ClientCertificate, rules: AccessRules, nowMs: number): Login {
+export function certificateIdentity(
+  certificate: ClientCertificate,
+  rules: AccessRules,
+  nowMs: number,
+): Identity {
   const { failure, commonNames, organizations, expiresAtMs } = certificate;
   if (failure !== null) {
     const remedy =
@@ -62,7 +66,7 @@ export function certificateLogin(certificate: ClientCertificate, rules: AccessRu
   if (rules.user(user)?.password)
     refuse(`names ${JSON.stringify(user)}, a user with a password; send the password, or use another name`);
   const groups = conferredGroups(organizations);
-  return { ...NO_LOGIN, by: "certificate", user, groups, revision: rules.revision, expiresAtMs };
+  return { ...ANONYMOUS_IDENTITY, by: "certificate", user, groups, revision: rules.revision, expiresAtMs };
 }
 
 function refuse(cause: string): never {

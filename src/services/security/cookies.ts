@@ -3,8 +3,8 @@
  * them, and every node can verify them.
  */
 import { createHmac, randomBytes } from "node:crypto";
-import type { Login } from "../../base/access/model.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import type { Identity } from "../../base/access/model.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import { isSameSecret } from "../../base/runtime/same-secret.js";
 import { digestsOf, type GroupDigests } from "./group-digests.js";
 
@@ -47,8 +47,8 @@ const NAME_LENGTH = 16;
  * Encodes an identity as a cookie body. A random nonce makes each cookie unique, so logging out of one does
  * not invalidate other cookies issued for the same token.
  */
-function bodyOf(login: Login): string {
-  const body = JSON.stringify({ ...login, nonce: randomBytes(9).toString("base64url") });
+function bodyOf(identity: Identity): string {
+  const body = JSON.stringify({ ...identity, nonce: randomBytes(9).toString("base64url") });
   return Buffer.from(body).toString("base64url");
 }
 
@@ -56,21 +56,21 @@ function bodyOf(login: Login): string {
  * Returns the signed cookie value for an identity. If the group names would make it too long, they are
  * replaced by digests appended after the signature.
  */
-export function writeCookie(login: Login, key: string): string {
-  const value = signed("cookie 1", bodyOf(login), key);
-  if (value.length <= loginLimits.cookieBytesMax) return value;
-  return signed("cookie 1", bodyOf({ ...login, groups: [] }), key, digestsOf(login.groups, key));
+export function writeCookie(identity: Identity, key: string): string {
+  const value = signed("cookie 1", bodyOf(identity), key);
+  if (value.length <= authenticationLimits.cookieBytesMax) return value;
+  return signed("cookie 1", bodyOf({ ...identity, groups: [] }), key, digestsOf(identity.groups, key));
 }
 
 /**
  * Returns the identity in a cookie, or `null` if it was not signed with `key`. Group digests are resolved to
  * names only if `groups` is given.
  */
-export function readCookie(value: string, key: string, groups?: GroupDigests): Login | null {
+export function readCookie(value: string, key: string, groups?: GroupDigests): Identity | null {
   const parts = verified("cookie 1", value, key);
   if (parts === null) return null;
   const { json, signature, digests } = parts;
   const { nonce: _, ...fields } = JSON.parse(json);
-  const login: Login = { ...fields, cookie: signature.slice(0, NAME_LENGTH) };
-  return digests === undefined || groups === undefined ? login : groups.loginWith(login, digests);
+  const identity: Identity = { ...fields, cookie: signature.slice(0, NAME_LENGTH) };
+  return digests === undefined || groups === undefined ? identity : groups.identityWith(identity, digests);
 }

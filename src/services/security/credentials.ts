@@ -1,5 +1,5 @@
 /** The authentication interface, which resolves the credentials that a client presents to an identity. */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import type { AccessListener } from "../../replica/broker.js";
 
 export interface ClientCertificate {
@@ -36,8 +36,8 @@ export interface Withdrawals {
    * Fetches the issuer's keys if this node's copy is missing or stale, and returns a promise if the caller
    * must wait. Used for an identity presented without its original token, as in a cookie.
    */
-  lookUpKey(login: Login): Promise<void> | null;
-  isWithdrawn(login: Login): boolean;
+  lookUpKey(identity: Identity): Promise<void> | null;
+  isWithdrawn(identity: Identity): boolean;
   onWithdrawal(listener: AccessListener): void;
 }
 
@@ -51,9 +51,9 @@ export interface Authenticator {
    * `JangadaError`: `login_failed`, or `rate_limited`, `overloaded` or `not_ready` if a later attempt may
    * succeed.
    */
-  verify(credentials: Credentials, address: string): Login | Promise<Login>;
+  verify(credentials: Credentials, address: string): Identity | Promise<Identity>;
   /** Hashes a user-chosen password for storage. */
   hash(password: Uint8Array): Promise<string>;
   /** Returns a cookie value that every node accepts as this identity until `expiresAtMs`. */
-  cookieOf(login: Login): { readonly value: string; readonly expiresAtMs: number };
+  cookieOf(identity: Identity): { readonly value: string; readonly expiresAtMs: number };
 }

@@ -2,15 +2,15 @@
  * The protocol servers' single entry point to access control: authentication, permissions and change
  * notifications.
  */
-import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../base/access/model.js";
-import { NO_RIGHTS, type Rights } from "../../base/access/rights.js";
+import { ANONYMOUS_IDENTITY, type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
+import { NO_PERMISSIONS, type Permissions } from "../../base/access/rights.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import type { AccessListener, Broker } from "../../replica/broker.js";
+import type { AccessListener, NodeBroker } from "../../replica/broker.js";
 import type { Authenticator, Credentials } from "./credentials.js";
-import { Usage } from "./usage.js";
+import { UsageTracker } from "./usage.js";
 
 export interface GateOptions {
-  readonly broker: Pick<Broker, "state" | "listenToAccess">;
+  readonly broker: Pick<NodeBroker, "state" | "listenToAccess">;
   readonly authenticator: Authenticator;
   /** The clock whose wall-clock time (`nowMs`) determines when identities expire. */
   readonly clock: Clock;
@@ -26,17 +26,17 @@ const EXPIRY_LOOK_MS = 60_000;
 
 export class Gate {
   readonly authenticator: Authenticator;
-  readonly usage: Usage;
+  readonly usage: UsageTracker;
   readonly #options: GateOptions;
   /**
    * Caches the permissions of identities without a client id, because HTTP looks them up on every request.
    */
-  #withoutClientId = new WeakMap<Login, Rights>();
+  #withoutClientId = new WeakMap<Identity, Permissions>();
 
   constructor(options: GateOptions) {
     this.#options = options;
     this.authenticator = options.authenticator;
-    this.usage = new Usage(options.clock);
+    this.usage = new UsageTracker(options.clock);
     this.usage.revision = options.broker.state.access.revision;
     this.onChange(() => {
       this.#withoutClientId = new WeakMap();
@@ -61,29 +61,29 @@ export class Gate {
    * Authenticates a client, and throws or rejects like `Authenticator.verify`. A node that does not require
    * authentication (`isOpen`) ignores the credentials.
    */
-  logIn(credentials: Credentials | null, address: string): Login | Promise<Login> {
-    if (this.isOpen) return OPEN_LOGIN;
-    return credentials === null ? NO_LOGIN : this.authenticator.verify(credentials, address);
+  logIn(credentials: Credentials | null, address: string): Identity | Promise<Identity> {
+    if (this.isOpen) return OPEN_IDENTITY;
+    return credentials === null ? ANONYMOUS_IDENTITY : this.authenticator.verify(credentials, address);
   }
 
-  admits(login: Login): boolean {
-    if (this.#isExpired(login) || this.authenticator.withdrawals?.isWithdrawn(login)) return false;
-    return this.#options.broker.state.access.admits(login);
+  admits(identity: Identity): boolean {
+    if (this.#isExpired(identity) || this.authenticator.withdrawals?.isWithdrawn(identity)) return false;
+    return this.#options.broker.state.access.admits(identity);
   }
 
   /** Returns an identity's permissions. An expired or revoked identity has none. */
-  rightsOf(login: Login, clientId = ""): Rights {
-    if (this.#isExpired(login)) return NO_RIGHTS;
-    const known = clientId === "" ? this.#withoutClientId.get(login) : undefined;
+  permissionsOf(identity: Identity, clientId = ""): Permissions {
+    if (this.#isExpired(identity)) return NO_PERMISSIONS;
+    const known = clientId === "" ? this.#withoutClientId.get(identity) : undefined;
     if (known !== undefined) return known;
     const { access } = this.#options.broker.state;
-    const rights = this.admits(login) ? access.rightsOf(login, clientId) : NO_RIGHTS;
-    if (clientId === "") this.#withoutClientId.set(login, rights);
-    return rights;
+    const permissions = this.admits(identity) ? access.permissionsOf(identity, clientId) : NO_PERMISSIONS;
+    if (clientId === "") this.#withoutClientId.set(identity, permissions);
+    return permissions;
   }
 
   /**
-   * Calls `listener` when the access rules change (see `Broker.listenToAccess`) or an issuer withdraws a
+   * Calls `listener` when the access rules change (see `NodeBroker.listenToAccess`) or an issuer withdraws a
    * signing key.
    */
   onChange(listener: AccessListener): void {
@@ -92,19 +92,19 @@ export class Gate {
   }
 
   /** Runs `task` when the identity expires. Does nothing if it has no expiry. */
-  atExpiry(login: Login, task: () => void): Cancel {
-    if (login.expiresAtMs === 0) return nothing;
+  atExpiry(identity: Identity, task: () => void): Cancel {
+    if (identity.expiresAtMs === 0) return nothing;
     const { clock } = this.#options;
     const wait = (): Cancel =>
-      clock.after(Math.max(0, Math.min(login.expiresAtMs - clock.nowMs(), EXPIRY_LOOK_MS)), () => {
-        if (this.#isExpired(login)) task();
+      clock.after(Math.max(0, Math.min(identity.expiresAtMs - clock.nowMs(), EXPIRY_LOOK_MS)), () => {
+        if (this.#isExpired(identity)) task();
         else cancel = wait();
       });
     let cancel = wait();
     return () => cancel();
   }
 
-  #isExpired({ expiresAtMs }: Login): boolean {
+  #isExpired({ expiresAtMs }: Identity): boolean {
     return expiresAtMs !== 0 && expiresAtMs <= this.#options.clock.nowMs();
   }
 }

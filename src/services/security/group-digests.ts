@@ -4,7 +4,7 @@
  */
 import { createHmac } from "node:crypto";
 import { isGroupName } from "../../base/access/check.js";
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 
 /**
@@ -37,16 +37,16 @@ export class GroupDigests {
    * Returns the identity with its `groups` resolved from `digests`. They are resolved again whenever the
    * access rules change, so later grants also apply to open streams and connections.
    */
-  loginWith(login: Login, digests: string): Login {
+  identityWith(identity: Identity, digests: string): Identity {
     const bytes = Buffer.from(digests, "base64url");
-    let found = { revision: -1, groups: login.groups };
+    let found = { revision: -1, groups: identity.groups };
     const groups = (): readonly string[] => {
       const { revision } = this.#rules();
       if (found.revision !== revision) found = { revision, groups: this.#namesOf(bytes) };
       return found.groups;
     };
     return {
-      ...login,
+      ...identity,
       get groups() {
         return groups();
       },

@@ -3,7 +3,7 @@
  * the same address are not affected.
  */
 import { JangadaError } from "../../base/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { createAuthCache } from "./auth-cache.js";
 
@@ -15,8 +15,8 @@ interface Allowance {
 }
 
 const OF_PASSWORDS: Allowance = {
-  max: loginLimits.guessesMax,
-  periodMs: loginLimits.guessPeriodMs,
+  max: authenticationLimits.guessesMax,
+  periodMs: authenticationLimits.guessPeriodMs,
   what: "wrong passwords for this name",
 };
 
@@ -35,7 +35,7 @@ export function sourceOf(address: string): string {
   return [...head, ...zeros, ...tail].slice(0, 4).join(":");
 }
 
-export class Guesses {
+export class GuessLimiter {
   readonly #clock: Clock;
   readonly #allowance: Allowance;
   /** For each key, the monotonic time at which all its counted attempts will have expired. */
@@ -49,7 +49,7 @@ export class Guesses {
   /** Throws `rate_limited` if `key` has no attempts left. */
   check(key: string): void {
     const { max, periodMs, what } = this.#allowance;
-    const waitMs = this.#debtMs(key) - (max - 1) * periodMs;
+    const waitMs = this.#remainingMs(key) - (max - 1) * periodMs;
     if (waitMs <= 0) return;
     const retryAfterSeconds = Math.ceil(waitMs / 1_000);
     const detail = `too many ${what} from this address; try again in ${retryAfterSeconds} s`;
@@ -58,12 +58,12 @@ export class Guesses {
 
   /** Counts an attempt against `key` (1), or refunds an attempt (-1). */
   add(key: string, guesses: 1 | -1): void {
-    const debtMs = this.#debtMs(key) + guesses * this.#allowance.periodMs;
-    if (debtMs > 0) this.#lapseAtMs.set(key, this.#clock.monotonicMs() + debtMs);
+    const remainingMs = this.#remainingMs(key) + guesses * this.#allowance.periodMs;
+    if (remainingMs > 0) this.#lapseAtMs.set(key, this.#clock.monotonicMs() + remainingMs);
     else this.#lapseAtMs.delete(key);
   }
 
-  #debtMs(key: string): number {
+  #remainingMs(key: string): number {
     const lapseAtMs = this.#lapseAtMs.get(key);
     return lapseAtMs === undefined ? 0 : Math.max(0, lapseAtMs - this.#clock.monotonicMs());
   }

@@ -6,7 +6,7 @@ import { Worker } from "node:worker_threads";
 import { asError } from "../../../common/errors.js";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { JangadaError } from "../../base/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import { threadProgram } from "../../base/runtime/package.js";
@@ -62,7 +62,7 @@ export class HashThread {
       if (worker !== this.#worker) return;
       this.#callers.shift()?.resolve(digest);
       if (this.#callers.length === 0)
-        this.#cancelIdle = this.#clock.after(loginLimits.hashThreadIdleMs, () => this.#end());
+        this.#cancelIdle = this.#clock.after(authenticationLimits.hashThreadIdleMs, () => this.#end());
     });
     worker.on("error", (error) => {
       if (worker === this.#worker) this.#fail(error);

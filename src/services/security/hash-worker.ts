@@ -4,10 +4,10 @@
  */
 import { parentPort } from "node:worker_threads";
 import { argon2id } from "hash-wasm";
-import { nativeDigest, type Recipe } from "./passwords.js";
+import { type HashParameters, nativeDigest } from "./passwords.js";
 
 export interface HashJob {
-  readonly recipe: Recipe;
+  readonly recipe: HashParameters;
   readonly password: Uint8Array;
 }
 

@@ -3,7 +3,7 @@ import { isUtf8 } from "node:buffer";
 import { createPublicKey } from "node:crypto";
 import { isGroupName, isImpliedGroup, isUserName } from "../../base/access/check.js";
 import { JangadaError } from "../../base/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import { markedEncoding } from "../../config/encoding.js";
 import { isLoopback } from "../../config/hosts.js";
 import { ALGORITHMS, isHmac, isRecord, type JWK, usableKeys } from "./token-keys.js";
@@ -154,8 +154,8 @@ function checkAlgorithms(given: unknown): string[] {
 }
 
 function checkKeys(given: unknown, algorithms: readonly string[]): JWK[] {
-  if (!Array.isArray(given) || given.length === 0 || given.length > loginLimits.issuerKeysMax) {
-    refuse(`keys must list 1 to ${loginLimits.issuerKeysMax} JWKs`);
+  if (!Array.isArray(given) || given.length === 0 || given.length > authenticationLimits.issuerKeysMax) {
+    refuse(`keys must list 1 to ${authenticationLimits.issuerKeysMax} JWKs`);
   }
   const { keys, problem } = usableKeys(given, algorithms);
   return problem === null ? keys.map(({ jwk }) => jwk) : refuse(problem);

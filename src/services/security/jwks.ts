@@ -1,12 +1,13 @@
 import { brotliDecompressSync, unzipSync } from "node:zlib";
 import { asError } from "../../../common/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { agentFor, readBody, roundTrip } from "../../base/runtime/http-request.js";
 import { urgentLookup } from "../../base/runtime/resolver.js";
 import { isRecord, type TokenKey, usableKeys } from "./token-keys.js";
 
-const { issuerKeysMax, jwksBytesMax, jwksFreshMs, jwksOutageMs, jwksPauseMs, jwksTimeoutMs } = loginLimits;
+const { issuerKeysMax, jwksBytesMax, jwksFreshMs, jwksOutageMs, jwksPauseMs, jwksTimeoutMs } =
+  authenticationLimits;
 const NEVER = Number.NEGATIVE_INFINITY;
 /**
  * The HTTP statuses that mean the issuer has no keys at the JWKS URL. Any other failure counts as an outage.
@@ -78,7 +79,7 @@ export class Jwks {
    * Refetches the keys, subject to a rate limit, after a token matched none of them. The issuer may have a
    * new key.
    */
-  lookAgain(): Promise<void> | null {
+  recheckAccess(): Promise<void> | null {
     if (this.#ageMs(this.#missedAtMs) < jwksPauseMs) return this.#fetching;
     this.#missedAtMs = this.#options.clock.monotonicMs();
     return this.#fetch();
@@ -100,9 +101,9 @@ export class Jwks {
       late.abort(new Error(`no answer within ${jwksTimeoutMs / 1_000} s`)),
     );
     try {
-      const answer = await download(new URL(url), late.signal);
-      if (typeof answer === "number") this.#takeGone(answer);
-      else this.#takeSet(keysOfBody(answer));
+      const result = await download(new URL(url), late.signal);
+      if (typeof result === "number") this.#takeGone(result);
+      else this.#takeSet(keysOfBody(result));
     } catch (thrown) {
       this.#failedAtMs = clock.monotonicMs();
       const cause: NodeJS.ErrnoException = asError(late.signal.reason ?? thrown);
@@ -192,12 +193,12 @@ async function download(url: URL, signal: AbortSignal): Promise<Buffer | number>
   // Decompress the body if needed: static file hosts serve precompressed files even without
   // `Accept-Encoding`.
   const coding = response.headers["content-encoding"] ?? "";
-  const unpack = /gzip|deflate/i.test(coding)
+  const decompress = /gzip|deflate/i.test(coding)
     ? unzipSync
     : /^br$/i.test(coding)
       ? brotliDecompressSync
       : null;
-  return unpack?.(body, { maxOutputLength: jwksBytesMax }) ?? body;
+  return decompress?.(body, { maxOutputLength: jwksBytesMax }) ?? body;
 }
 
 function keysOfBody(body: Buffer): unknown[] {

@@ -4,22 +4,22 @@
  */
 import { FairQueue } from "../../../common/fair-queue.js";
 import { JangadaError } from "../../base/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 
 /** The estimated memory used by a queued job's closures, promises and timer. */
 const JOB_BYTES = 3 * 1_024;
 
-export function tooManyLogins(): JangadaError {
+export function tooManyAuthentications(): JangadaError {
   return new JangadaError("overloaded", "too many clients are waiting for authentication; try again", {
     retryAfterSeconds: 5,
   });
 }
 
-export class LoginQueue {
+export class AuthenticationQueue {
   readonly #queue: FairQueue;
   /** The memory held by waiting jobs, keyed by source address. */
   readonly #bytes = new Map<string, number>();
-  #freeBytes = loginLimits.waitingBytesMax;
+  #freeBytes = authenticationLimits.waitingBytesMax;
 
   /**
    * `costMax` limits the total cost of running jobs, and `sourceCostMax` the cost per source. See
@@ -36,7 +36,7 @@ export class LoginQueue {
   run<Result>(source: string, cost: number, heldBytes: number, task: () => Promise<Result>): Promise<Result> {
     const bytes = JOB_BYTES + heldBytes;
     // Limit each source to the amount of memory that is still free, so that some is left for other sources.
-    if ((this.#bytes.get(source) ?? 0) + bytes > this.#freeBytes) throw tooManyLogins();
+    if ((this.#bytes.get(source) ?? 0) + bytes > this.#freeBytes) throw tooManyAuthentications();
     this.#count(source, bytes);
     const start = (): Promise<Result> => {
       this.#count(source, -bytes);

@@ -6,14 +6,14 @@
  * is omitted, so that the grants do not allow more than the ACL did, and the difference is reported.
  */
 import { covers, overlap } from "../../base/access/filters.js";
-import { type AccessGrant, ANONYMOUS, EVERYONE, type Right, USERS } from "../../base/access/model.js";
+import { type AccessGrant, ANONYMOUS, EVERYONE, type Permission, USERS } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
 import { isTopicFilter } from "../../base/topic-names/topic-name.js";
 
 export interface AclRule {
   readonly line: number;
   /** The permissions that the rule grants. Empty for a `deny` rule. */
-  readonly rights: readonly Right[];
+  readonly rights: readonly Permission[];
   /** The rule's topic filter in grant syntax, where `%%` is a literal percent sign. */
   readonly filter: string;
 }
@@ -27,10 +27,10 @@ export interface Acl {
 /**
  * A grant that the import did not create, but suggests to the administrator in place of an omitted ACL line.
  */
-export interface Offer {
+export interface SuggestedGrant {
   readonly effect: string;
   readonly to: string;
-  readonly rights: readonly Right[];
+  readonly rights: readonly Permission[];
   readonly filter: string;
 }
 
@@ -41,12 +41,12 @@ export interface Offer {
 export interface Difference {
   readonly line: number;
   readonly detail: string;
-  readonly offers: readonly Offer[];
+  readonly offers: readonly SuggestedGrant[];
 }
 
 export interface Sink {
   grant(grant: AccessGrant): void;
-  differs(line: number, detail: string, offers?: readonly Offer[]): void;
+  differs(line: number, detail: string, offers?: readonly SuggestedGrant[]): void;
 }
 
 /**
@@ -57,7 +57,7 @@ const STEPS_MAX = 1_000_000;
 const NAMED_MAX = 5;
 const PLACEHOLDER = /%[uc%]/g;
 
-const isDeny = ({ rights }: AclRule): boolean => rights.length === 0;
+const isDeny = ({ rights: permissions }: AclRule): boolean => permissions.length === 0;
 const has = (filter: string, placeholder: string): boolean =>
   filter.match(PLACEHOLDER)?.includes(placeholder) === true;
 
@@ -125,12 +125,16 @@ function avoiding(filter: string, denies: readonly AclRule[]): { filter: string;
   };
 }
 
-function offersFor(to: string, { rights, filter }: AclRule, denies: readonly AclRule[]): Offer[] {
+function offersFor(
+  to: string,
+  { rights: permissions, filter }: AclRule,
+  denies: readonly AclRule[],
+): SuggestedGrant[] {
   const narrow = avoiding(filter, denies);
-  const wide = { effect: "more than mosquitto, with the denied topics", to, rights, filter };
+  const wide = { effect: "more than mosquitto, with the denied topics", to, rights: permissions, filter };
   if (narrow === null) return [wide];
   const effect = `no more than mosquitto, for each NAME other than ${narrow.except.map((name) => JSON.stringify(name)).join(", ")}`;
-  return [{ effect, to, rights, filter: narrow.filter }, wide];
+  return [{ effect, to, rights: permissions, filter: narrow.filter }, wide];
 }
 
 export class AclTranslation {
@@ -207,14 +211,14 @@ export class AclTranslation {
    * Emits the grants for an ACL rule. Among `$` topics, clients can only read `$SYS` and write a bridge's
    * connection state. Rules for `$share` need no grant.
    */
-  #grant(to: string, { line, rights, filter }: AclRule): void {
+  #grant(to: string, { line, rights: permissions, filter }: AclRule): void {
     const isReserved = filter.startsWith("$");
     if (isReserved && !/^\$(SYS|share)(\/|$)/.test(filter))
       this.#sink.differs(line, "left out: no topic here begins with $, other than those of $SYS");
-    for (const right of rights)
-      if (!isReserved || (right === "read" && filter.startsWith("$SYS/")))
-        this.#sink.grant({ to, right, filter });
-    const states = rights.includes("write") ? overlap(filter, "$SYS/broker/connection/+/state") : null;
+    for (const permission of permissions)
+      if (!isReserved || (permission === "read" && filter.startsWith("$SYS/")))
+        this.#sink.grant({ to, right: permission, filter });
+    const states = permissions.includes("write") ? overlap(filter, "$SYS/broker/connection/+/state") : null;
     if (states !== null) this.#sink.grant({ to, right: "write", filter: states });
   }
 

@@ -5,7 +5,7 @@ import {
   type AccessGrant,
   ANONYMOUS,
   EVERYONE,
-  type Right,
+  type Permission,
   USERS,
 } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
@@ -54,7 +54,7 @@ const PROBLEMS_SHOWN_MAX = 10;
 const LINES_PER_ENTRY = 4;
 const DIFFERENCES_MAX = 1_000;
 const BAD_NAME = "the user's name is empty or too long, begins with @, or has a control character";
-const RIGHTS: ReadonlyMap<string, readonly Right[]> = new Map([
+const PERMISSIONS: ReadonlyMap<string, readonly Permission[]> = new Map([
   ["read", ["read"]],
   ["write", ["write"]],
   ["readwrite", ["read", "write"]],
@@ -84,7 +84,7 @@ class Findings implements Sink {
 
   add(key: string, change: AccessChange): void {
     this.changes.set(key, change);
-    this.assertRoom(this.changes.size, 1, "users and grants");
+    this.assertCapacity(this.changes.size, 1, "users and grants");
   }
 
   grant(grant: AccessGrant): void {
@@ -101,15 +101,15 @@ class Findings implements Sink {
     if (this.#problemCount <= PROBLEMS_SHOWN_MAX) this.problems.push(text);
   }
 
-  assertRoom(count: number, perEntry: number, noun: string): void {
+  assertCapacity(count: number, perEntry: number, noun: string): void {
     if (count <= this.#entriesMax * perEntry) return;
     this.problems.push(
       `the files have more than ${this.#entriesMax * perEntry} ${noun}, the most that this node's heap holds at once`,
     );
-    this.assertSound();
+    this.assertValid();
   }
 
-  assertSound(): void {
+  assertValid(): void {
     if (this.problems.length === 0) return;
     const more = this.#problemCount - PROBLEMS_SHOWN_MAX;
     const all = more > 0 ? [...this.problems, `and ${more} more`] : this.problems;
@@ -133,14 +133,14 @@ export function importOfMosquitto(
   if (passwords !== undefined)
     readLines("password file", passwords, passwordReader(lineOfUser, found), found);
   if (acl !== undefined) readLines("ACL file", acl, aclReader(rules, found), found);
-  found.assertSound();
+  found.assertValid();
   if (acl !== undefined) {
     const subjects = new Set([...lineOfUser.keys(), ...rules.topics.keys(), ...users, ANONYMOUS]);
     if (!anonymous) subjects.delete(ANONYMOUS);
     new AclTranslation(rules, subjects, found).run();
   } else if (!hasGrants) {
-    for (const [right, filter] of WITHOUT_ACL)
-      found.grant({ to: anonymous ? EVERYONE : USERS, right, filter });
+    for (const [permission, filter] of WITHOUT_ACL)
+      found.grant({ to: anonymous ? EVERYONE : USERS, right: permission, filter });
   }
   const { changes, differences, differenceCount } = found;
   return {
@@ -160,7 +160,7 @@ function readLines(file: string, text: string, read: LineReader, found: Findings
   // Iterate instead of using `split`, whose result could exhaust the heap for a file full of newlines.
   for (const [raw] of text.matchAll(/[^\r\n]*(?:\r\n?|\n|$)/g)) {
     number += 1;
-    found.assertRoom(number, LINES_PER_ENTRY, "lines");
+    found.assertCapacity(number, LINES_PER_ENTRY, "lines");
     // `trim` also removes a byte-order mark.
     const line = raw.trim();
     if (line === "" || line.startsWith("#")) continue;
@@ -234,18 +234,18 @@ function ruleOf(text: string, isPattern: boolean): Omit<AclRule, "line"> | strin
   const [word, tail] = firstWord(text);
   // Reject a line such as `topic read`. mosquitto would treat "read" as the topic, but the line is probably
   // truncated.
-  if (tail === "" && (word === "" || RIGHTS.has(word))) return "the topic is missing";
-  const rights = RIGHTS.get(tail === "" ? "readwrite" : word.toLowerCase());
+  if (tail === "" && (word === "" || PERMISSIONS.has(word))) return "the topic is missing";
+  const permissions = PERMISSIONS.get(tail === "" ? "readwrite" : word.toLowerCase());
   const written = tail || word;
   const isValid = isTopicFilter(written);
-  if (rights === undefined && !tail.startsWith("#"))
+  if (permissions === undefined && !tail.startsWith("#"))
     return "expected read, write, readwrite or deny before the topic";
-  if (rights === undefined || (!isValid && COMMENT.test(written)))
+  if (permissions === undefined || (!isValid && COMMENT.test(written)))
     return "the topic filter is not valid (a comment needs a line of its own)";
   if (!isValid && QUOTED.test(written))
     return "the topic filter is not valid (mosquitto's files have no quotes)";
   const filter = isValid && written.replace(isPattern ? /%(?![uc])/g : /%/g, "%%");
-  return filter && isTopicFilter(filter) ? { rights, filter } : "the topic filter is not valid";
+  return filter && isTopicFilter(filter) ? { rights: permissions, filter } : "the topic filter is not valid";
 }
 
 /** Splits `text` into its first word and the remainder, which may contain spaces. */

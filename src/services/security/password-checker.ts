@@ -4,19 +4,19 @@
  */
 import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import { JangadaError } from "../../base/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { createAuthCache } from "./auth-cache.js";
-import { Guesses, sourceOf } from "./guesses.js";
+import { GuessLimiter, sourceOf } from "./guesses.js";
 import type { HashThread } from "./hash-thread.js";
-import { LoginQueue, tooManyLogins } from "./login-queue.js";
+import { AuthenticationQueue, tooManyAuthentications } from "./login-queue.js";
 import {
   chosenHash,
   costMsOf,
+  type HashParameters,
   nativeDigest,
   type PasswordHash,
   parseHash,
-  type Recipe,
 } from "./passwords.js";
 
 /**
@@ -31,7 +31,7 @@ interface Attempt {
   readonly hash: string;
   /** A keyed digest of the user name, the stored hash and the submitted password. */
   readonly fingerprint: string;
-  /** The rate limiting key in `Guesses`, made of the source address and the user name. */
+  /** The rate limiting key in `GuessLimiter`, made of the source address and the user name. */
   readonly guesser: string;
   readonly user: string;
 }
@@ -41,15 +41,15 @@ export type Passwords = Pick<PasswordChecker, "fits" | "hash">;
 export class PasswordChecker {
   readonly #thread: Pick<HashThread, "digest">;
   readonly #clock: Clock;
-  readonly #guesses: Guesses;
-  readonly #queue = new LoginQueue(AHEAD_MS);
+  readonly #guesses: GuessLimiter;
+  readonly #queue = new AuthenticationQueue(AHEAD_MS);
   /**
    * A random secret mixed into password fingerprints. Clients cannot compute a fingerprint without it, so
    * comparing fingerprints leaks nothing through timing.
    */
   readonly #pepper = randomBytes(16).toString("hex");
   /** Caches the last successful password attempt of each user, keyed by user name. */
-  readonly #right = createAuthCache<Attempt>();
+  readonly #correct = createAuthCache<Attempt>();
   /**
    * The fingerprints of recently rejected passwords. Repeating one does not count as a guess, so a device
    * with an outdated password cannot lock out other clients of the same user.
@@ -60,7 +60,7 @@ export class PasswordChecker {
   constructor(thread: Pick<HashThread, "digest">, clock: Clock) {
     this.#thread = thread;
     this.#clock = clock;
-    this.#guesses = new Guesses(clock);
+    this.#guesses = new GuessLimiter(clock);
   }
 
   /**
@@ -78,14 +78,14 @@ export class PasswordChecker {
     // Check the rate limit before the cached password, or a throttled client could still tell when a guess is
     // correct.
     this.#guesses.check(guesser);
-    const right = this.#right.get(user);
-    if (right?.fingerprint === fingerprint) return true;
+    const correct = this.#correct.get(user);
+    if (correct?.fingerprint === fingerprint) return true;
     const pending = this.#pending.get(fingerprint);
     if (pending !== undefined) return pending;
 
     const attempt = { user, hash, fingerprint, guesser };
     // Skip hashing if the correct password for this hash is cached, since any other password must be wrong.
-    const parsed = right?.hash === hash ? null : parseHash(hash);
+    const parsed = correct?.hash === hash ? null : parseHash(hash);
     if (parsed === null || costMsOf(parsed.recipe) === 0) {
       this.#guesses.add(guesser, 1);
       return this.#remember(attempt, fitsAtOnce(parsed, password));
@@ -93,15 +93,18 @@ export class PasswordChecker {
     const digest = this.#digest(source, parsed.recipe, password);
     // Count the attempt before its result is known, so that concurrent guesses cannot bypass the rate limit.
     this.#guesses.add(guesser, 1);
-    return this.#share(
+    return this.#sharePending(
       fingerprint,
       digest.then((bytes) => this.#remember(attempt, timingSafeEqual(bytes, parsed.digest))),
     );
   }
 
   async hash(password: Uint8Array): Promise<string> {
-    if (password.length === 0 || password.length > loginLimits.passwordBytesMax) {
-      throw new JangadaError("invalid_request", `a password has 1 to ${loginLimits.passwordBytesMax} bytes`);
+    if (password.length === 0 || password.length > authenticationLimits.passwordBytesMax) {
+      throw new JangadaError(
+        "invalid_request",
+        `a password has 1 to ${authenticationLimits.passwordBytesMax} bytes`,
+      );
     }
     return await chosenHash((recipe) => this.#digest("administrators", recipe, password));
   }
@@ -113,15 +116,15 @@ export class PasswordChecker {
       .digest("base64");
   }
 
-  #remember(attempt: Attempt, isRight: boolean): boolean {
-    if (isRight) {
-      this.#right.set(attempt.user, attempt);
+  #remember(attempt: Attempt, isCorrect: boolean): boolean {
+    if (isCorrect) {
+      this.#correct.set(attempt.user, attempt);
       this.#guesses.add(attempt.guesser, -1);
     } else this.#wrong.set(attempt.fingerprint, true);
-    return isRight;
+    return isCorrect;
   }
 
-  #digest(source: string, recipe: Recipe, password: Uint8Array): Promise<Uint8Array> {
+  #digest(source: string, recipe: HashParameters, password: Uint8Array): Promise<Uint8Array> {
     // Copy the salt and password: a view would keep its whole buffer alive and send all of it to the thread.
     const job = {
       recipe: { ...recipe, salt: new Uint8Array(recipe.salt) },
@@ -136,17 +139,19 @@ export class PasswordChecker {
    * Shares one pending result among identical password attempts. After a timeout, those attempts are rejected
    * immediately until the hash has been computed.
    */
-  #share(fingerprint: string, verdict: Promise<boolean>): Promise<boolean> {
-    const answer = new Promise<boolean>((resolve, reject) => {
-      const cancel = this.#clock.after(loginLimits.hashWaitMs, () => reject(tooManyLogins()));
+  #sharePending(fingerprint: string, verdict: Promise<boolean>): Promise<boolean> {
+    const result = new Promise<boolean>((resolve, reject) => {
+      const cancel = this.#clock.after(authenticationLimits.hashWaitMs, () =>
+        reject(tooManyAuthentications()),
+      );
       const forget = (): void => {
         cancel();
         this.#pending.delete(fingerprint);
       };
       verdict.finally(forget).then(resolve, reject);
     });
-    this.#pending.set(fingerprint, answer);
-    return answer;
+    this.#pending.set(fingerprint, result);
+    return result;
   }
 }
 

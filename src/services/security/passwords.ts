@@ -4,16 +4,16 @@
  * (PBKDF2 with SHA-512).
  */
 import { createHash, pbkdf2Sync, randomBytes } from "node:crypto";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 
 /** The parameters of a password hash: its algorithm, salt and cost. */
-export type Recipe = NativeRecipe | Argon2Recipe;
+export type HashParameters = NativeHashParameters | Argon2Parameters;
 
-type NativeRecipe =
+type NativeHashParameters =
   | { readonly scheme: "sha256" | "sha512"; readonly salt: Uint8Array }
   | { readonly scheme: "pbkdf2"; readonly salt: Uint8Array; readonly rounds: number };
 
-interface Argon2Recipe {
+interface Argon2Parameters {
   readonly scheme: "argon2id";
   readonly salt: Uint8Array;
   readonly kib: number;
@@ -23,7 +23,7 @@ interface Argon2Recipe {
 }
 
 export interface PasswordHash {
-  readonly recipe: Recipe;
+  readonly recipe: HashParameters;
   readonly digest: Uint8Array;
 }
 
@@ -44,7 +44,7 @@ const ARGON2 = new RegExp(
   `^\\$argon2id\\$v=19\\$m=${NUMBER},t=${NUMBER},p=${NUMBER}\\$(${BASE64}{11,86})\\$(${BASE64}{22}|${BASE64}{43}|${BASE64}{86})$`,
 );
 
-const UNSALTED: NativeRecipe = { scheme: "sha256", salt: new Uint8Array() };
+const UNSALTED: NativeHashParameters = { scheme: "sha256", salt: new Uint8Array() };
 
 const bytesOf = (text = ""): Buffer => Buffer.from(text, "base64");
 const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("base64").replaceAll("=", "");
@@ -62,7 +62,7 @@ export function parseHash(text: string): PasswordHash | null {
   const pbkdf2 = PBKDF2.exec(text);
   if (pbkdf2 === null) return parseArgon2(text);
   const rounds = Number(pbkdf2[1]);
-  if (rounds > loginLimits.pbkdf2RoundsMax) return null;
+  if (rounds > authenticationLimits.pbkdf2RoundsMax) return null;
   return { recipe: { scheme: "pbkdf2", rounds, salt: bytesOf(pbkdf2[2]) }, digest: bytesOf(pbkdf2[3]) };
 }
 
@@ -71,7 +71,11 @@ function parseArgon2(text: string): PasswordHash | null {
   if (parts === null) return null;
   const [kib = 0, passes = 0, lanes = 0] = parts.slice(1, 4).map(Number);
   // Check the cost limits, and that each Argon2 lane has the required 8 KiB (RFC 9106, 3.1).
-  if (kib < 8 * lanes || kib > loginLimits.argon2KibMax || kib * passes > loginLimits.argon2KibPassesMax)
+  if (
+    kib < 8 * lanes ||
+    kib > authenticationLimits.argon2KibMax ||
+    kib * passes > authenticationLimits.argon2KibPassesMax
+  )
     return null;
   const digest = bytesOf(parts[5]);
   return {
@@ -94,8 +98,8 @@ export function generatePassword(): { readonly password: string; readonly hash: 
 }
 
 /** Hashes a user-chosen password with argon2id, using 19 MiB and two passes. */
-export async function chosenHash(digestOf: (recipe: Recipe) => Promise<Uint8Array>): Promise<string> {
-  const recipe: Recipe = {
+export async function chosenHash(digestOf: (recipe: HashParameters) => Promise<Uint8Array>): Promise<string> {
+  const recipe: HashParameters = {
     scheme: "argon2id",
     salt: randomBytes(16),
     kib: 19_456,
@@ -108,7 +112,7 @@ export async function chosenHash(digestOf: (recipe: Recipe) => Promise<Uint8Arra
 }
 
 /** Computes a SHA or PBKDF2 password digest synchronously, on the calling thread. */
-export function nativeDigest(recipe: NativeRecipe, password: Uint8Array): Uint8Array {
+export function nativeDigest(recipe: NativeHashParameters, password: Uint8Array): Uint8Array {
   if (recipe.scheme === "pbkdf2") return pbkdf2Sync(password, recipe.salt, recipe.rounds, 64, "sha512");
   return createHash(recipe.scheme).update(password).update(recipe.salt).digest();
 }
@@ -117,7 +121,7 @@ export function nativeDigest(recipe: NativeRecipe, password: Uint8Array): Uint8A
  * Estimates the time to compute a hash. One PBKDF2 round, or one argon2id pass over a KiB, takes about a
  * microsecond.
  */
-export function costMsOf(recipe: Recipe): number {
+export function costMsOf(recipe: HashParameters): number {
   if (recipe.scheme === "argon2id") return (recipe.kib * recipe.passes) / 1_000;
   return recipe.scheme === "pbkdf2" ? recipe.rounds / 1_000 : 0;
 }

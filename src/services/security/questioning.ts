@@ -11,7 +11,7 @@ const QUOTE_LENGTH = 4;
  * token, since that is how devices with an access key and `curl -u KEY:` send one. The service therefore
  * never sees a name with an empty password, which LDAP would accept as an anonymous bind.
  */
-export function questionOf(
+export function loginRequestOf(
   credentials: Extract<Credentials, { kind: "password" | "bearer" }>,
   from: string,
 ): LoginQuestion {

@@ -4,7 +4,7 @@ import { type FSWatcher, watch } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import type { SecureContextOptions } from "node:tls";
 import { asError } from "../../../common/errors.js";
-import { RestingTimer } from "../../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../../common/resting-timer.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
@@ -196,7 +196,7 @@ function clientAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
 function lookAfterChanges(clock: Clock, paths: readonly string[], look: () => void): Cancel {
   let looks = 0;
   let hasEvents = true;
-  const timer = new RestingTimer({
+  const timer = new IdleAwareTimer({
     clock,
     periodMs: limits.certificateLookMs,
     task: () => {

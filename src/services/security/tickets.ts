@@ -3,10 +3,10 @@
  * node stores them and every node can verify them.
  */
 import { expand, overlap } from "../../base/access/filters.js";
-import { type Login, NO_LIMITS, NO_LOGIN, type Right } from "../../base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity, NO_LIMITS, type Permission } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { signed, verified } from "./cookies.js";
 import { digestsOf, GroupDigests } from "./group-digests.js";
@@ -26,7 +26,7 @@ export interface TicketScope {
 
 export interface Ticket {
   /** The identity that the ticket carries, which expires when the ticket does. */
-  readonly login: Login;
+  readonly identity: Identity;
   readonly scope: TicketScope;
 }
 
@@ -46,30 +46,30 @@ export class Tickets {
    * ticket would be too long for proxies.
    */
   write(
-    login: Login,
+    identity: Identity,
     scope: TicketScope,
-    lifeMs: number,
+    ttlMs: number,
   ): { readonly value: string; readonly expiresAtMs: number } {
     const rules = this.#rules();
-    const expiresAtMs = Math.min(login.expiresAtMs || Infinity, this.#clock.nowMs() + lifeMs);
-    const kept = isShort(login.groups)
-      ? login.groups
-      : login.groups.filter((group) => matters(rules, group, login, scope));
-    const digests = isShort(kept) ? undefined : digestsOf(kept, rules.key);
-    const groups = digests === undefined && kept.length > 0 ? kept : undefined;
-    const used = (right: Right): readonly string[] | undefined =>
-      login.grants?.[right].filter((filter) => isUsed({ right, filter }, login.user, scope));
-    const grants = login.grants && { read: used("read"), write: used("write") };
+    const expiresAtMs = Math.min(identity.expiresAtMs || Infinity, this.#clock.nowMs() + ttlMs);
+    const included = isShort(identity.groups)
+      ? identity.groups
+      : identity.groups.filter((group) => matters(rules, group, identity, scope));
+    const digests = isShort(included) ? undefined : digestsOf(included, rules.key);
+    const groups = digests === undefined && included.length > 0 ? included : undefined;
+    const used = (right: Permission): readonly string[] | undefined =>
+      identity.grants?.[right].filter((filter) => isUsed({ right, filter }, identity.user, scope));
+    const grants = identity.grants && { read: used("read"), write: used("write") };
     const json = JSON.stringify([
-      { ...login, groups, grants, issuer: login.issuer || undefined, expiresAtMs },
+      { ...identity, groups, grants, issuer: identity.issuer || undefined, expiresAtMs },
       scope,
     ]);
     const value =
       TICKET_PREFIX + signed("ticket 1", Buffer.from(json).toString("base64url"), rules.key, digests);
-    if (value.length <= loginLimits.ticketBytesMax) return { value, expiresAtMs };
+    if (value.length <= authenticationLimits.ticketBytesMax) return { value, expiresAtMs };
     throw new JangadaError(
       "invalid_request",
-      `the ticket would have ${value.length} characters, and proxies accept about ${loginLimits.ticketBytesMax}: ask for fewer or shorter filters, or use wildcards`,
+      `the ticket would have ${value.length} characters, and proxies accept about ${authenticationLimits.ticketBytesMax}: ask for fewer or shorter filters, or use wildcards`,
     );
   }
 
@@ -90,26 +90,26 @@ export class Tickets {
         `the ticket is altered, cut short or of another cluster; ${remedy}`,
       );
     }
-    const [fields, scope]: [Partial<Login>, TicketScope] = JSON.parse(parts.json);
-    const login = { ...NO_LOGIN, ...fields };
-    if (login.expiresAtMs <= this.#clock.nowMs())
+    const [fields, scope]: [Partial<Identity>, TicketScope] = JSON.parse(parts.json);
+    const identity = { ...ANONYMOUS_IDENTITY, ...fields };
+    if (identity.expiresAtMs <= this.#clock.nowMs())
       throw new JangadaError("login_failed", "the ticket has expired; ask for a new one");
     return {
-      login: parts.digests === undefined ? login : this.#groups.loginWith(login, parts.digests),
+      identity: parts.digests === undefined ? identity : this.#groups.identityWith(identity, parts.digests),
       scope,
     };
   }
 }
 
 function isShort(groups: readonly string[]): boolean {
-  return Buffer.byteLength(JSON.stringify(groups)) <= loginLimits.ticketGroupBytesMax;
+  return Buffer.byteLength(JSON.stringify(groups)) <= authenticationLimits.ticketGroupBytesMax;
 }
 
 /**
  * Returns whether a ticket must include `group`: it is the admin group, has limits, or has a grant that the
  * ticket's stream uses.
  */
-function matters(rules: AccessRules, group: string, { user, issuer }: Login, scope: TicketScope): boolean {
+function matters(rules: AccessRules, group: string, { user, issuer }: Identity, scope: TicketScope): boolean {
   if (group === rules.adminGroups.get(issuer)) return true;
   return (
     rules.limitsTo(group) !== NO_LIMITS || rules.grantsTo(group).some((grant) => isUsed(grant, user, scope))
@@ -117,7 +117,7 @@ function matters(rules: AccessRules, group: string, { user, issuer }: Login, sco
 }
 
 function isUsed(
-  { right, filter }: { readonly right: Right; readonly filter: string },
+  { right, filter }: { readonly right: Permission; readonly filter: string },
   user: string,
   { topics, presence }: TicketScope,
 ): boolean {

@@ -4,10 +4,10 @@
 import { createHash } from "node:crypto";
 import { decodeJwt, decodeProtectedHeader, errors, type JWTPayload, jwtVerify } from "jose";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { JangadaError } from "../../base/errors.js";
-import { loginLimits } from "../../base/limits/limits.js";
+import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
@@ -16,7 +16,7 @@ import { createAuthCache } from "./auth-cache.js";
 import { sourceOf } from "./guesses.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
-import { LoginQueue } from "./login-queue.js";
+import { AuthenticationQueue } from "./login-queue.js";
 import {
   type Bearer,
   badToken,
@@ -78,7 +78,7 @@ export class TokenChecker {
   readonly #rules: () => AccessRules;
   readonly #clock: Clock;
   readonly #log: RateLimitedLog;
-  readonly #queue = new LoginQueue(SIGNATURES_AT_ONCE);
+  readonly #queue = new AuthenticationQueue(SIGNATURES_AT_ONCE);
   readonly #signers = new Map<string, Signer>();
   /** The cache of verified tokens, keyed by each token's SHA-256 hash. */
   readonly #verified = createAuthCache<Verified>();
@@ -96,14 +96,14 @@ export class TokenChecker {
    * Verifies a JWT and returns its identity, or `null` if `text` is not a token from a known issuer. Throws
    * or rejects with `login_failed`, `overloaded` or `not_ready`.
    */
-  logIn(text: string, address: string): Login | Promise<Login> | null {
+  logIn(text: string, address: string): Identity | Promise<Identity> | null {
     const { revision } = this.#rules();
     const fingerprint = createHash("sha256").update(text).digest("base64");
     const known = this.#verified.get(fingerprint);
     if (known !== undefined) {
       const source = this.#signer(known.issuer)?.source;
       if (source?.refresh() === null && source.keys.includes(known.key))
-        return this.#loginOf(known, revision);
+        return this.#identityOf(known, revision);
     }
     const token = readToken(text);
     const signer = token === null ? null : this.#signer(token.iss);
@@ -112,7 +112,7 @@ export class TokenChecker {
     if (!algorithms.includes(token.alg)) throw badToken(`must be signed with ${algorithms.join(" or ")}`);
     return this.#verify(token, signer, address).then((verified) => {
       this.#verified.set(fingerprint, verified);
-      return this.#loginOf(verified, revision);
+      return this.#identityOf(verified, revision);
     });
   }
 
@@ -120,13 +120,13 @@ export class TokenChecker {
    * Refreshes the issuer's keys for an identity from a cookie, whose signing key this node may not have seen
    * yet. If it returns a promise, await that before calling `isWithdrawn`.
    */
-  lookUpKey({ issuer, keyId }: Login): Promise<void> | null {
+  lookUpKey({ issuer, keyId }: Identity): Promise<void> | null {
     if (keyId === undefined) return null;
     const source = this.#signer(issuer)?.source;
-    return source?.refresh() ?? (source?.hasWithdrawn(keyId) ? source.lookAgain() : null);
+    return source?.refresh() ?? (source?.hasWithdrawn(keyId) ? source.recheckAccess() : null);
   }
 
-  isWithdrawn({ issuer, keyId }: Login): boolean {
+  isWithdrawn({ issuer, keyId }: Identity): boolean {
     return keyId !== undefined && (this.#signers.get(issuer)?.source.hasWithdrawn(keyId) ?? false);
   }
 
@@ -143,7 +143,7 @@ export class TokenChecker {
     for (const { source } of this.#signers.values()) source.close();
   }
 
-  #loginOf({ issuer, bearer }: Verified, revision: number): Login {
+  #identityOf({ issuer, bearer }: Verified, revision: number): Identity {
     if (bearer.expiresAtMs <= this.#clock.nowMs()) throw badToken(EXPIRED);
     if ((this.#rules().user(bearer.user)?.password ?? "") !== "") {
       throw badToken(
@@ -161,7 +161,7 @@ export class TokenChecker {
     const tried = source.keys;
     let verified = await attempt(tried);
     if (verified === null) {
-      await source.lookAgain();
+      await source.recheckAccess();
       verified = await attempt(source.keys.filter((key) => !tried.includes(key)));
     }
     if (verified !== null) return verified;
@@ -170,7 +170,7 @@ export class TokenChecker {
       "not_ready",
       "the keys of the token's issuer cannot be fetched; the node's log says why",
       {
-        retryAfterSeconds: loginLimits.jwksPauseMs / 1_000,
+        retryAfterSeconds: authenticationLimits.jwksPauseMs / 1_000,
       },
     );
   }
@@ -186,8 +186,8 @@ export class TokenChecker {
       algorithms: settings.algorithms,
       requiredClaims: ["exp"],
       currentDate: new Date(this.#clock.nowMs()),
-      // The clock tolerance effectively applies only to `nbf`, because `#loginOf` enforces `exp` exactly.
-      clockTolerance: loginLimits.issuerAheadMs / 1_000,
+      // The clock tolerance effectively applies only to `nbf`, because `#identityOf` enforces `exp` exactly.
+      clockTolerance: authenticationLimits.issuerAheadMs / 1_000,
     };
     for (const key of keys) {
       const isOther = kid !== undefined && (key.jwk["kid"] ?? kid) !== kid;
@@ -257,7 +257,7 @@ export class TokenChecker {
         keys: usableKeys(keys, algorithms).keys,
         isDown: false,
         refresh: () => null,
-        lookAgain: () => null,
+        recheckAccess: () => null,
         hasWithdrawn: () => false,
         close: () => {},
       };
@@ -272,7 +272,7 @@ export class TokenChecker {
         this.#log.warn(`keys ${issuer}`, { issuer, reason }, "the keys of an issuer cannot be fetched");
       },
       onWithdrawal: () => {
-        for (const listener of this.#listeners) listener((login) => this.isWithdrawn(login));
+        for (const listener of this.#listeners) listener((identity) => this.isWithdrawn(identity));
       },
     });
   }

@@ -1,12 +1,12 @@
 /** Extracts the user, groups and expiry from the claims of a token whose signature has been verified. */
 import type { JWTPayload } from "jose";
 import { isGroupName, isUserName } from "../../base/access/check.js";
-import { BUILT_IN_GROUPS, type Login } from "../../base/access/model.js";
+import { BUILT_IN_GROUPS, type Identity } from "../../base/access/model.js";
 import { JangadaError } from "../../base/errors.js";
 import { asGroup, type IssuerSettings } from "./issuers.js";
 import { isRecord } from "./token-keys.js";
 
-export type Bearer = Pick<Login, "user" | "groups" | "expiresAtMs" | "keyId">;
+export type Bearer = Pick<Identity, "user" | "groups" | "expiresAtMs" | "keyId">;
 
 /**
  * The claims whose value is a space-separated list. In any other claim, a space is part of the group name.

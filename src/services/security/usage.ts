@@ -1,7 +1,7 @@
 /**
  * Tracks each user's resource usage on this process, across all protocols, and enforces the user's limits.
  * All anonymous clients count as the single user "". In a node with workers, the processes combine their
- * usage through `Sharing`.
+ * usage through `UsageSharing`.
  */
 
 import { ANONYMOUS, NO_LIMITS, type UserLimits } from "../../base/access/model.js";
@@ -10,40 +10,40 @@ import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 
 /** The number of user accounts at which idle accounts start to be evicted. */
-export const ACCOUNTS_KEPT = 10_000;
+export const ACCOUNTS_CACHED = 10_000;
 
 export const COUNTED = ["connections", "subscriptions"] as const;
 type Counted = (typeof COUNTED)[number];
 export type Counts = Readonly<Record<Counted, number>>;
 export const NONE: Counts = { connections: 0, subscriptions: 0 };
 
-export interface UserUse extends Counts {
+export interface UserUsage extends Counts {
   readonly user: string;
   readonly limits: UserLimits;
   readonly waitMs: number;
 }
 
 /** A row of GET /access/usage. */
-export type UsageRow = Pick<Account, "user" | Counted | "slowed" | "refused" | "limits">;
+export type UsageRow = Pick<UserAccount, "user" | Counted | "slowed" | "refused" | "limits">;
 
 /**
  * The interface for sharing per-user usage with a node's other processes. Only users with limits are
  * reported.
  */
-export interface Sharing {
+export interface UsageSharing {
   /** Called when the account's connections, subscriptions or limits have changed. */
-  counted(account: Account): void;
+  counted(account: UserAccount): void;
   /** Called when the account has publishes that have not been reported yet. */
-  spent(account: Account): void;
+  spent(account: UserAccount): void;
   /**
    * Reserves the `wanted` capacity across the node, then calls `decide` with the user's usage on the other
    * processes. The reservation lasts until `decide` returns.
    */
-  claim(account: Account, wanted: Counts, decide: (elsewhere: Counts) => void): void;
+  claim(account: UserAccount, wanted: Counts, decide: (elsewhere: Counts) => void): void;
   /** Returns whether the account has pending reports and so must not be evicted yet. */
-  needs(account: Account): boolean;
+  needs(account: UserAccount): boolean;
   /** Returns the node-wide usage of the users with limits. Empty except in the node's main process. */
-  limited(): Iterable<UserUse>;
+  limited(): Iterable<UserUsage>;
   /**
    * Returns the usage of all users on the workers, with or without limits. Empty except in the node's main
    * process.
@@ -63,7 +63,7 @@ export function hasSameRates(one: UserLimits, other: UserLimits): boolean {
   return one.publishesPerSecond === other.publishesPerSecond && one.bytesPerSecond === other.bytesPerSecond;
 }
 
-export class Account {
+export class UserAccount {
   readonly user: string;
   /** The user's limits as of the user's most recent operation. */
   limits: UserLimits;
@@ -75,7 +75,7 @@ export class Account {
   /** The revision of the access rules from which `limits` was taken. */
   revision = 0;
   /**
-   * The user's usage on the node's other processes. It is set only while the callback of `Usage.withRoom`
+   * The user's usage on the node's other processes. It is set only while the callback of `UsageTracker.withCapacity`
    * runs.
    */
   elsewhere = NONE;
@@ -84,7 +84,7 @@ export class Account {
    * reset, because the same user may have tokens both with and without limits.
    */
   isCountShared = false;
-  readonly #usage: Usage;
+  readonly #usage: UsageTracker;
   /** The monotonic time at which the user's rate limit will have caught up with all publishes so far. */
   #paidAtMs = 0;
   /**
@@ -97,7 +97,7 @@ export class Account {
   #connections = 0;
   #subscriptions = 0;
 
-  constructor(usage: Usage, user: string, limits: UserLimits) {
+  constructor(usage: UsageTracker, user: string, limits: UserLimits) {
     this.#usage = usage;
     this.user = user;
     this.limits = limits;
@@ -149,7 +149,7 @@ export class Account {
   /**
    * Returns whether `more` connections or subscriptions fit within the limit, and counts a rejection if not.
    */
-  hasRoom(kind: Counted, more: number): boolean {
+  hasCapacity(kind: Counted, more: number): boolean {
     return this.limits[kind] === 0 || this.used(kind) + more <= this.limits[kind] || this.#refuse();
   }
 
@@ -199,7 +199,7 @@ export class Account {
    * up with the user's publishes on all processes, and `spenders` is the number of processes that received
    * them.
    */
-  takeDebt(debtMs: number, spenders: number): void {
+  applyNodeUsage(debtMs: number, spenders: number): void {
     if (!hasSameRates(this.limits, this.#reportedLimits)) return;
     const paidAtMs = this.#usage.clock.monotonicMs() + debtMs + this.#unreportedMs;
     this.#paidAtMs = Math.max(this.#paidAtMs, paidAtMs);
@@ -208,7 +208,7 @@ export class Account {
     this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
   }
 
-  #shareCounts(sharing: Sharing, limits: UserLimits): void {
+  #shareCounts(sharing: UsageSharing, limits: UserLimits): void {
     if (this.isCountShared ? limits === this.limits : limits.connections + limits.subscriptions === 0) return;
     this.isCountShared = true;
     if (this.#connections > 0) sharing.counted(this);
@@ -228,7 +228,7 @@ export function hasRates({ publishesPerSecond, bytesPerSecond }: UserLimits): bo
   return publishesPerSecond !== 0 || bytesPerSecond !== 0;
 }
 
-export class Usage {
+export class UsageTracker {
   readonly clock: Clock;
   /** The current revision of the access rules. */
   revision = 0;
@@ -236,7 +236,7 @@ export class Usage {
    * Shares usage with the node's other processes. It is set before the first client connects, and stays
    * `null` in a node without workers.
    */
-  sharing: Sharing | null = null;
+  sharing: UsageSharing | null = null;
   /**
    * The number of delayed publishes. This and the following counters are totals for all users, including
    * evicted accounts.
@@ -247,8 +247,8 @@ export class Usage {
   subscriptions = 0;
   /** The memory used by subscription filters that are still waiting for their retained messages. */
   passBytes = 0;
-  readonly #accounts = new Map<string, Account>();
-  #sweepAt = ACCOUNTS_KEPT;
+  readonly #accounts = new Map<string, UserAccount>();
+  #sweepAt = ACCOUNTS_CACHED;
 
   constructor(clock: Clock) {
     this.clock = clock;
@@ -258,11 +258,11 @@ export class Usage {
    * Returns the user's account, creating it if needed, and applies `limits`. The same object is returned for
    * as long as the user has a connection.
    */
-  of(user: string, limits: UserLimits): Account {
+  of(user: string, limits: UserLimits): UserAccount {
     let account = this.#accounts.get(user);
     if (account === undefined) {
       if (this.#accounts.size >= this.#sweepAt) this.#sweep();
-      account = new Account(this, user, limits);
+      account = new UserAccount(this, user, limits);
       this.#accounts.set(user, account);
     }
     account.setLimits(limits, this.revision);
@@ -270,21 +270,21 @@ export class Usage {
   }
 
   /** Returns the user's account without creating it. */
-  find(user: string): Account | undefined {
+  find(user: string): UserAccount | undefined {
     return this.#accounts.get(user);
   }
 
-  /** Returns whether checking this limit requires asking the node's other processes (see `withRoom`). */
+  /** Returns whether checking this limit requires asking the node's other processes (see `withCapacity`). */
   mustAsk(limits: UserLimits, kind: Counted): boolean {
     return this.sharing !== null && limits[kind] !== 0;
   }
 
   /**
    * Runs `work` with the user's node-wide usage available. `work` must synchronously check the limits with
-   * `hasRoom` and take at most `wanted`. It runs immediately unless other processes may be using part of a
+   * `hasCapacity` and take at most `wanted`. It runs immediately unless other processes may be using part of a
    * limit.
    */
-  withRoom<Result>(
+  withCapacity<Result>(
     user: string,
     limits: UserLimits,
     wanted: Counts,
@@ -308,7 +308,7 @@ export class Usage {
   }
 
   /** Returns the usage accounts of all users on this process. */
-  all(): Iterable<Account> {
+  all(): Iterable<UserAccount> {
     return this.#accounts.values();
   }
 
@@ -316,7 +316,7 @@ export class Usage {
    * Returns the usage of users that may be near a limit. With workers, the main process reports it for the
    * whole node.
    */
-  limited(): Iterable<UserUse> {
+  limited(): Iterable<UserUsage> {
     return this.sharing?.limited() ?? this.all();
   }
 
@@ -347,7 +347,7 @@ export class Usage {
       const { user, connections, waitMs } = account;
       if (connections === 0 && waitMs === 0 && !this.sharing?.needs(account)) this.#accounts.delete(user);
     }
-    this.#sweepAt = Math.max(ACCOUNTS_KEPT, 2 * this.#accounts.size);
+    this.#sweepAt = Math.max(ACCOUNTS_CACHED, 2 * this.#accounts.size);
   }
 }
 
@@ -356,7 +356,7 @@ export class Usage {
  */
 const USERS_IN_METRICS = 100;
 
-export function registerUsage(metrics: Metrics, usage: Usage): void {
+export function registerUsage(metrics: Metrics, usage: UsageTracker): void {
   const highest = (kind: "connections" | "subscriptions" | "slowed" | "refused") => () =>
     [...usage.all()]
       .filter((account) => account[kind] > 0 && account.limits !== NO_LIMITS)

@@ -16,7 +16,7 @@ import { type AccessChange, NO_LIMITS } from "../../base/access/model.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { corrupt, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
+import { corruptStateError, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
 import { readChanges, writeChanges } from "./codec.js";
 
 const HEAD = "a";
@@ -76,7 +76,7 @@ export class AccessRecords {
   }
 
   #load(key: string, change: AccessChange, revision: number): void {
-    if (keyOf(change) !== key) throw corrupt("an access rule stands under another name");
+    if (keyOf(change) !== key) throw corruptStateError("an access rule stands under another name");
     if (change.op === "add-user") this.#rules.loadUser(change, revision);
     else this.#rules.change(change, revision);
   }

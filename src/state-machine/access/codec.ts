@@ -17,18 +17,18 @@
  */
 import {
   type AccessChange,
+  AUTHENTICATION_METHODS,
+  type Identity,
   LIMIT_NAMES,
-  type Login,
   NO_GRANTS,
   NO_LIMITS,
-  PROOFS,
   type User,
 } from "../../base/access/model.js";
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { LOGIN_SERVICES_SINCE, REVOCATIONS_SINCE } from "../behaviour.js";
-import type { Actor, ChangeAccessCommand, LogOutCommand } from "./commands.js";
+import type { ChangeAccessCommand, CommandActor, LogOutCommand } from "./commands.js";
 
 const OPS = [
   "add-user",
@@ -42,7 +42,7 @@ const OPS = [
   "set-key",
   "use-login-service",
 ] as const;
-const RIGHTS = ["read", "write"] as const;
+const PERMISSIONS = ["read", "write"] as const;
 
 const HAS_PASSWORD = 1;
 const HAS_GROUPS = 2;
@@ -91,7 +91,7 @@ function writeChange(writer: ByteWriter, change: AccessChange): void {
     case "grant":
     case "revoke":
       writer.text(change.to);
-      writer.byte(RIGHTS.indexOf(change.right));
+      writer.byte(PERMISSIONS.indexOf(change.right));
       writer.text(change.filter);
       break;
     case "set-limits":
@@ -118,7 +118,7 @@ function readChange(reader: ByteReader): AccessChange {
       return { op, ...readUser(reader) };
     case "grant":
     case "revoke":
-      return { op, to: reader.sharedText(), right: reader.oneOf(RIGHTS), filter: reader.sharedText() };
+      return { op, to: reader.sharedText(), right: reader.oneOf(PERMISSIONS), filter: reader.sharedText() };
     case "set-limits": {
       const to = reader.text();
       const limits = { ...NO_LIMITS };
@@ -156,52 +156,52 @@ function readUser(reader: ByteReader): UserFields {
   };
 }
 
-export function writeLogin(
+export function writeIdentity(
   writer: ByteWriter,
-  { by, user, issuer, revision, groups, grants = NO_GRANTS }: Login,
+  { by, user, issuer, revision, groups, grants = NO_GRANTS }: Identity,
 ): void {
-  writer.byte(PROOFS.indexOf(by));
+  writer.byte(AUTHENTICATION_METHODS.indexOf(by));
   writer.text(user);
   writer.text(issuer);
   writer.varint(revision);
   writer.texts(groups);
-  if (by === "service") for (const right of RIGHTS) writer.texts(grants[right]);
+  if (by === "service") for (const permission of PERMISSIONS) writer.texts(grants[permission]);
 }
 
-export function readLogin(reader: ByteReader): Login {
-  const login = {
-    by: reader.oneOf(PROOFS),
+export function readIdentity(reader: ByteReader): Identity {
+  const identity = {
+    by: reader.oneOf(AUTHENTICATION_METHODS),
     user: reader.sharedText(),
     issuer: reader.sharedText(),
     revision: reader.varint(),
     groups: reader.texts(),
     expiresAtMs: 0,
   };
-  return login.by === "service"
-    ? { ...login, grants: { read: reader.texts(), write: reader.texts() } }
-    : login;
+  return identity.by === "service"
+    ? { ...identity, grants: { read: reader.texts(), write: reader.texts() } }
+    : identity;
 }
 
 /** Returns the lowest cluster version at which all nodes can decode this actor. */
-export function sinceOfActor({ login }: Actor): number {
-  return login?.by === "service" ? LOGIN_SERVICES_SINCE : REVOCATIONS_SINCE;
+export function sinceOfActor({ identity }: CommandActor): number {
+  return identity?.by === "service" ? LOGIN_SERVICES_SINCE : REVOCATIONS_SINCE;
 }
 
 const ACTOR_KINDS = ["session", "login", "cookie"] as const;
 
-export function writeActor(writer: ByteWriter, { revision, login }: Actor): void {
+export function writeActor(writer: ByteWriter, { revision, identity }: CommandActor): void {
   writer.varint(revision);
   writer.byte(
-    ACTOR_KINDS.indexOf(login === null ? "session" : login.cookie === undefined ? "login" : "cookie"),
+    ACTOR_KINDS.indexOf(identity === null ? "session" : identity.cookie === undefined ? "login" : "cookie"),
   );
-  if (login !== null) writeLogin(writer, login);
-  if (login?.cookie !== undefined) writer.text(login.cookie);
+  if (identity !== null) writeIdentity(writer, identity);
+  if (identity?.cookie !== undefined) writer.text(identity.cookie);
 }
 
-export function readActor(reader: ByteReader): Actor {
+export function readActor(reader: ByteReader): CommandActor {
   const revision = reader.varint();
   const kind = reader.oneOf(ACTOR_KINDS);
-  if (kind === "session") return { revision, login: null };
-  const login = readLogin(reader);
-  return { revision, login: kind === "cookie" ? { ...login, cookie: reader.text() } : login };
+  if (kind === "session") return { revision, identity: null };
+  const identity = readIdentity(reader);
+  return { revision, identity: kind === "cookie" ? { ...identity, cookie: reader.text() } : identity };
 }

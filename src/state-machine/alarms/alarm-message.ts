@@ -2,13 +2,13 @@
  * Builds the alarm messages that are published under `$alarms/`. Every node must produce identical bytes, so
  * nothing here may depend on the locale or the Unicode version.
  */
-import type { Condition } from "../../base/fields/syntax.js";
+import type { FieldCondition } from "../../base/fields/syntax.js";
 import { ALARMS_PREFIX, isAlarmTopic } from "../../base/topic-names/topic-name.js";
 import { hashText } from "../hash.js";
 import type { Watch } from "./alarm-rule.js";
 
 /** A change in an alarm's state: "raised", or the reason why the alarm was cleared. */
-export type Change = "raised" | "ended" | "forgotten" | "removed";
+export type AlarmChange = "raised" | "ended" | "forgotten" | "removed";
 
 /**
  * Returns the topic on which a rule publishes alarms for a watched topic. If the prefix would make the name
@@ -27,7 +27,7 @@ export function jsonValueOf(value: string): number | string | null {
   return value === "" ? null : /^-?(?:0|[1-9]\d{0,14})(?:\.\d+)?$/.test(value) ? Number(value) : value;
 }
 
-export function payloadOf(watch: Watch, change: Change, since: number): string {
+export function alarmPayloadOf(watch: Watch, change: AlarmChange, since: number): string {
   const { rule, topic, value } = watch;
   const isRaised = change === "raised";
   return JSON.stringify({
@@ -43,7 +43,7 @@ export function isRaising(payload: string): boolean {
   return payload.startsWith('{"state":"raised"');
 }
 
-const RELATIONS: Readonly<Record<Condition["operator"], string>> = {
+const RELATIONS: Readonly<Record<FieldCondition["operator"], string>> = {
   "=": "",
   "!=": "other than ",
   "<": "below ",
@@ -52,25 +52,25 @@ const RELATIONS: Readonly<Record<Condition["operator"], string>> = {
   ">=": "at least ",
 };
 
-function sentenceOf(watch: Watch, change: Change): string {
+function sentenceOf(watch: Watch, change: AlarmChange): string {
   const { criteria, settings } = watch.rule;
   const { when, until } = criteria;
-  const topic = inert(shortened(watch.topic));
-  const value = inert(watch.value) || "empty";
+  const topic = sanitize(shortened(watch.topic));
+  const value = sanitize(watch.value) || "empty";
   if (change === "forgotten") return `${topic} is no longer watched`;
   if (change === "removed") return `the rule for ${topic} was removed`;
   if (when === null)
     return change === "ended"
       ? `${topic} reports again`
-      : `${topic} has been silent for ${spelled(settings.forMs)}`;
+      : `${topic} has been silent for ${formatDuration(settings.forMs)}`;
   const { path } = change === "ended" ? (until ?? when) : when;
-  const field = inert(path.map((step) => (typeof step === "string" ? step : step.text)).join("."));
+  const field = sanitize(path.map((step) => (typeof step === "string" ? step : step.text)).join("."));
   const subject = field === "" ? topic : `${field} on ${topic}`;
-  const excess = RELATIONS[when.operator] + inert(when.text);
+  const excess = RELATIONS[when.operator] + sanitize(when.text);
   const isSaid = when.operator === "=";
   if (change === "ended" || (isSaid && settings.forMs === 0)) return `${subject} is ${value}`;
   if (settings.forMs === 0) return `${subject} is ${value}, which is ${excess}`;
-  return `${subject} has been ${excess} for ${spelled(settings.forMs)}${isSaid ? "" : `, and is ${value}`}`;
+  return `${subject} has been ${excess} for ${formatDuration(settings.forMs)}${isSaid ? "" : `, and is ${value}`}`;
 }
 
 export const SHOWN_TOPIC_CHARACTERS_MAX = 120;
@@ -86,7 +86,7 @@ const UNITS = [
   ["minute", 60_000],
 ] as const;
 
-function spelled(ms: number): string {
+function formatDuration(ms: number): string {
   const [unit, size] = UNITS.find(([, step]) => ms % step === 0) ?? ["second", 1_000];
   return `${ms / size} ${unit}${ms === size ? "" : "s"}`;
 }
@@ -99,7 +99,7 @@ const WIDENING = 0xfee0;
  * Characters that chat apps turn into mentions, links or images, or that templates run as code, become their
  * fullwidth forms.
  */
-function inert(text: string): string {
+function sanitize(text: string): string {
   return text
     .replace(/[\p{Cc}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu, " ")
     .replace(/[<>@[\]{}`&]|:(?=\/\/)|(?<=www)\./gi, (sign) =>

@@ -10,7 +10,7 @@
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import { AlarmRule, PHASES, Watch } from "./alarm-rule.js";
-import { readSettings, writeSettings } from "./codec.js";
+import { readAlarmSettings, writeAlarmSettings } from "./codec.js";
 
 export const ALARM_RECORD_VERSION = 8;
 export const RECORD_KINDS = ["uptime", "rule", "watch", "unsent"] as const;
@@ -19,21 +19,21 @@ export const RECORD_KINDS = ["uptime", "rule", "watch", "unsent"] as const;
  * The queued messages for one topic under `$alarms/`, oldest first. Messages stay queued while the disk is
  * full or the limit on alarms per log entry is reached.
  */
-export interface Unsent {
+export interface UnsentAlarms {
   readonly number: number;
   readonly topic: string;
   readonly user: string;
   readonly payloads: string[];
 }
 
-export type Stored = AlarmRule | Watch | Unsent;
+export type AlarmRecordItem = AlarmRule | Watch | UnsentAlarms;
 
 export function writeKind(writer: ByteWriter, kind: (typeof RECORD_KINDS)[number]): void {
   writer.byte(ALARM_RECORD_VERSION);
   writer.byte(RECORD_KINDS.indexOf(kind));
 }
 
-export function writeStored(writer: ByteWriter, item: Stored): void {
+export function writeStored(writer: ByteWriter, item: AlarmRecordItem): void {
   if (item instanceof Watch) {
     writeKind(writer, "watch");
     writer.varint(item.rule.number);
@@ -48,7 +48,7 @@ export function writeStored(writer: ByteWriter, item: Stored): void {
   } else if (item instanceof AlarmRule) {
     writeKind(writer, "rule");
     writer.text(item.name);
-    writeSettings(writer, item.settings);
+    writeAlarmSettings(writer, item.settings);
     writer.varint(item.revision);
     writer.byte(Number(item.isComplete));
     writer.varint(item.setMs);
@@ -61,8 +61,8 @@ export function writeStored(writer: ByteWriter, item: Stored): void {
   }
 }
 
-export function readRule(number: number, reader: ByteReader): AlarmRule {
-  const rule = new AlarmRule(number, reader.text(), readSettings(reader));
+export function readAlarmRule(number: number, reader: ByteReader): AlarmRule {
+  const rule = new AlarmRule(number, reader.text(), readAlarmSettings(reader));
   rule.revision = reader.varint();
   rule.isComplete = reader.flag();
   rule.setMs = reader.varint();
@@ -89,7 +89,7 @@ export function readWatch(number: number, reader: ByteReader): WatchRecord {
   };
 }
 
-export function readUnsent(number: number, reader: ByteReader): Unsent {
+export function readUnsent(number: number, reader: ByteReader): UnsentAlarms {
   return {
     number,
     topic: reader.text(),

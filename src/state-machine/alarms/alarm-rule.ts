@@ -50,7 +50,7 @@ export class Watch {
  * Sorts waiting watches by the start of their wait. It uses only stored fields, so that loading the state
  * restores the same queue order.
  */
-export function inQueue(one: Watch, other: Watch): number {
+export function compareWatches(one: Watch, other: Watch): number {
   return one.heardMs - other.heardMs || one.turn - other.turn || other.number - one.number;
 }
 
@@ -129,10 +129,10 @@ export class AlarmRule {
    * together they traverse the queue only once.
    */
   #successorOf(watch: Watch): Watch | null {
-    if (this.#last === null || inQueue(this.#last, watch) < 0) return null;
+    if (this.#last === null || compareWatches(this.#last, watch) < 0) return null;
     let next = this.#searchFrom ?? this.#last;
-    while (next.next !== null && inQueue(next, watch) < 0) next = next.next;
-    while (next.previous !== null && inQueue(watch, next.previous) < 0) next = next.previous;
+    while (next.next !== null && compareWatches(next, watch) < 0) next = next.next;
+    while (next.previous !== null && compareWatches(watch, next.previous) < 0) next = next.previous;
     this.#searchFrom = next;
     return next;
   }

@@ -8,14 +8,20 @@ import { TopicTrie } from "../../base/topic-names/topic-trie.js";
 import type { StoredMessage } from "../effects.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { corrupt, numberOf, openRecord, recordKey, type StateRecord } from "../records/records.js";
+import {
+  corruptStateError,
+  openRecord,
+  recordKey,
+  recordNumberOf,
+  type StateRecord,
+} from "../records/records.js";
 import type { Dates } from "../stream/calendar.js";
-import { alarmTopicOf, type Change, payloadOf } from "./alarm-message.js";
+import { type AlarmChange, alarmPayloadOf, alarmTopicOf } from "./alarm-message.js";
 import * as records from "./alarm-records.js";
-import { AlarmRule, inQueue, Watch } from "./alarm-rule.js";
-import type { AlarmSettings, LastReading, Reading } from "./commands.js";
-import { raisedCost, ruleCost, unsentCost, WATCH_BYTES, watchCost } from "./costs.js";
-import { Criteria, isSameKind, keptValue, NO_READING } from "./criteria.js";
+import { AlarmRule, compareWatches, Watch } from "./alarm-rule.js";
+import type { AlarmReading, AlarmSettings, LastReading } from "./commands.js";
+import { alarmRuleCost, raisedCost, unsentCost, WATCH_BYTES, watchCost } from "./costs.js";
+import { Criteria, isSameKind, NO_READING, truncatedCopy } from "./criteria.js";
 import { RuleSelector } from "./rule-selector.js";
 import { GRACE_MS, Uptime } from "./uptime.js";
 
@@ -43,7 +49,7 @@ interface Host {
   takeSource(): number;
 }
 
-const HEARING_KEY = recordKey("w", 0);
+const UPTIME_KEY = recordKey("w", 0);
 /**
  * The maximum number of queued messages for one alarm. If an alarm flaps more often within one log entry,
  * further changes cancel out in pairs. The final state is always published.
@@ -77,30 +83,30 @@ export class Alarms {
   /** The cached lists of matching rules that topics share, keyed by the comma-separated rule numbers. */
   readonly #matches = new Map<string, AlarmMatch>();
   /** The alarm messages that are not published yet, keyed by alarm topic, oldest first. */
-  readonly #unsent = new Map<string, records.Unsent>();
+  readonly #unsent = new Map<string, records.UnsentAlarms>();
   /**
    * The watches whose alarm has flapped in the current batch of commands, each with its latest reading that
    * would raise or clear the alarm. Readings in between are skipped, because they would cost time and cancel
    * out.
    */
-  readonly #flapping = new Map<Watch, Reading>();
+  readonly #flapping = new Map<Watch, AlarmReading>();
   /**
    * Selects the rules to evaluate for a message. It is rebuilt for the first message after the rules change.
    */
   #selector: RuleSelector | null = null;
   /**
-   * The last result of `keptValue`, cached so that rules that store the same field value share one string.
+   * The last result of `truncatedCopy`, cached so that rules that store the same field value share one string.
    */
-  #keptValue = "";
+  #lastStoredValue = "";
   #uptime = new Uptime();
   #turn = 0;
-  readonly #changed = new Set<records.Stored>();
+  readonly #changed = new Set<records.AlarmRecordItem>();
   readonly #removed: number[] = [];
   #isUptimeChanged = false;
   #loading = {
     rules: [] as AlarmRule[],
     watches: [] as records.WatchRecord[],
-    unsent: [] as records.Unsent[],
+    unsent: [] as records.UnsentAlarms[],
   };
 
   constructor(host: Host) {
@@ -160,10 +166,10 @@ export class Alarms {
     if (this.size === 0) this.#uptime.lastMs = this.#host.timeMs;
     const rule = this.get(name) ?? new AlarmRule(this.#host.takeSource(), name, settings);
     const old = rule.settings;
-    const isKept = isSameKind(old, settings);
+    const keepsWatches = isSameKind(old, settings);
     const criteria = new Criteria(settings);
     for (const watch of rule.watches.values()) {
-      if (!isKept || !filterMatches(settings.filter, watch.topic)) this.forget(watch, "forgotten");
+      if (!keepsWatches || !filterMatches(settings.filter, watch.topic)) this.forget(watch, "forgotten");
       else if (watch.phase === "waiting" && !criteria.stillHolds(rule.criteria, watch.value))
         this.#move(watch, "normal");
     }
@@ -188,7 +194,7 @@ export class Alarms {
     this.#turn = 0;
   }
 
-  touch(item: records.Stored): void {
+  touch(item: records.AlarmRecordItem): void {
     this.#changed.add(item);
   }
 
@@ -232,7 +238,7 @@ export class Alarms {
     if (isCurrent || rule.criteria.when === null) this.#take(watch, reading, isCurrent ? reading : undefined);
   }
 
-  forget(watch: Watch, change: Extract<Change, "forgotten" | "removed">): void {
+  forget(watch: Watch, change: Extract<AlarmChange, "forgotten" | "removed">): void {
     const { rule, topic } = watch;
     if (watch.phase === "raised") this.#send(watch, change);
     this.#move(watch, "normal");
@@ -309,7 +315,7 @@ export class Alarms {
   }
 
   /** Removes and yields the oldest unsent messages, until their number has reached `messagesMax`. */
-  *takeUnsent(messagesMax: number): Iterable<records.Unsent> {
+  *takeUnsent(messagesMax: number): Iterable<records.UnsentAlarms> {
     let messages = 0;
     // Use a single iterator, because each new `Map` iterator would have to skip the deleted entries again.
     for (const unsent of this.#unsent.values()) {
@@ -355,10 +361,10 @@ export class Alarms {
   /** Loads an alarm record, or returns false for any other record. See `Loader.take`. */
   take({ key, value }: StateRecord, waits: (bytes: number) => void): boolean {
     if (!key.startsWith("w/")) return false;
-    const number = numberOf("w", key);
+    const number = recordNumberOf("w", key);
     const reader = openRecord(value, records.ALARM_RECORD_VERSION);
     const kind = reader.oneOf(records.RECORD_KINDS);
-    if (kind === "rule") this.#loading.rules.push(records.readRule(number, reader));
+    if (kind === "rule") this.#loading.rules.push(records.readAlarmRule(number, reader));
     else if (kind === "watch") this.#loading.watches.push(records.readWatch(number, reader));
     else if (kind === "unsent") this.#loading.unsent.push(records.readUnsent(number, reader));
     else {
@@ -386,7 +392,7 @@ export class Alarms {
     if (this.size > 0) for (const name of topics.names()) this.named(name, topics.userOf(name) ?? "", 1);
     const found = watches.sort(inOrder).map(({ rule: number, phase, isUnreadable, ...fields }) => {
       const rule = byNumber.get(number);
-      if (rule === undefined) throw corrupt(`a watched topic has no alarm rule ${number}`);
+      if (rule === undefined) throw corruptStateError(`a watched topic has no alarm rule ${number}`);
       const watch = Object.assign(
         this.#add(new Watch(fields.number, rule, fields.topic, fields.user)),
         fields,
@@ -394,7 +400,8 @@ export class Alarms {
       rule.markUnreadable(watch, isUnreadable);
       return { watch, phase };
     });
-    for (const { watch, phase } of found.sort((a, b) => inQueue(a.watch, b.watch))) this.#move(watch, phase);
+    for (const { watch, phase } of found.sort((a, b) => compareWatches(a.watch, b.watch)))
+      this.#move(watch, phase);
     for (const one of unsent.sort(inOrder)) {
       this.#unsent.set(one.topic, one);
       for (const payload of one.payloads) this.memoryBytes += unsentCost(payload);
@@ -429,7 +436,7 @@ export class Alarms {
     return watch;
   }
 
-  #take(watch: Watch, { verdict, value }: Reading, past?: LastReading): void {
+  #take(watch: Watch, { verdict, value }: AlarmReading, historical?: LastReading): void {
     const { rule } = watch;
     const isSilence = rule.criteria.when === null;
     const isUnreadable = verdict === "unreadable";
@@ -442,22 +449,25 @@ export class Alarms {
       this.touch(watch);
     }
     if (isRaised && (isSilence || verdict === "ends")) this.#send(watch, "ended");
-    if (isSilence || (verdict === "holds" && watch.phase === "normal")) this.#begin(watch, past);
+    if (isSilence || (verdict === "holds" && watch.phase === "normal")) this.#begin(watch, historical);
     else if (watch.phase !== "normal" && (verdict === "ends" || (verdict === "between" && !isRaised)))
       this.#move(watch, "normal");
   }
 
   #keep(value: string): string {
-    if (value !== this.#keptValue) this.#keptValue = keptValue(value);
-    return this.#keptValue;
+    if (value !== this.#lastStoredValue) this.#lastStoredValue = truncatedCopy(value);
+    return this.#lastStoredValue;
   }
 
-  #begin(watch: Watch, past?: LastReading): void {
+  #begin(watch: Watch, historical?: LastReading): void {
     const { settings, mutedUntilMs } = watch.rule;
     const { timeMs } = this.#host;
-    watch.sinceMs = past?.sinceMs ?? timeMs;
-    watch.heardMs = Math.max(0, this.#uptime.nowMs - Math.max(0, timeMs - (past?.countedFromMs ?? timeMs)));
-    watch.turn = past === undefined ? ++this.#turn : 0;
+    watch.sinceMs = historical?.sinceMs ?? timeMs;
+    watch.heardMs = Math.max(
+      0,
+      this.#uptime.nowMs - Math.max(0, timeMs - (historical?.countedFromMs ?? timeMs)),
+    );
+    watch.turn = historical === undefined ? ++this.#turn : 0;
     this.#move(watch, "waiting");
     if (settings.forMs === 0 && mutedUntilMs <= timeMs) this.#raise(watch);
   }
@@ -479,7 +489,7 @@ export class Alarms {
     return Math.max(1, rule.mutedUntilMs, this.#uptime.endOf(heardMs, rule.settings.forMs, rule.setMs));
   }
 
-  #send(watch: Watch, change: Change): void {
+  #send(watch: Watch, change: AlarmChange): void {
     const { calendar, timeMs } = this.#host;
     const topic = alarmTopicOf(watch.rule.name, watch.topic);
     const unsent = this.#unsent.get(topic) ?? {
@@ -494,7 +504,11 @@ export class Alarms {
       this.memoryBytes -= unsentCost(unsent.payloads.pop() ?? "");
       return;
     }
-    const payload = payloadOf(watch, change, calendar.dateOf(change === "raised" ? watch.sinceMs : timeMs));
+    const payload = alarmPayloadOf(
+      watch,
+      change,
+      calendar.dateOf(change === "raised" ? watch.sinceMs : timeMs),
+    );
     const isLast = unsent.payloads.push(payload) >= UNSENT_PER_TOPIC_MAX - 1;
     if (isLast && watch.rule.settings.forMs === 0) this.#flapping.set(watch, NO_READING);
     this.memoryBytes += unsentCost(payload);
@@ -550,14 +564,14 @@ export class Alarms {
   #index(rule: AlarmRule, sign: 1 | -1): void {
     if (sign === 1) this.#trie.add(rule.settings.filter, rule);
     else this.#trie.remove(rule.settings.filter, rule);
-    this.memoryBytes += sign * ruleCost(rule.name, rule.settings);
+    this.memoryBytes += sign * alarmRuleCost(rule.name, rule.settings);
     for (const match of this.#matches.values()) Object.assign(match, { rules: [], isStale: true });
     this.#matches.clear();
     this.#selector = null;
     this.#isUptimeChanged = true;
   }
 
-  #drop(item: records.Stored): void {
+  #drop(item: records.AlarmRecordItem): void {
     this.#changed.delete(item);
     this.#removed.push(item.number);
   }
@@ -569,13 +583,13 @@ export class Alarms {
 
   #writeUptime(out: RecordBatch): void {
     if (this.size === 0) {
-      out.remove(HEARING_KEY);
+      out.remove(UPTIME_KEY);
       return;
     }
     records.writeKind(out.writer, "uptime");
     out.writer.varint(this.#turn);
     this.#uptime.write(out.writer);
-    out.put(HEARING_KEY);
+    out.put(UPTIME_KEY);
   }
 }
 
@@ -583,7 +597,7 @@ function inOrder(one: { readonly number: number }, other: { readonly number: num
   return one.number - other.number;
 }
 
-function write(out: RecordBatch, item: records.Stored): void {
+function write(out: RecordBatch, item: records.AlarmRecordItem): void {
   records.writeStored(out.writer, item);
   out.put(recordKey("w", item.number));
 }

@@ -12,19 +12,19 @@ import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import {
+  ALARM_VERDICTS,
   type AlarmSettings,
   type ForgetTopicCommand,
   type MuteAlarmCommand,
   type RemoveAlarmCommand,
   type RestartSilencesCommand,
   type SetAlarmCommand,
-  VERDICTS,
   type WatchTopicsCommand,
 } from "./commands.js";
 
 const FIRST_BYTE = 0x88;
 
-export function writeSettings(writer: ByteWriter, settings: AlarmSettings): void {
+export function writeAlarmSettings(writer: ByteWriter, settings: AlarmSettings): void {
   writer.text(settings.filter);
   writer.texts(settings.where);
   writer.text(settings.when);
@@ -32,7 +32,7 @@ export function writeSettings(writer: ByteWriter, settings: AlarmSettings): void
   writer.varint(settings.forMs);
 }
 
-export function readSettings(reader: ByteReader): AlarmSettings {
+export function readAlarmSettings(reader: ByteReader): AlarmSettings {
   return {
     filter: reader.text(),
     where: reader.texts(),
@@ -46,9 +46,9 @@ export const SET_ALARM_CODEC: CommandCodec<SetAlarmCommand> = {
   code: [FIRST_BYTE, 1],
   write(writer, { name, settings }) {
     writer.text(name);
-    writeSettings(writer, settings);
+    writeAlarmSettings(writer, settings);
   },
-  read: (reader) => ({ kind: "set-alarm", name: reader.text(), settings: readSettings(reader) }),
+  read: (reader) => ({ kind: "set-alarm", name: reader.text(), settings: readAlarmSettings(reader) }),
 };
 
 export const WATCH_TOPICS_CODEC: CommandCodec<WatchTopicsCommand> = {
@@ -63,7 +63,7 @@ export const WATCH_TOPICS_CODEC: CommandCodec<WatchTopicsCommand> = {
       writer.varint(position);
       writer.varint(sinceMs);
       writer.varint(countedFromMs);
-      writer.byte(VERDICTS.indexOf(verdict));
+      writer.byte(ALARM_VERDICTS.indexOf(verdict));
       writer.text(value);
     }
     writer.byte(Number(isLast));
@@ -78,7 +78,7 @@ export const WATCH_TOPICS_CODEC: CommandCodec<WatchTopicsCommand> = {
       position: reader.varint(),
       sinceMs: reader.varint(),
       countedFromMs: reader.varint(),
-      verdict: reader.oneOf(VERDICTS),
+      verdict: reader.oneOf(ALARM_VERDICTS),
       value: reader.text(),
     })),
     isLast: reader.flag(),

@@ -31,10 +31,10 @@ export interface SetAlarmCommand {
  * is true. "none" means that the message decides nothing; silence rules always get this result, because only
  * the message's arrival matters to them.
  */
-export const VERDICTS = ["none", "holds", "between", "ends", "unreadable"] as const;
+export const ALARM_VERDICTS = ["none", "holds", "between", "ends", "unreadable"] as const;
 
-export interface Reading {
-  readonly verdict: (typeof VERDICTS)[number];
+export interface AlarmReading {
+  readonly verdict: (typeof ALARM_VERDICTS)[number];
   /** The text of the evaluated payload field, or "" if there is none. */
   readonly value: string;
 }
@@ -43,7 +43,7 @@ export interface Reading {
  * The result of evaluating a topic's last stored message against a new alarm rule. A command carries it,
  * because the state machine does not keep messages.
  */
-export interface LastReading extends Reading {
+export interface LastReading extends AlarmReading {
   readonly topic: string;
   /**
    * The stream position of the topic's newest message when it was read. A message that has arrived since

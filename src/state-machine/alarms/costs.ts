@@ -15,7 +15,7 @@ export const WATCH_BYTES = 220;
  * Returns the estimated memory of an alarm rule, in bytes. Each condition is held both as text and as a
  * parsed path, which has up to one step for every two characters.
  */
-export function ruleCost(name: string, { filter, where, when, until }: AlarmSettings): number {
+export function alarmRuleCost(name: string, { filter, where, when, until }: AlarmSettings): number {
   const conditions = [...where, when, until].reduce((bytes, text) => bytes + 8 * textCost(text), 0);
   return RULE_BYTES + textCost(name) + 2 * textCost(filter) + conditions;
 }

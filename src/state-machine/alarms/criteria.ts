@@ -4,14 +4,19 @@
  */
 
 import { type Comparable, comparableOf, meets } from "../../base/fields/field-value.js";
-import type { Fields } from "../../base/fields/scanner.js";
-import { CONDITION_RULE, type Condition, type FieldPath, parseCondition } from "../../base/fields/syntax.js";
+import type { FieldLookup } from "../../base/fields/scanner.js";
+import {
+  CONDITION_RULE,
+  type FieldCondition,
+  type FieldPath,
+  parseCondition,
+} from "../../base/fields/syntax.js";
 import { CLIENTS_PREFIX, isConsumerName, isTopicFilter } from "../../base/topic-names/topic-name.js";
 import type { StoredMessage } from "../effects.js";
-import type { AlarmSettings, Reading } from "./commands.js";
+import type { AlarmReading, AlarmSettings } from "./commands.js";
 import { ALARM_LIMITS } from "./commands.js";
 
-export const NO_READING: Reading = Object.freeze({ verdict: "none", value: "" });
+export const NO_READING: AlarmReading = Object.freeze({ verdict: "none", value: "" });
 
 export const VALUE_CHARACTERS_MAX = 64;
 /**
@@ -20,7 +25,7 @@ export const VALUE_CHARACTERS_MAX = 64;
  */
 const WATCHED_PREFIXES = [CLIENTS_PREFIX, "$SYS/broker/connection/"];
 
-function conditionOf(name: string, text: string): Condition {
+function conditionOf(name: string, text: string): FieldCondition {
   const quoted = JSON.stringify(text.slice(0, 200));
   return parseCondition(
     text,
@@ -30,9 +35,9 @@ function conditionOf(name: string, text: string): Condition {
 
 export class Criteria {
   /** The condition that raises the alarm, or `null` for a rule that detects silent topics. */
-  readonly when: Condition | null;
-  readonly until: Condition | null;
-  readonly where: readonly Condition[];
+  readonly when: FieldCondition | null;
+  readonly until: FieldCondition | null;
+  readonly where: readonly FieldCondition[];
 
   /**
    * Parses the conditions, and throws if one is invalid. Validate the settings with `problemOfAlarm` first.
@@ -56,7 +61,7 @@ export class Criteria {
     const { when } = this;
     return (
       when === null ||
-      (before !== null && isSameField(before, when) && judged(comparableOf(value), when) === true)
+      (before !== null && isSameField(before, when) && evaluateCondition(comparableOf(value), when) === true)
     );
   }
 
@@ -64,16 +69,19 @@ export class Criteria {
    * Evaluates a message against the rule. Returns `null` if the rule ignores the message, because it does not
    * match `where` or only deletes a retained message.
    */
-  read({ payload, retain }: Pick<StoredMessage, "payload" | "retain">, fields: Fields): Reading | null {
+  read(
+    { payload, retain }: Pick<StoredMessage, "payload" | "retain">,
+    fields: FieldLookup,
+  ): AlarmReading | null {
     const { when, until } = this;
     if (retain && payload.length === 0) return null;
     for (const condition of this.where) if (meets(fields(condition.path), condition) !== true) return null;
     if (when === null) return NO_READING;
     const value = fields(when.path);
-    const isMet = judged(value, when);
+    const isMet = evaluateCondition(value, when);
     if (isMet === true) return { verdict: "holds", value: value?.text ?? "" };
     const ending = until === null ? value : fields(until.path);
-    const isOver = until === null ? isMet === false || null : judged(ending, until);
+    const isOver = until === null ? isMet === false || null : evaluateCondition(ending, until);
     if (isOver === true) return { verdict: "ends", value: ending?.text ?? "" };
     return {
       verdict: isMet === false ? "between" : isOver === false ? "none" : "unreadable",
@@ -90,12 +98,12 @@ const NO_VALUE = /^(?:null|-?nan|)$/i;
  * "null" or "NaN" is neither equal nor unequal to anything, unless the condition itself compares with a
  * placeholder.
  */
-function judged(value: Comparable | undefined, condition: Condition): boolean | null {
+function evaluateCondition(value: Comparable | undefined, condition: FieldCondition): boolean | null {
   const isMissing = value?.number === null && NO_VALUE.test(value.text ?? "");
   return isMissing && !NO_VALUE.test(condition.text) ? null : meets(value, condition);
 }
 
-function isSameField(one: Condition, other: Condition): boolean {
+function isSameField(one: FieldCondition, other: FieldCondition): boolean {
   return JSON.stringify(one.path) === JSON.stringify(other.path);
 }
 
@@ -103,7 +111,7 @@ function isSameField(one: Condition, other: Condition): boolean {
  * Returns a truncated copy of a field value for storage. It copies because a V8 substring keeps the whole
  * string in memory. It replaces a split surrogate pair, which would not survive encoding and decoding.
  */
-export function keptValue(value: string): string {
+export function truncatedCopy(value: string): string {
   return Array.from(value.slice(0, VALUE_CHARACTERS_MAX).toWellFormed()).join("");
 }
 

@@ -3,8 +3,8 @@
  * field value.
  */
 import { EqualityIndex } from "../../base/fields/equality-index.js";
-import { FieldScanner, type Fields } from "../../base/fields/scanner.js";
-import type { Condition } from "../../base/fields/syntax.js";
+import { type FieldLookup, FieldScanner } from "../../base/fields/scanner.js";
+import type { FieldCondition } from "../../base/fields/syntax.js";
 import type { AlarmRule } from "./alarm-rule.js";
 
 /**
@@ -41,7 +41,7 @@ export class RuleSelector {
   }
 
   /** Returns the rules whose `where` conditions may match the message's fields, oldest first. */
-  candidates(rules: readonly AlarmRule[], fields: Fields): readonly AlarmRule[] {
+  candidates(rules: readonly AlarmRule[], fields: FieldLookup): readonly AlarmRule[] {
     const index = rules.length < INDEXED_RULES_MIN ? undefined : this.#indexOf(rules);
     if (index === undefined) return rules;
     const selected: AlarmRule[] = [];
@@ -68,9 +68,9 @@ export class RuleSelector {
  */
 function newIndex(rules: readonly AlarmRule[]): RuleIndex {
   const uses = new Map<string, number>();
-  const usesOf = ({ text }: Condition): number => uses.get(text) ?? 0;
+  const usesOf = ({ text }: FieldCondition): number => uses.get(text) ?? 0;
   for (const condition of rules.flatMap(equalitiesOf)) uses.set(condition.text, usesOf(condition) + 1);
-  const entries: [Condition, AlarmRule][] = [];
+  const entries: [FieldCondition, AlarmRule][] = [];
   const others: AlarmRule[] = [];
   for (const rule of rules) {
     const [rarest] = equalitiesOf(rule).sort((a, b) => usesOf(a) - usesOf(b));
@@ -80,6 +80,6 @@ function newIndex(rules: readonly AlarmRule[]): RuleIndex {
   return { byEquality: new EqualityIndex(entries), others };
 }
 
-function equalitiesOf({ criteria }: AlarmRule): Condition[] {
+function equalitiesOf({ criteria }: AlarmRule): FieldCondition[] {
   return criteria.where.filter(({ operator }) => operator === "=");
 }

@@ -41,12 +41,12 @@ export class Uptime {
   }
 
   /**
-   * Advances the clock to log time `timeMs`, excluding downtime. `owedMs` is the time by which a log entry
+   * Advances the clock to log time `timeMs`, excluding downtime. `expectedMs` is the time by which a log entry
    * was expected, or 0 if none was. `slew` is the fraction by which log time may have run fast.
    */
-  advance(timeMs: number, owedMs: number, slew: number): void {
+  advance(timeMs: number, expectedMs: number, slew: number): void {
     const { lastMs, isOutage } = this;
-    const lateMs = owedMs === 0 ? 0 : timeMs - Math.max(owedMs, lastMs);
+    const lateMs = expectedMs === 0 ? 0 : timeMs - Math.max(expectedMs, lastMs);
     this.lastMs = timeMs;
     this.isOutage = false;
     if (isOutage || lateMs > LATE_MS) {

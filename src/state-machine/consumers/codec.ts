@@ -17,17 +17,17 @@
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { decodeMessage, encodeMessage } from "../topics/message-codec.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../topics/message-codec.js";
 import {
   ACK_OUTCOMES,
   type AckCommand,
-  type Acknowledgement,
   type BuryCommand,
   type ClaimPushCommand,
   type DeleteConsumerCommand,
   ENDPOINT_STATES,
   type FillCommand,
   type FillLanesCommand,
+  type JobAcknowledgement,
   type JobSource,
   type PullCommand,
   type PutConsumerCommand,
@@ -35,7 +35,12 @@ import {
   type ReportPushCommand,
   type SteerJobCommand,
 } from "./commands.js";
-import { readJobSource, readSettings, writeJobSource, writeSettings } from "./consumer-values.js";
+import {
+  readConsumerSettings,
+  readJobSource,
+  writeConsumerSettings,
+  writeJobSource,
+} from "./consumer-values.js";
 
 const FIRST_BYTE = 0x38;
 const PAUSES = [null, false, true] as const;
@@ -127,14 +132,14 @@ export const RECEIVE_CODEC: CommandCodec<ReceiveCommand> = {
     writer.varint(consumer);
     writer.text(topic);
     writer.byte(Number(autoCreate));
-    encodeMessage(writer, message);
+    encodeOutgoingMessage(writer, message);
   },
   read: (reader) => ({
     kind: "receive",
     consumer: reader.varint(),
     topic: reader.sharedText(),
     autoCreate: reader.flag(),
-    message: decodeMessage(reader),
+    message: decodeOutgoingMessage(reader),
   }),
 };
 
@@ -158,7 +163,7 @@ export const STEER_JOB_CODEC: CommandCodec<SteerJobCommand> = {
 function writePut(writer: ByteWriter, command: PutConsumerCommand): void {
   writer.text(command.name);
   writer.varint(command.revision);
-  writeSettings(writer, command.settings);
+  writeConsumerSettings(writer, command.settings);
   writeOptional(writer, command.seek);
   writer.byte(PAUSES.indexOf(command.isPaused));
   writer.byte(Number(command.redrives));
@@ -169,18 +174,18 @@ function readPut(reader: ByteReader): PutConsumerCommand {
     kind: "put-consumer",
     name: reader.text(),
     revision: reader.varint(),
-    settings: readSettings(reader),
+    settings: readConsumerSettings(reader),
     seek: readOptional(reader),
     isPaused: reader.oneOf(PAUSES),
     redrives: reader.flag(),
   };
 }
 
-function hasReason(outcome: Acknowledgement["outcome"]): boolean {
+function hasReason(outcome: JobAcknowledgement["outcome"]): boolean {
   return outcome === "retry" || outcome === "dead" || outcome === "failed";
 }
 
-function writeAck(writer: ByteWriter, { job, lease, outcome, afterMs, reason }: Acknowledgement): void {
+function writeAck(writer: ByteWriter, { job, lease, outcome, afterMs, reason }: JobAcknowledgement): void {
   writer.varint(job);
   writer.varint(lease);
   writer.byte(ACK_OUTCOMES.indexOf(outcome));
@@ -189,7 +194,7 @@ function writeAck(writer: ByteWriter, { job, lease, outcome, afterMs, reason }: 
   writer.text(reason);
 }
 
-function readAck(reader: ByteReader): Acknowledgement {
+function readAck(reader: ByteReader): JobAcknowledgement {
   const job = reader.varint();
   const lease = reader.varint();
   const outcome = reader.oneOf(ACK_OUTCOMES);

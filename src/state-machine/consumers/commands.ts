@@ -94,7 +94,7 @@ export interface PullCommand extends OfConsumer {
  */
 export const ACK_OUTCOMES = ["done", "retry", "extend", "dead", "release", "skip", "lost", "failed"] as const;
 
-export interface Acknowledgement {
+export interface JobAcknowledgement {
   readonly job: number;
   readonly lease: number;
   readonly outcome: (typeof ACK_OUTCOMES)[number];
@@ -109,7 +109,7 @@ export interface Acknowledgement {
 
 export interface AckCommand extends OfConsumer {
   readonly kind: "ack";
-  readonly acks: readonly Acknowledgement[];
+  readonly acks: readonly JobAcknowledgement[];
 }
 
 /** Identifies the stored message that a job delivers. */

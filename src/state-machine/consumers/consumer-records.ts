@@ -21,18 +21,23 @@ import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { SessionOwner } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import {
-  corrupt,
-  numberOf,
+  corruptStateError,
   openRecord,
   openUsersRecord,
   RECORD_VERSION,
   RECORD_VERSION_PAGED,
   recordKey,
+  recordNumberOf,
   type StateRecord,
 } from "../records/records.js";
 import type { ConsumerState, WaitingPull } from "./consumer-state.js";
-import { readJobSource, readSettings, writeJobSource, writeSettings } from "./consumer-values.js";
-import { type Consumer, JOB_STATES, type Range } from "./consumer-view.js";
+import {
+  readConsumerSettings,
+  readJobSource,
+  writeConsumerSettings,
+  writeJobSource,
+} from "./consumer-values.js";
+import { type Consumer, JOB_STATES, type PositionRange } from "./consumer-view.js";
 import { JobState, type JobTable, PAGE_JOBS } from "./job-table.js";
 
 const PLACES = ["cursor", "newest", "trimmedThrough"] as const;
@@ -105,13 +110,14 @@ function writePage(out: RecordBatch, { number, table }: ConsumerState, page: num
  * Decodes a record with one page of a consumer's jobs. Throws `FatalError` `store_corrupt` or
  * `store_version`.
  */
-export function decodePage({ key, value }: StateRecord): { consumer: number; jobs: JobState[] } {
+export function decodeJobPage({ key, value }: StateRecord): { consumer: number; jobs: JobState[] } {
   const [consumer = 0, page = 0] = key.slice(JOB_PAGE_PREFIX.length).split("/").map(Number);
   const reader = openRecord(value);
   const jobs = reader.list(readJob);
   reader.end();
   const isInPage = jobs.every(({ number }) => Math.floor(number / PAGE_JOBS) === page);
-  if (key !== pageKey(consumer, page) || !isInPage) throw corrupt(`unknown key ${JSON.stringify(key)}`);
+  if (key !== pageKey(consumer, page) || !isInPage)
+    throw corruptStateError(`unknown key ${JSON.stringify(key)}`);
   return { consumer, jobs };
 }
 
@@ -123,7 +129,7 @@ export function loadJobs(consumer: ConsumerState, jobs: readonly JobState[]): vo
   const { table } = consumer;
   let last = 0;
   for (const job of jobs) {
-    if (job.number <= last || job.number >= table.nextNumber) throw corrupt("jobs out of order");
+    if (job.number <= last || job.number >= table.nextNumber) throw corruptStateError("jobs out of order");
     last = job.number;
     table.load(job);
     if (job.state !== "held") consumer.expect(job.dueMs);
@@ -140,7 +146,7 @@ function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
   writer.byte(setsAside ? RECORD_VERSION_PAGED : RECORD_VERSION);
   writer.text(consumer.name);
   writer.varint(consumer.createdAtMs);
-  writeSettings(writer, consumer.settings);
+  writeConsumerSettings(writer, consumer.settings);
   writer.varint(consumer.revision);
   writer.byte(Number(consumer.isPaused));
   writeOwner(writer, consumer.owner);
@@ -181,8 +187,13 @@ export function decodeConsumer(
 ): ConsumerState {
   const isPaged = (value[0] ?? 0) >= RECORD_VERSION_PAGED;
   const reader = isPaged ? openRecord(value, RECORD_VERSION_PAGED) : openUsersRecord(value);
-  const number = numberOf("c", key);
-  const made = { number, name: reader.text(), createdAtMs: reader.varint(), settings: readSettings(reader) };
+  const number = recordNumberOf("c", key);
+  const made = {
+    number,
+    name: reader.text(),
+    createdAtMs: reader.varint(),
+    settings: readConsumerSettings(reader),
+  };
   const consumer = create(made);
   consumer.revision = reader.varint();
   consumer.isPaused = reader.flag();
@@ -221,7 +232,7 @@ function writeAside(writer: ByteWriter, consumer: ConsumerState): void {
 
 function readAside(reader: ByteReader, consumer: ConsumerState): void {
   const { letters, table } = consumer;
-  const readRange = (): Range => ({ after: reader.varint(), through: reader.varint() });
+  const readRange = (): PositionRange => ({ after: reader.varint(), through: reader.varint() });
   for (const time of TIMES) consumer[time] = reader.varint();
   letters.isDoomed = reader.flag();
   for (const range of reader.list(readRange)) letters.settled.push(range);

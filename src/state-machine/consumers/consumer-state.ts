@@ -7,7 +7,7 @@
  * due. When a topic's job queue (lane) is full, a bookmark records the position, and the leader resumes
  * reading that topic from there when the queue is nearly empty.
  */
-import { ALL_RIGHTS, type Rights } from "../../base/access/rights.js";
+import { ALL_PERMISSIONS, type Permissions } from "../../base/access/rights.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
 import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";
@@ -23,15 +23,15 @@ import {
 import {
   type Consumer,
   type ConsumerCounts,
+  type ConsumerJob,
   deadTopicOf,
-  isBridge,
-  type Job,
+  isBridgeDestination,
+  type PositionRange,
+  permissionsOfUser,
   publisherOf,
-  type Range,
-  rightsOfUser,
 } from "./consumer-view.js";
 import { DeadLetters } from "./dead-letters.js";
-import { type JobState, JobTable, type Order } from "./job-table.js";
+import { type JobOrder, type JobState, JobTable } from "./job-table.js";
 
 /**
  * A pull request that is waiting for a job. It is replicated, so that the log entry that publishes a message
@@ -60,10 +60,10 @@ interface Others {
 const UNKNOWN = SEEK_LATEST;
 const LOST =
   "retention removed messages before they were delivered: raise --session-backlog-bytes, or add workers";
-const NO_JOBS: ReadonlySet<Job> = new Set();
+const NO_JOBS: ReadonlySet<ConsumerJob> = new Set();
 
-function orderOf({ order, destination }: ConsumerSettings): Order {
-  return isBridge(destination) ? "pipelined" : order;
+function orderOf({ order, destination }: ConsumerSettings): JobOrder {
+  return isBridgeDestination(destination) ? "pipelined" : order;
 }
 
 export class ConsumerState implements Consumer {
@@ -116,7 +116,7 @@ export class ConsumerState implements Consumer {
    */
   dueMs = 0;
   isUnauthorized = false;
-  #rights: Rights = ALL_RIGHTS;
+  #permissions: Permissions = ALL_PERMISSIONS;
   readonly #others: Others;
 
   constructor(made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">, others: Others) {
@@ -133,11 +133,11 @@ export class ConsumerState implements Consumer {
     return this.settings.destination !== "";
   }
 
-  get backlog(): Range | null {
+  get backlog(): PositionRange | null {
     return this.cursor < this.newest ? { after: this.cursor, through: this.newest } : null;
   }
 
-  get redrive(): Range | null {
+  get redrive(): PositionRange | null {
     return this.letters.redrive;
   }
 
@@ -165,11 +165,11 @@ export class ConsumerState implements Consumer {
     return this.table.nextNumber;
   }
 
-  get bookmarks(): ReadonlyMap<number, Job> {
+  get bookmarks(): ReadonlyMap<number, ConsumerJob> {
     return this.table.bookmarks;
   }
 
-  get hungry(): ReadonlySet<Job> {
+  get hungry(): ReadonlySet<ConsumerJob> {
     return this.isUnauthorized || (this.settings.order === "none" && this.#wanted === 0)
       ? NO_JOBS
       : this.table.hungry;
@@ -178,8 +178,8 @@ export class ConsumerState implements Consumer {
   get laneMax(): number {
     const { window } = this.#others;
     const least = Math.min(limits.laneJobsMin, Math.ceil(window / 2));
-    const share = Math.floor(window / 2 / Math.max(1, this.table.laneCount));
-    return Math.max(2, least, Math.min(limits.laneJobsMax, share));
+    const quota = Math.floor(window / 2 / Math.max(1, this.table.laneCount));
+    return Math.max(2, least, Math.min(limits.laneJobsMax, quota));
   }
 
   get isPastWindow(): boolean {
@@ -190,11 +190,11 @@ export class ConsumerState implements Consumer {
     return this.letters.floor;
   }
 
-  get open(): ReadonlySet<Job> {
+  get open(): ReadonlySet<ConsumerJob> {
     return this.table.open;
   }
 
-  get dying(): ReadonlySet<Job> {
+  get dying(): ReadonlySet<ConsumerJob> {
     return this.table.dying;
   }
 
@@ -207,11 +207,11 @@ export class ConsumerState implements Consumer {
    * jobs are read in large batches.
    */
   get #wanted(): number {
-    const { room } = this;
-    return 2 * room >= this.#others.window ? room : 0;
+    const { capacity } = this;
+    return 2 * capacity >= this.#others.window ? capacity : 0;
   }
 
-  get room(): number {
+  get capacity(): number {
     const { table, setsAside } = this;
     const bytes = setsAside ? table.readyBytes : table.bytes;
     // Stop reading ahead at the byte limit, unless none of the jobs already read can run.
@@ -225,11 +225,11 @@ export class ConsumerState implements Consumer {
     return false;
   }
 
-  job(number: number): Job | undefined {
+  job(number: number): ConsumerJob | undefined {
     return this.table.get(number);
   }
 
-  *failing(): Iterable<Job> {
+  *failing(): Iterable<ConsumerJob> {
     for (const job of this.table.all()) if (job.reason !== "") yield job;
   }
 
@@ -266,19 +266,19 @@ export class ConsumerState implements Consumer {
    * Recomputes the consumer's permissions. Call it after every change to the settings or to the user's
    * permissions.
    */
-  fitToRights(access: AccessRules): void {
+  refreshPermissions(access: AccessRules): void {
     const { user, filters } = this.settings;
-    const rights = user === "" ? ALL_RIGHTS : rightsOfUser(access, user);
-    this.#rights = rights;
+    const permissions = user === "" ? ALL_PERMISSIONS : permissionsOfUser(access, user);
+    this.#permissions = permissions;
     this.isUnauthorized =
       filters.length === 0
-        ? rights.write.length === 0
-        : filters.every((filter) => rights.within(filter)?.length === 0);
+        ? permissions.write.length === 0
+        : filters.every((filter) => permissions.within(filter)?.length === 0);
     if (this.isUnauthorized) this.link = null;
   }
 
   mayWrite(topic: string): boolean {
-    return this.#rights.mayWrite(topic);
+    return this.#permissions.mayWrite(topic);
   }
 
   /** Detaches the consumer from the process that pushes its jobs, and releases all leased jobs. */
@@ -299,9 +299,10 @@ export class ConsumerState implements Consumer {
     if (this.cursor >= this.newest) {
       // Do not grow the job table beyond its read-ahead window here. Only the leader may do that, because it
       // knows whether the members have enough memory.
-      const hasRoom = (this.room > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
-      if (hasRoom) this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
-      this.cursor = hasRoom ? position : position - 1;
+      const hasCapacity = (this.capacity > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
+      if (hasCapacity)
+        this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
+      this.cursor = hasCapacity ? position : position - 1;
     }
     this.newest = position;
     return true;
@@ -418,7 +419,7 @@ export class ConsumerState implements Consumer {
     this.table.move(job, "waiting");
   }
 
-  move(job: JobState, state: Job["state"], dueMs = 0): void {
+  move(job: JobState, state: ConsumerJob["state"], dueMs = 0): void {
     this.table.move(job, state, dueMs);
     this.expect(dueMs);
   }
@@ -451,7 +452,7 @@ export class ConsumerState implements Consumer {
   #mayRead(topic: string): boolean {
     const writer = consumerOfDeadTopic(topic);
     const filters = writer === null ? undefined : this.#others.byName(writer)?.settings.filters;
-    return !filters?.some((filter) => filter.startsWith(DEAD_PREFIX)) && this.#rights.mayRead(topic);
+    return !filters?.some((filter) => filter.startsWith(DEAD_PREFIX)) && this.#permissions.mayRead(topic);
   }
 
   /**

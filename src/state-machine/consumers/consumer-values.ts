@@ -15,7 +15,7 @@ const HAS_WORKERS = 2;
 const OWN_RETRIES = 4;
 const HAS_GIVE_UP = 8;
 
-export function writeSettings(writer: ByteWriter, settings: ConsumerSettings): void {
+export function writeConsumerSettings(writer: ByteWriter, settings: ConsumerSettings): void {
   writer.texts(settings.filters);
   writer.text(settings.user);
   writer.byte(
@@ -34,7 +34,7 @@ export function writeSettings(writer: ByteWriter, settings: ConsumerSettings): v
   if (settings.giveUpMs !== undefined) writer.varint(settings.giveUpMs);
 }
 
-export function readSettings(reader: ByteReader): ConsumerSettings {
+export function readConsumerSettings(reader: ByteReader): ConsumerSettings {
   const filters = reader.texts();
   const user = reader.text();
   const flags = reader.byte();

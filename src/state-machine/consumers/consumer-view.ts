@@ -3,8 +3,8 @@
  * share with the state machine.
  */
 
-import { ADMINS, type Login } from "../../base/access/model.js";
-import type { Rights } from "../../base/access/rights.js";
+import { ADMINS, type Identity } from "../../base/access/model.js";
+import type { Permissions } from "../../base/access/rights.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
 import {
@@ -30,7 +30,7 @@ import type { ConsumerSettings, JobSource } from "./commands.js";
 export const JOB_STATES = ["waiting", "leased", "resting", "dying", "held", "bookmark"] as const;
 
 /** A message that a consumer has yet to finish processing. The message body stays in the store. */
-export interface Job extends JobSource {
+export interface ConsumerJob extends JobSource {
   /** The job's id, which increases within the consumer and is never reused. */
   readonly number: number;
   /** Whether the job redelivers one of the consumer's dead letters in place of the original message. */
@@ -55,7 +55,7 @@ export interface Job extends JobSource {
 }
 
 /** A range of stream positions, from `after` (exclusive) to `through` (inclusive). */
-export interface Range {
+export interface PositionRange {
   readonly after: number;
   readonly through: number;
 }
@@ -121,29 +121,29 @@ export interface Consumer {
    * The range of positions with matching messages that are not in the job table yet, or `null` if the
    * consumer is caught up.
    */
-  readonly backlog: Range | null;
+  readonly backlog: PositionRange | null;
   /**
    * The range of positions with redriven dead letters that are not in the job table yet, or `null` if there
    * are none.
    */
-  readonly redrive: Range | null;
+  readonly redrive: PositionRange | null;
   /**
    * The number of jobs in the table, in any state. The consumer's lag is this number plus the messages
    * covered by `backlog`, `redrive` and `bookmarks`.
    */
   readonly size: number;
-  readonly open: ReadonlySet<Job>;
-  readonly dying: ReadonlySet<Job>;
-  job(number: number): Job | undefined;
+  readonly open: ReadonlySet<ConsumerJob>;
+  readonly dying: ReadonlySet<ConsumerJob>;
+  job(number: number): ConsumerJob | undefined;
   /** The number of backlog messages that the leader should add to the job table now. */
   readonly wanted: number;
   /** The positions at which reading of individual topics must resume, keyed by topic id. */
-  readonly bookmarks: ReadonlyMap<number, Job>;
+  readonly bookmarks: ReadonlyMap<number, ConsumerJob>;
   /**
    * The bookmarks of topics that are running out of jobs. The leader should now read up to `laneMax` messages
    * from each.
    */
-  readonly hungry: ReadonlySet<Job>;
+  readonly hungry: ReadonlySet<ConsumerJob>;
   readonly laneMax: number;
   /** The number of the next job. It changes whenever a job is added or a topic's bookmark is removed. */
   readonly nextNumber: number;
@@ -158,7 +158,7 @@ export interface Consumer {
    * Yields the unfinished jobs that have failed, in order of job number. It scans the whole table, and log
    * entries may be applied during the iteration.
    */
-  failing(): Iterable<Job>;
+  failing(): Iterable<ConsumerJob>;
   /**
    * Returns the position of a bridge's oldest pending message in a topic, whether it is a job or only
    * bookmarked. Returns `Infinity` if there is none.
@@ -204,7 +204,7 @@ export function deadTopicOf(consumer: string): string {
  * Returns whether a consumer's destination is an MQTT bridge. The format is defined in
  * src/services/consumers/bridge/bridge-settings.ts.
  */
-export function isBridge(destination: string): boolean {
+export function isBridgeDestination(destination: string): boolean {
   return destination.startsWith('{"bridge":');
 }
 
@@ -255,7 +255,7 @@ export function unsentFrom({ open, backlog }: Consumer, head: number): number {
   return from;
 }
 
-export function refusalOf(topic: string, problem: string): string {
+export function describeRejectedMessage(topic: string, problem: string): string {
   return `a message that came in on ${JSON.stringify(topic.slice(0, 200))} was not stored: ${problem}`;
 }
 
@@ -263,9 +263,9 @@ export function refusalOf(topic: string, problem: string): string {
  * Returns the permissions of a consumer that runs as this user. Groups that only a token or a certificate
  * confers are not included.
  */
-export function rightsOfUser(access: AccessRules, user: string): Rights {
+export function permissionsOfUser(access: AccessRules, user: string): Permissions {
   const by = access.user(user)?.password ? "password" : "certificate";
-  return access.rightsOf({ by, user, groups: [], issuer: "", revision: 0, expiresAtMs: 0 }, "");
+  return access.permissionsOf({ by, user, groups: [], issuer: "", revision: 0, expiresAtMs: 0 }, "");
 }
 
 /**
@@ -274,14 +274,15 @@ export function rightsOfUser(access: AccessRules, user: string): Rights {
  * If the consumer has a user, public read access is not enough, because pulling takes a job away from other
  * workers.
  */
-export function mayPull(access: AccessRules, login: Login, settings: ConsumerSettings): boolean {
+export function mayPull(access: AccessRules, identity: Identity, settings: ConsumerSettings): boolean {
   const { user, filters, workers } = settings;
-  if (!access.admits(login)) return false;
-  if (user !== "" && login.user === user) return true;
+  if (!access.admits(identity)) return false;
+  if (user !== "" && identity.user === user) return true;
   if (workers !== undefined)
-    return access.subjectsOf(login).some((subject) => subject === ADMINS || workers.includes(subject));
-  const rights = user === "" ? access.rightsOf(login, "") : access.privateRightsOf(login);
-  return filters.length > 0 && rights.mayReadAll(filters);
+    return access.subjectsOf(identity).some((subject) => subject === ADMINS || workers.includes(subject));
+  const permissions =
+    user === "" ? access.permissionsOf(identity, "") : access.privatePermissionsOf(identity);
+  return filters.length > 0 && permissions.mayReadAll(filters);
 }
 
 /**
@@ -290,12 +291,12 @@ export function mayPull(access: AccessRules, login: Login, settings: ConsumerSet
  */
 export function mayPullByAnyGrant(
   access: AccessRules,
-  login: Login,
+  identity: Identity,
   { user, filters }: ConsumerSettings,
 ): boolean {
-  if (!access.admits(login)) return false;
-  if (user !== "" && login.user === user) return true;
-  return filters.length > 0 && access.rightsOf(login, "").mayReadAll(filters);
+  if (!access.admits(identity)) return false;
+  if (user !== "" && identity.user === user) return true;
+  return filters.length > 0 && access.permissionsOf(identity, "").mayReadAll(filters);
 }
 
 /** Validates a consumer name. Returns an error message, or `null` if the name is valid. */

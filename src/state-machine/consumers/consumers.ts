@@ -13,7 +13,7 @@ import type { BacklogCursor } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { writeAllOf, writeChangesOf } from "./consumer-records.js";
 import { ConsumerState } from "./consumer-state.js";
-import type { Consumer, Job } from "./consumer-view.js";
+import type { Consumer, ConsumerJob } from "./consumer-view.js";
 import { consumerCost } from "./costs.js";
 import { expire, keepProbing } from "./job-outcomes.js";
 
@@ -25,7 +25,7 @@ export class Consumers {
   /** Converts a real duration to log time, which may run fast. See `State.stretched`. */
   readonly stretched: (durationMs: number) => number;
   readonly #jobsMax: number;
-  readonly #behaviour: () => number;
+  readonly #clusterVersion: () => number;
   readonly #byNumber = new Map<number, ConsumerState>();
   readonly #byName = new Map<string, ConsumerState>();
   readonly #byFilter = new TopicTrie<ConsumerState>();
@@ -41,9 +41,9 @@ export class Consumers {
   #memoryBytes = 0;
 
   /** `jobsMax` is the total number of jobs to read ahead, which is divided equally among the consumers. */
-  constructor(jobsMax: number, stretched: (durationMs: number) => number, behaviour: () => number) {
+  constructor(jobsMax: number, stretched: (durationMs: number) => number, clusterVersion: () => number) {
     this.stretched = stretched;
-    this.#behaviour = behaviour;
+    this.#clusterVersion = clusterVersion;
     this.#jobsMax = jobsMax;
   }
 
@@ -57,7 +57,7 @@ export class Consumers {
   }
 
   get setsAside(): boolean {
-    return this.#behaviour() >= SET_ASIDE_SINCE;
+    return this.#clusterVersion() >= SET_ASIDE_SINCE;
   }
 
   /** The estimated memory use of all consumers and their jobs, in bytes. See footprint.ts. */
@@ -191,7 +191,7 @@ export class Consumers {
       const exists = this.#byNumber.has(number);
       if (exists && consumer.owner !== null) consumer.lease(Number.POSITIVE_INFINITY, nowMs);
       else if (exists) serve(consumer, nowMs, isUp, effects);
-      if (exists && this.#behaviour() >= LASTING_PROBES_SINCE) keepProbing(consumer, nowMs);
+      if (exists && this.#clusterVersion() >= LASTING_PROBES_SINCE) keepProbing(consumer, nowMs);
       if (!exists || table.open.size + table.resting.size + consumer.probeAtMs === 0) consumer.dueMs = 0;
       if (consumer.dueMs !== dueMsBefore) this.#due.changed(consumer);
       this.#changed.add(consumer);
@@ -239,7 +239,7 @@ export class Consumers {
    * filters that it no longer has.
    */
   #dropDeleted(): void {
-    const isDeleted = ({ topicId }: Job): boolean => this.#deletedTopics.has(topicId);
+    const isDeleted = ({ topicId }: ConsumerJob): boolean => this.#deletedTopics.has(topicId);
     for (const consumer of this.all()) {
       for (const job of consumer.table.all()) {
         if (!isDeleted(job)) continue;

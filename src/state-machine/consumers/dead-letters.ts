@@ -3,13 +3,13 @@
  * append-only, so these are recorded as ranges of positions.
  */
 import { lowerBound } from "../../../common/search.js";
-import type { Range } from "./consumer-view.js";
+import type { PositionRange } from "./consumer-view.js";
 
 /**
  * A dead letter that was written because the job's last lease expired. The worker may still report the job as
  * done, which withdraws the dead letter.
  */
-export interface LateLetter extends Range {
+export interface LateLetter extends PositionRange {
   readonly lease: number;
 }
 
@@ -27,7 +27,7 @@ export class DeadLetters {
    * The position ranges above `cursor` whose dead letters were redriven or discarded individually. The ranges
    * are sorted and never adjacent.
    */
-  readonly settled: Range[] = [];
+  readonly settled: PositionRange[] = [];
   /** The dead letters that a late acknowledgement can still withdraw, keyed by job number, oldest first. */
   readonly late = new Map<number, LateLetter>();
   /**
@@ -36,7 +36,7 @@ export class DeadLetters {
    */
   isDoomed = false;
 
-  get redrive(): Range | null {
+  get redrive(): PositionRange | null {
     return this.cursor < this.redrivenThrough ? { after: this.cursor, through: this.redrivenThrough } : null;
   }
 
@@ -53,7 +53,7 @@ export class DeadLetters {
     return (this.settled[this.#firstReaching(position)]?.after ?? position) < position;
   }
 
-  settle({ after, through }: Range): void {
+  settle({ after, through }: PositionRange): void {
     const { settled } = this;
     // Start the range no lower than `floor`, so that a redrive in progress does not skip dead letters.
     const range = { after: Math.max(after, this.floor), through };

@@ -7,7 +7,7 @@
  * endpoint. If it accepts nothing for `giveUpMs`, one of them becomes a dead letter.
  */
 import { limits } from "../../base/limits/limits.js";
-import type { Acknowledgement } from "./commands.js";
+import type { JobAcknowledgement } from "./commands.js";
 import type { ConsumerState } from "./consumer-state.js";
 import { backoffMs } from "./consumer-view.js";
 import type { JobState } from "./job-table.js";
@@ -28,7 +28,7 @@ const RESTS_ENDED_MAX = 50_000;
  * Applies an acknowledgement to its job. Returns false if the acknowledgement refers to a lease that is no
  * longer valid.
  */
-export function acknowledge(consumer: ConsumerState, ack: Acknowledgement, nowMs: number): boolean {
+export function acknowledge(consumer: ConsumerState, ack: JobAcknowledgement, nowMs: number): boolean {
   const { lease, outcome, afterMs } = ack;
   const job = consumer.table.get(ack.job);
   if (job === undefined) return outcome === "done" && withdrawLetter(consumer, ack);
@@ -227,7 +227,7 @@ function rest(consumer: ConsumerState, job: JobState, restMs: number, nowMs: num
  * Withdraws the dead letter of a job that was reported as done after its last lease expired. Returns whether
  * there was such a dead letter.
  */
-function withdrawLetter({ letters, counts }: ConsumerState, { job, lease }: Acknowledgement): boolean {
+function withdrawLetter({ letters, counts }: ConsumerState, { job, lease }: JobAcknowledgement): boolean {
   const letter = letters.late.get(job);
   if (letter?.lease !== lease || !letters.isDead(letter.through)) return false;
   letters.late.delete(job);

@@ -5,7 +5,7 @@
 import { COSTS, textCost } from "../footprint.js";
 import { Heap } from "../heap.js";
 import type { JobSource } from "./commands.js";
-import type { Job } from "./consumer-view.js";
+import type { ConsumerJob } from "./consumer-view.js";
 
 /**
  * The number of consecutive job numbers in one stored page. Paging lets a checkpoint write only the pages
@@ -13,14 +13,14 @@ import type { Job } from "./consumer-view.js";
  */
 export const PAGE_JOBS = 64;
 
-export class JobState implements Job {
+export class JobState implements ConsumerJob {
   readonly number: number;
   readonly position: number;
   readonly topicId: number;
   readonly lane: number;
   readonly bytes: number;
   readonly isRedriven: boolean;
-  state: Job["state"] = "waiting";
+  state: ConsumerJob["state"] = "waiting";
   lease = 0;
   attempt = 0;
   reason = "";
@@ -53,7 +53,7 @@ export class JobState implements Job {
  * all may be leased, because a single connection preserves their order; but once a job fails, the others wait
  * for it.
  */
-export type Order = "none" | "topic" | "pipelined";
+export type JobOrder = "none" | "topic" | "pipelined";
 
 /** The queue of one topic's jobs, as a linked list. The topic's bookmark is not part of it. */
 interface Lane {
@@ -70,8 +70,8 @@ interface Lane {
  */
 const LANE_LOW = 1;
 
-const isOlder = (one: Job, other: Job): boolean => one.number < other.number;
-const isDueSooner = (one: Job, other: Job): boolean =>
+const isOlder = (one: ConsumerJob, other: ConsumerJob): boolean => one.number < other.number;
+const isDueSooner = (one: ConsumerJob, other: ConsumerJob): boolean =>
   one.dueMs === other.dueMs ? isOlder(one, other) : one.dueMs < other.dueMs;
 const isHeldLonger = (one: JobState, other: JobState): boolean =>
   one.blamedFrom === other.blamedFrom ? isDueSooner(one, other) : one.blamedFrom < other.blamedFrom;
@@ -101,7 +101,7 @@ export class JobTable {
    */
   changedPages: Set<number> | null = null;
   readonly #jobs = new Map<number, JobState>();
-  #order: Order = "none";
+  #order: JobOrder = "none";
   /** The job queue of each topic, keyed by topic id, or `null` if the consumer is unordered. */
   #lanes: Map<number, Lane> | null = null;
   #reasonBytes = 0;
@@ -149,7 +149,7 @@ export class JobTable {
     return this.#jobs.values();
   }
 
-  add(source: JobSource, isRedriven: boolean, state: Job["state"] = "waiting"): void {
+  add(source: JobSource, isRedriven: boolean, state: ConsumerJob["state"] = "waiting"): void {
     const job = new JobState(this.nextNumber, source, isRedriven);
     job.state = state;
     this.nextNumber += 1;
@@ -169,7 +169,7 @@ export class JobTable {
    * Changes a job's state and marks the job for the next checkpoint, which also saves changes to its other
    * fields.
    */
-  move(job: JobState, state: Job["state"], dueMs = 0): void {
+  move(job: JobState, state: ConsumerJob["state"], dueMs = 0): void {
     this.#leave(job);
     job.state = state;
     job.dueMs = dueMs;
@@ -198,7 +198,7 @@ export class JobTable {
     this.touch(job);
   }
 
-  removeAll(test: (job: Job) => boolean): void {
+  removeAll(test: (job: ConsumerJob) => boolean): void {
     const kept: JobState[] = [];
     for (const job of this.all()) {
       if (test(job)) this.touch(job);
@@ -207,14 +207,14 @@ export class JobTable {
     this.#rebuild(kept);
   }
 
-  setOrder(order: Order): void {
+  setOrder(order: JobOrder): void {
     if (order === this.#order) return;
     this.#order = order;
     this.#lanes = order === "none" ? null : new Map();
     this.#rebuild([...this.all()]);
   }
 
-  touch({ number }: Job): void {
+  touch({ number }: ConsumerJob): void {
     this.changedPages?.add(Math.floor(number / PAGE_JOBS));
   }
 
@@ -229,7 +229,7 @@ export class JobTable {
     for (const job of jobs) this.load(job);
   }
 
-  #count({ bytes, isRedriven, reason }: Job, sign: 1 | -1): void {
+  #count({ bytes, isRedriven, reason }: ConsumerJob, sign: 1 | -1): void {
     this.bytes += sign * bytes;
     if (isRedriven) this.redrivenCount += sign;
     if (reason !== "") this.#reasonBytes += sign * textCost(reason);
@@ -271,7 +271,7 @@ export class JobTable {
    * Updates the count of failed jobs in a pipelined topic queue. The first failed job blocks the topic's
    * other jobs, and removing the last one unblocks them.
    */
-  #countFailed({ lane: topicId }: Job, sign: 1 | -1): void {
+  #countFailed({ lane: topicId }: ConsumerJob, sign: 1 | -1): void {
     const lane = this.isPipelined ? this.#lanes?.get(topicId) : undefined;
     if (lane === undefined) return;
     const others: JobState[] = [];
@@ -335,6 +335,6 @@ export class JobTable {
  * Returns whether a job is leased, or is waiting for a retry or for its dead letter. Such a job may not be
  * first in its topic's queue, if topic order was turned on after the job started.
  */
-function isUnderWay({ state }: Job): boolean {
+function isUnderWay({ state }: ConsumerJob): boolean {
   return state !== "waiting" && state !== "held";
 }

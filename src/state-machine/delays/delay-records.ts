@@ -8,10 +8,10 @@
  * `expiry` is the number of seconds plus 1, or 0 for no expiry. A pending publish also keeps its body encoded
  * in memory, which takes a fraction of the space that objects would.
  */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import { ByteReader } from "../../base/codec/byte-reader.js";
 import { ByteWriter } from "../../base/codec/byte-writer.js";
-import { readLogin, writeLogin } from "../access/codec.js";
+import { readIdentity, writeIdentity } from "../access/codec.js";
 import { openRecord, RECORD_VERSION } from "../records/records.js";
 import { NO_PROPERTIES, type OutgoingMessage } from "../topics/commands.js";
 import { readSchedule, writeSchedule } from "./codec.js";
@@ -20,7 +20,7 @@ import type { DelayCommand, Schedule } from "./commands.js";
 /** The part of a delayed publish that is needed only when it is due. */
 export interface DelayBody
   extends Pick<DelayCommand, "clientId" | "publisher" | "autoCreate" | "expirySeconds" | "messages"> {
-  readonly login: Login;
+  readonly identity: Identity;
 }
 
 export interface DelayRecord {
@@ -30,7 +30,7 @@ export interface DelayRecord {
   /** The messages and publisher details, as encoded by `encodeBody`. */
   readonly body: Uint8Array;
   readonly schedule?: Schedule | undefined;
-  /** Whether the schedule has had its first occurrence. See `Repeating` for this and `lastDateMs`. */
+  /** Whether the schedule has had its first occurrence. See `RepeatingPublish` for this and `lastDateMs`. */
   readonly hasOccurred?: boolean;
   readonly lastDateMs?: number;
   /** Whether this is a one-time publish that is due at a date, rather than after a duration. */
@@ -59,37 +59,37 @@ const scratch = new ByteWriter(16 * 1024);
  * Caches the encoded length of the most recent identity, because all delayed publishes of a transaction have
  * the same identity.
  */
-let measured: { readonly login: Login; readonly length: number } | null = null;
+let measured: { readonly identity: Identity; readonly length: number } | null = null;
 
 /** Encodes the body of a delayed publish into a new buffer. */
 export function encodeBody(body: DelayBody): Buffer {
   scratch.rewind(0);
-  writeLogin(scratch, body.login);
-  writeAfterLogin(body, (bytes) => scratch.blob(bytes));
+  writeIdentity(scratch, body.identity);
+  writeAfterIdentity(body, (bytes) => scratch.blob(bytes));
   return scratch.take();
 }
 
 /** Returns the number of bytes that `encodeBody` would produce, without copying any payload. */
 export function bodyLengthOf(body: DelayBody): number {
-  let length = loginLengthOf(body.login);
+  let length = identityLengthOf(body.identity);
   scratch.rewind(0);
-  writeAfterLogin(body, ({ byteLength }) => {
+  writeAfterIdentity(body, ({ byteLength }) => {
     scratch.varint(byteLength);
     length += byteLength;
   });
   return length + scratch.length;
 }
 
-export function loginLengthOf(login: Login): number {
-  if (measured?.login !== login) {
+export function identityLengthOf(identity: Identity): number {
+  if (measured?.identity !== identity) {
     scratch.rewind(0);
-    writeLogin(scratch, login);
-    measured = { login, length: scratch.length };
+    writeIdentity(scratch, identity);
+    measured = { identity, length: scratch.length };
   }
   return measured.length;
 }
 
-function writeAfterLogin(body: DelayBody, writeBlob: (bytes: Uint8Array) => void): void {
+function writeAfterIdentity(body: DelayBody, writeBlob: (bytes: Uint8Array) => void): void {
   scratch.text(body.clientId);
   scratch.varint(body.publisher);
   scratch.byte(Number(body.autoCreate));
@@ -109,7 +109,7 @@ function writeAfterLogin(body: DelayBody, writeBlob: (bytes: Uint8Array) => void
  */
 export function decodeBody(bytes: Uint8Array, nowMs: number): DelayBody {
   const reader = new ByteReader(bytes, "store_corrupt");
-  const login = readLogin(reader);
+  const identity = readIdentity(reader);
   const clientId = reader.text();
   const publisher = reader.varint();
   const autoCreate = reader.byte() !== 0;
@@ -119,17 +119,17 @@ export function decodeBody(bytes: Uint8Array, nowMs: number): DelayBody {
   const messages = reader.list(() => readMessage(reader, expiresAtMs));
   if (messages.length === 0) throw reader.malformed("no message");
   reader.end();
-  return { login, clientId, publisher, autoCreate, expirySeconds, messages };
+  return { identity, clientId, publisher, autoCreate, expirySeconds, messages };
 }
 
 /** Returns the publisher's identity from the start of an encoded body, without decoding the rest. */
-export function loginIn(body: Uint8Array): Login {
-  return readLogin(new ByteReader(body, "store_corrupt"));
+export function identityIn(body: Uint8Array): Identity {
+  return readIdentity(new ByteReader(body, "store_corrupt"));
 }
 
-export function loginLengthIn(body: Uint8Array): number {
+export function identityLengthIn(body: Uint8Array): number {
   const reader = new ByteReader(body, "store_corrupt");
-  readLogin(reader);
+  readIdentity(reader);
   return body.byteLength - reader.remaining;
 }
 

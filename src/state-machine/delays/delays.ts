@@ -1,12 +1,12 @@
 /** Holds the pending delayed publishes, indexed by topic and key, and by due time. */
 
 import type { AccessRules } from "../../base/access/rules.js";
-import { ownedCopy, packed, unpacked } from "../../base/codec/owned-copy.js";
+import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.js";
 import { DueTimes } from "../due-times.js";
 import { INLINE_BYTES_MAX } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
+import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
 import type { Topics } from "../topics/topics.js";
 import type { Schedule } from "./commands.js";
 import { delayCost, delayedTopicCost } from "./costs.js";
@@ -18,7 +18,7 @@ import {
   decodeNextNumber,
   encodeDelay,
   encodeNextNumber,
-  loginLengthIn,
+  identityLengthIn,
 } from "./delay-records.js";
 import type { DelayedView, StopReason } from "./delay-view.js";
 
@@ -50,12 +50,12 @@ export function willKeyOf(clientId: string): string {
  * A long encoded client identity that consecutive delayed publishes share in memory. One transaction could
  * otherwise create a thousand copies of it.
  */
-interface SharedLogin {
+interface SharedIdentity {
   readonly bytes: Buffer;
   holders: number;
 }
 
-export class Waiting implements DelayedView {
+export class PendingPublish implements DelayedView {
   readonly number: number;
   dueMs: number;
   readonly topic: string;
@@ -66,47 +66,47 @@ export class Waiting implements DelayedView {
   readonly retains: boolean;
   /** Whether a checkpoint has written the record of this delayed publish. */
   isStored = false;
-  sharedLogin: SharedLogin | null = null;
-  /** The encoded body, without the identity prefix if `sharedLogin` holds that. */
+  sharedIdentity: SharedIdentity | null = null;
+  /** The encoded body, without the identity prefix if `sharedIdentity` holds that. */
   #body: string | Uint8Array;
 
   /** Stores a copy of `record.body`. The third argument must be the decoded form of that body. */
-  constructor(number: number, record: DelayRecord, { login, messages }: DelayBody) {
+  constructor(number: number, record: DelayRecord, { identity, messages }: DelayBody) {
     this.number = number;
     this.dueMs = record.dueMs;
     this.topic = record.topic;
     this.key = record.key;
-    this.user = login.user;
+    this.user = identity.user;
     this.count = messages.length;
     this.payloadBytes = messages.reduce((bytes, { payload }) => bytes + payload.byteLength, 0);
     this.retains = messages.some(({ retain }) => retain);
-    this.#body = kept(record.body);
+    this.#body = compactCopy(record.body);
   }
 
   /**
    * The complete encoded body. Each access makes a copy if the body is small or shares its identity prefix.
    */
   get body(): Uint8Array {
-    const own = typeof this.#body === "string" ? unpacked(this.#body) : this.#body;
-    return this.sharedLogin === null ? own : Buffer.concat([this.sharedLogin.bytes, own]);
+    const own = typeof this.#body === "string" ? fromLatin1(this.#body) : this.#body;
+    return this.sharedIdentity === null ? own : Buffer.concat([this.sharedIdentity.bytes, own]);
   }
 
   get bodyBytes(): number {
-    return this.#body.length + (this.sharedLogin?.bytes.byteLength ?? 0);
+    return this.#body.length + (this.sharedIdentity?.bytes.byteLength ?? 0);
   }
 
   /** Whether this is a one-time publish that is due at a date, rather than after a duration. */
   get isDated(): boolean {
-    return this instanceof Dated;
+    return this instanceof DatedPublish;
   }
 
   /**
    * Replaces the body's identity prefix with a reference to a shared copy. The body must start with those
    * same bytes.
    */
-  share(login: SharedLogin): void {
-    this.#body = kept(this.body.subarray(login.bytes.byteLength));
-    this.sharedLogin = login;
+  share(identity: SharedIdentity): void {
+    this.#body = compactCopy(this.body.subarray(identity.bytes.byteLength));
+    this.sharedIdentity = identity;
   }
 
   /** The estimated memory use of this delayed publish, in bytes. See footprint.ts. */
@@ -116,8 +116,8 @@ export class Waiting implements DelayedView {
 
   stopReason(access: AccessRules, hasTopic: boolean): StopReason | null {
     if (this.dueMs === 0) return null;
-    const { login, clientId, autoCreate } = decodeBody(this.body, 0);
-    if (!access.rightsOf(login, clientId).mayWrite(this.topic, clientId)) return "not_authorized";
+    const { identity, clientId, autoCreate } = decodeBody(this.body, 0);
+    if (!access.permissionsOf(identity, clientId).mayWrite(this.topic, clientId)) return "not_authorized";
     return hasTopic || autoCreate ? null : "topic_not_found";
   }
 
@@ -128,7 +128,7 @@ export class Waiting implements DelayedView {
   end(): void {
     this.dueMs = 0;
     this.#body = "";
-    this.sharedLogin = null;
+    this.sharedIdentity = null;
   }
 }
 
@@ -136,17 +136,17 @@ export class Waiting implements DelayedView {
  * A one-time publish that is due at a date. It is a subclass because a flag field would cost memory in every
  * delayed publish.
  */
-class Dated extends Waiting {}
+class DatedPublish extends PendingPublish {}
 
-function kept(bytes: Uint8Array): string | Uint8Array {
-  return bytes.byteLength > INLINE_BYTES_MAX ? ownedCopy(bytes) : packed(bytes);
+function compactCopy(bytes: Uint8Array): string | Uint8Array {
+  return bytes.byteLength > INLINE_BYTES_MAX ? ownedCopy(bytes) : toLatin1(bytes);
 }
 
 /**
  * A delayed publish that repeats on a schedule. It is a subclass so that one-time publishes use no memory for
  * these fields.
  */
-export class Repeating extends Waiting {
+export class RepeatingPublish extends PendingPublish {
   readonly schedule: Schedule;
   /** Whether the schedule has had its first occurrence, so that `dueMs` is no longer its start time. */
   hasOccurred: boolean;
@@ -166,22 +166,22 @@ export class Repeating extends Waiting {
   }
 }
 
-function waitingOf(number: number, record: DelayRecord, body: DelayBody): Waiting {
+function waitingOf(number: number, record: DelayRecord, body: DelayBody): PendingPublish {
   const { schedule } = record;
   return schedule === undefined
-    ? new (record.isDated ? Dated : Waiting)(number, record, body)
-    : new Repeating(number, record, body, schedule);
+    ? new (record.isDated ? DatedPublish : PendingPublish)(number, record, body)
+    : new RepeatingPublish(number, record, body, schedule);
 }
 
 /**
  * The pending delayed publishes of one topic, by key. The map's own memory is charged to the user of the
  * first publish.
  */
-class OfTopic extends Map<string, Waiting> {
+class OfTopic extends Map<string, PendingPublish> {
   user = "";
 }
 
-export class Delays {
+export class DelayedPublishes {
   /**
    * This process's counts of due messages, by outcome. `unauthorized`: the publisher had lost its permission.
    * `refused`: the topic could not be created, or the limit on retained messages was reached. `expired`: an
@@ -190,14 +190,14 @@ export class Delays {
   readonly tally = { published: 0, unauthorized: 0, refused: 0, expired: 0 };
   readonly quota: DelayQuota;
   /** The repeating publishes, keyed by their `number`. */
-  readonly schedules = new Map<number, Repeating>();
-  readonly dueSchedules = new DueTimes<Repeating>();
+  readonly schedules = new Map<number, RepeatingPublish>();
+  readonly dueSchedules = new DueTimes<RepeatingPublish>();
   /** The pending delayed publishes that are will messages, by key. */
-  readonly wills = new Map<string, Waiting>();
+  readonly wills = new Map<string, PendingPublish>();
   readonly #holdings: Holdings;
   readonly #topics: Pick<Topics, "expect">;
   readonly #byTopic = new Map<string, OfTopic>();
-  readonly #due = new DueTimes<Waiting>();
+  readonly #due = new DueTimes<PendingPublish>();
   #nextNumber = 1;
   #storedNextNumber = 1;
   #size = 0;
@@ -207,8 +207,8 @@ export class Delays {
   #outsideBytes = 0;
   #sharedBytes = 0;
   #awaitedBytes = 0;
-  #lastLogin: SharedLogin | null = null;
-  readonly #added: Waiting[] = [];
+  #lastIdentity: SharedIdentity | null = null;
+  readonly #added: PendingPublish[] = [];
   readonly #removed: number[] = [];
 
   constructor(quota: DelayQuota, holdings: Holdings, topics: Pick<Topics, "expect">) {
@@ -249,7 +249,7 @@ export class Delays {
     return this.#sharedBytes + this.#awaitedBytes;
   }
 
-  find(topic: string, key: string): Waiting | undefined {
+  find(topic: string, key: string): PendingPublish | undefined {
     return this.#byTopic.get(topic)?.get(key);
   }
 
@@ -262,14 +262,14 @@ export class Delays {
   }
 
   /** Returns a topic's pending delayed publishes, in no particular order. */
-  ofTopic(topic: string): Iterable<Waiting> {
+  ofTopic(topic: string): Iterable<PendingPublish> {
     return this.#byTopic.get(topic)?.values() ?? [];
   }
 
   /**
    * Yields all pending delayed publishes, in no particular order. The state may change during the iteration.
    */
-  *all(): Iterable<Waiting> {
+  *all(): Iterable<PendingPublish> {
     for (const ofTopic of this.#byTopic.values()) yield* ofTopic.values();
   }
 
@@ -279,12 +279,12 @@ export class Delays {
   }
 
   /** Returns the earliest one-time publish that is due at `nowMs`. The caller must then `remove` it. */
-  takeDue(nowMs: number): Waiting | undefined {
+  takeDue(nowMs: number): PendingPublish | undefined {
     return this.#due.take(nowMs);
   }
 
   /** Returns whether the quota allows this many additional messages and bytes. */
-  hasRoom(messages: number, bytes: number, isReplacement: boolean): boolean {
+  hasCapacity(messages: number, bytes: number, isReplacement: boolean): boolean {
     const factor = isReplacement ? REPLACEMENT_ALLOWANCE : 1;
     const { messagesMax, bytesMax } = this.quota;
     return this.#messages + messages <= factor * messagesMax && this.#bytes + bytes <= factor * bytesMax;
@@ -310,7 +310,7 @@ export class Delays {
     this.#store(waiting);
   }
 
-  moveOn(waiting: Repeating, dueMs: number): void {
+  moveOn(waiting: RepeatingPublish, dueMs: number): void {
     waiting.dueMs = dueMs;
     waiting.hasOccurred = true;
     this.dueSchedules.changed(waiting);
@@ -319,12 +319,12 @@ export class Delays {
   }
 
   /** Sets each pending publish's due time to the result of `dueMsOf`. A result of 0 leaves it unchanged. */
-  retime(dueMsOf: (waiting: Waiting) => number): void {
+  retime(dueMsOf: (waiting: PendingPublish) => number): void {
     for (const waiting of this.all()) {
       const dueMs = dueMsOf(waiting);
       if (dueMs === 0) continue;
       waiting.dueMs = dueMs;
-      if (waiting instanceof Repeating) this.dueSchedules.changed(waiting);
+      if (waiting instanceof RepeatingPublish) this.dueSchedules.changed(waiting);
       else this.#due.changed(waiting);
       if (waiting.isStored) this.#store(waiting);
     }
@@ -332,7 +332,7 @@ export class Delays {
     this.#tidySchedules();
   }
 
-  remove(waiting: Waiting): void {
+  remove(waiting: PendingPublish): void {
     const { topic, key } = waiting;
     const ofTopic = this.#byTopic.get(topic);
     ofTopic?.delete(key);
@@ -360,7 +360,7 @@ export class Delays {
     out.drain(this.#added, (waiting) => {
       if (waiting.dueMs === 0) return;
       waiting.isStored = true;
-      if (waiting instanceof Repeating) waiting.isChanged = false;
+      if (waiting instanceof RepeatingPublish) waiting.isChanged = false;
       writeWaiting(out, waiting);
     });
   }
@@ -380,8 +380,8 @@ export class Delays {
     }
     const record = decodeDelay(value);
     if (this.find(record.topic, record.key) !== undefined)
-      throw corrupt(`two delayed publishes of one topic and key, ${key} among them`);
-    const waiting = waitingOf(numberOf("d", key), record, decodeBody(record.body, 0));
+      throw corruptStateError(`two delayed publishes of one topic and key, ${key} among them`);
+    const waiting = waitingOf(recordNumberOf("d", key), record, decodeBody(record.body, 0));
     waiting.isStored = true;
     this.#add(waiting, record.body);
     return true;
@@ -390,12 +390,12 @@ export class Delays {
   /** Checks consistency after the last record is loaded. Throws `FatalError` `store_corrupt`. */
   loaded(): void {
     for (const { number } of this.all())
-      if (number >= this.#nextNumber) throw corrupt("a delayed publish is newer than the state");
+      if (number >= this.#nextNumber) throw corruptStateError("a delayed publish is newer than the state");
   }
 
-  #add(waiting: Waiting, body: Uint8Array): void {
+  #add(waiting: PendingPublish, body: Uint8Array): void {
     const { topic, key } = waiting;
-    if (body.byteLength > INLINE_BYTES_MAX) this.#shareLogin(waiting, body);
+    if (body.byteLength > INLINE_BYTES_MAX) this.#shareIdentity(waiting, body);
     if (key.startsWith(WILL_PREFIX)) this.wills.set(key, waiting);
     const ofTopic = this.#byTopic.get(topic);
     if (ofTopic === undefined) {
@@ -405,7 +405,7 @@ export class Delays {
       this.#countTable(topic, table, 1);
     } else ofTopic.set(key, waiting);
     this.#count(waiting, 1);
-    if (waiting instanceof Repeating) {
+    if (waiting instanceof RepeatingPublish) {
       this.schedules.set(waiting.number, waiting);
       this.dueSchedules.changed(waiting);
     } else this.#due.changed(waiting);
@@ -416,27 +416,27 @@ export class Delays {
    * enough: publishes are added and loaded in order of their numbers, so those of one transaction are
    * consecutive.
    */
-  #shareLogin(waiting: Waiting, body: Uint8Array): void {
-    let login = this.#lastLogin;
-    if (login?.bytes.equals(body.subarray(0, login.bytes.byteLength)) !== true) {
-      const length = loginLengthIn(body);
+  #shareIdentity(waiting: PendingPublish, body: Uint8Array): void {
+    let identity = this.#lastIdentity;
+    if (identity?.bytes.equals(body.subarray(0, identity.bytes.byteLength)) !== true) {
+      const length = identityLengthIn(body);
       if (length <= INLINE_BYTES_MAX) return;
-      login = { bytes: ownedCopy(body.subarray(0, length)), holders: 0 };
-      this.#lastLogin = login;
+      identity = { bytes: ownedCopy(body.subarray(0, length)), holders: 0 };
+      this.#lastIdentity = identity;
     }
-    waiting.share(login);
+    waiting.share(identity);
   }
 
-  #store(waiting: Waiting): void {
-    if (waiting instanceof Repeating) {
+  #store(waiting: PendingPublish): void {
+    if (waiting instanceof RepeatingPublish) {
       if (waiting.isChanged) return;
       waiting.isChanged = true;
     }
     this.#added.push(waiting);
   }
 
-  *#singles(): Iterable<Waiting> {
-    for (const waiting of this.all()) if (!(waiting instanceof Repeating)) yield waiting;
+  *#singles(): Iterable<PendingPublish> {
+    for (const waiting of this.all()) if (!(waiting instanceof RepeatingPublish)) yield waiting;
   }
 
   #tidySchedules(): void {
@@ -446,14 +446,14 @@ export class Delays {
     this.dueSchedules.tidy(this.schedules.values(), this.schedules.size);
   }
 
-  #count(waiting: Waiting, sign: 1 | -1): void {
-    const { topic, user, count, bodyBytes, memoryBytes, sharedLogin } = waiting;
-    if (sharedLogin !== null) {
-      const others = sign === 1 ? sharedLogin.holders : sharedLogin.holders - 1;
-      sharedLogin.holders += sign;
-      if (others > 0) this.#sharedBytes += sign * sharedLogin.bytes.byteLength;
+  #count(waiting: PendingPublish, sign: 1 | -1): void {
+    const { topic, user, count, bodyBytes, memoryBytes, sharedIdentity } = waiting;
+    if (sharedIdentity !== null) {
+      const others = sign === 1 ? sharedIdentity.holders : sharedIdentity.holders - 1;
+      sharedIdentity.holders += sign;
+      if (others > 0) this.#sharedBytes += sign * sharedIdentity.bytes.byteLength;
     }
-    if (waiting instanceof Repeating) this.#countAwaited(waiting, sign);
+    if (waiting instanceof RepeatingPublish) this.#countAwaited(waiting, sign);
     this.#size += sign;
     this.#messages += sign * count;
     this.#bytes += sign * bodyBytes;
@@ -468,7 +468,7 @@ export class Delays {
     holding.outsideBytes += outsideBytes;
   }
 
-  #countAwaited({ retains, bodyBytes, user }: Repeating, sign: 1 | -1): void {
+  #countAwaited({ retains, bodyBytes, user }: RepeatingPublish, sign: 1 | -1): void {
     if (!retains) return;
     this.#awaitedBytes += sign * bodyBytes;
     const holding = this.#holdings.count(user, sign);
@@ -488,7 +488,7 @@ export class Delays {
   }
 }
 
-function writeWaiting(out: RecordBatch, waiting: Waiting): void {
+function writeWaiting(out: RecordBatch, waiting: PendingPublish): void {
   encodeDelay(out.writer, waiting);
   out.put(recordKey("d", waiting.number));
 }

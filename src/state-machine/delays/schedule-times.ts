@@ -76,12 +76,12 @@ export function continues(
   if (old.dueMs === UNTIMED || !isSameRule(old.schedule, schedule)) return false;
   const before = old.schedule;
   if (before.startMs === schedule.startMs) return true;
-  const isOwed = old.dueMs <= nowMs;
+  const isPending = old.dueMs <= nowMs;
   if ("cron" in schedule) {
     // The first due time was computed before the command was committed, so the old schedule may already have
     // published that occurrence.
-    if (dueMs <= nowMs) return isOwed || old.hasOccurred;
-    return isOwed && !isPostponed(schedule, dateMs);
+    if (dueMs <= nowMs) return isPending || old.hasOccurred;
+    return isPending && !isPostponed(schedule, dateMs);
   }
-  return isOwed && nextOnGrid(old.dueMs, schedule.everyMs, nowMs) === dueMs;
+  return isPending && nextOnGrid(old.dueMs, schedule.everyMs, nowMs) === dueMs;
 }

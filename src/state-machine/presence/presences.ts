@@ -7,15 +7,15 @@
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import { DueTimes } from "../due-times.js";
-import { nodeOf, type SessionOwner } from "../effects.js";
+import { nodeOfProcess, type SessionOwner } from "../effects.js";
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import {
-  corrupt,
-  numberOf,
+  corruptStateError,
   openRecord,
   RECORD_VERSION,
   recordKey,
+  recordNumberOf,
   type StateRecord,
 } from "../records/records.js";
 import type { Session } from "../sessions/session-view.js";
@@ -47,7 +47,7 @@ export class Presence {
 }
 
 /** A client connect or disconnect that happened during the current command. */
-export interface ClientEvent {
+export interface ClientConnectionEvent {
   readonly clientId: string;
   readonly user: string;
   readonly node: string;
@@ -58,12 +58,12 @@ export interface ClientEvent {
   readonly makesTopic: boolean;
 }
 
-export class Presences {
+export class PresenceTable {
   /**
    * The connects and disconnects that are yet to be published. The list is emptied after each command, so it
    * is never stored.
    */
-  readonly clientEvents: ClientEvent[] = [];
+  readonly clientEvents: ClientConnectionEvent[] = [];
   #announcesClients = false;
   readonly #byTopic = new Map<string, Presence>();
   /** The connections that hold a presence, keyed by node and then by `keyOf(incarnation, hold)`. */
@@ -110,10 +110,21 @@ export class Presences {
    * Queues a client's connect event (`reason` is `null`) or disconnect event. Call it while the connection is
    * attached to the session.
    */
-  noteClient({ clientId, login, owner, isKept }: Session, reason: string | null, makesTopic = false): void {
+  noteClient(
+    { clientId, identity, owner, isPersistent }: Session,
+    reason: string | null,
+    makesTopic = false,
+  ): void {
     if (!this.#announcesClients || owner === null) return;
-    const node = nodeOf(owner.node);
-    this.clientEvents.push({ clientId, user: login.user, node, reason, isPassing: !isKept, makesTopic });
+    const node = nodeOfProcess(owner.node);
+    this.clientEvents.push({
+      clientId,
+      user: identity.user,
+      node,
+      reason,
+      isPassing: !isPersistent,
+      makesTopic,
+    });
   }
 
   byTopic(topic: string): Presence | undefined {
@@ -195,7 +206,7 @@ export class Presences {
   /** Loads a presence record, or returns false for any other record. See `Loader.take`. */
   take({ key, value }: StateRecord): boolean {
     if (!key.startsWith(PRESENCE_PREFIX)) return false;
-    const number = numberOf("v", key);
+    const number = recordNumberOf("v", key);
     const reader = openRecord(value);
     if (number === CLIENTS_NUMBER) this.#announcesClients = true;
     else this.#loadPresence(number, reader);
@@ -206,18 +217,18 @@ export class Presences {
   /** Checks consistency after the last record is loaded. Throws `FatalError` `store_corrupt`. */
   loaded(nextSource: number): void {
     for (const { number } of this.all())
-      if (number >= nextSource) throw corrupt("a presence is newer than the state");
+      if (number >= nextSource) throw corruptStateError("a presence is newer than the state");
   }
 
   #loadPresence(number: number, reader: ByteReader): void {
     const topic = reader.text();
-    if (this.#byTopic.has(topic)) throw corrupt(`two presences of one topic, ${number} among them`);
+    if (this.#byTopic.has(topic)) throw corruptStateError(`two presences of one topic, ${number} among them`);
     const presence = this.create(number, topic);
     presence.endsAtMs = reader.varint();
     reader.list(() => {
       const owner = { node: reader.sharedText(), incarnation: reader.varint() };
       const hold = reader.varint();
-      if (this.has(owner, hold)) throw corrupt(`a holder of presence ${number} is there twice`);
+      if (this.has(owner, hold)) throw corruptStateError(`a holder of presence ${number} is there twice`);
       this.hold(presence, owner, hold, reader.varint());
     });
     this.#changed.delete(number);

@@ -8,7 +8,7 @@ import { ByteWriter } from "../../base/codec/byte-writer.js";
  * A change to one key of the stored state, where a `null` value deletes the key. It has the same shape as the
  * state store's changes.
  */
-export interface StateChange {
+export interface RecordChange {
   readonly key: string;
   readonly value: Uint8Array | null;
 }
@@ -24,7 +24,7 @@ export class RecordBatch {
   /** The writer for the next record's value. Call `put` afterwards to give the record its key. */
   readonly writer = new ByteWriter(CAPACITY_HINT);
   readonly #chunkBytes: number;
-  readonly #onChunk: (changes: readonly StateChange[]) => void;
+  readonly #onChunk: (changes: readonly RecordChange[]) => void;
   #keys: string[] = [];
   /** The buffer offset at which each record starts, or -1 for a deletion. */
   #starts: number[] = [];
@@ -40,7 +40,7 @@ export class RecordBatch {
   /** `onChunk` receives the collected records whenever they reach `chunkBytes`. */
   constructor(
     chunkBytes = Number.POSITIVE_INFINITY,
-    onChunk: (changes: readonly StateChange[]) => void = () => undefined,
+    onChunk: (changes: readonly RecordChange[]) => void = () => undefined,
   ) {
     this.#chunkBytes = chunkBytes;
     this.#onChunk = onChunk;
@@ -76,10 +76,10 @@ export class RecordBatch {
   }
 
   /** Returns all collected changes in order, and empties the batch. */
-  take(): readonly StateChange[] {
+  take(): readonly RecordChange[] {
     const bytes = this.writer.take();
     const starts = this.#starts;
-    const changes: StateChange[] = new Array(this.#keys.length);
+    const changes: RecordChange[] = new Array(this.#keys.length);
     let end = bytes.length;
     for (let i = starts.length - 1; i >= 0; i -= 1) {
       const key = this.#keys[i] ?? "";

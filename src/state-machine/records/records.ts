@@ -4,7 +4,7 @@
  * metadata record is:
  *
  *     m          appliedIndex timeMs nextPosition nextTopicId nextIdempotencyNumber streamTag
- *                nextSessionNumber nextSource [count [former tag, through]...] [behaviour] [lagMs]
+ *                nextSessionNumber nextSource [count [former tag, through]...] [clusterVersion] [lagMs]
  *
  * Each feature documents its own records. Format version 1, which had no sessions, can still be read. A
  * record is written in the oldest version that can represent it, so that equal states always have equal
@@ -39,7 +39,7 @@ export const RECORD_VERSION_ACCESS = 5;
  * The record format version for session progress with an unfinished replay of history. Added in cluster
  * version 7.
  */
-export const RECORD_VERSION_PAST = 7;
+export const RECORD_VERSION_HISTORY = 7;
 /**
  * The record format version for a shared subscription member with a flow control window. Added in cluster
  * version 6.
@@ -51,7 +51,7 @@ const RECORD_VERSION_RENEWED = 3;
  * The format version of the metadata record from cluster version 2. Releases that do not support it stop
  * loading the state.
  */
-const RECORD_VERSION_BEHAVIOUR = 4;
+const RECORD_VERSION_CLUSTER_VERSION = 4;
 /**
  * The format version of the metadata record while log time lags behind the wall clock. Added in cluster
  * version 7.
@@ -116,14 +116,14 @@ export function recordKey(kind: NumberedKind, number: number): string {
 /**
  * Parses the number from a key that `recordKey` built. Throws `FatalError` `store_corrupt` for any other key.
  */
-export function numberOf(kind: NumberedKind, key: string): number {
+export function recordNumberOf(kind: NumberedKind, key: string): number {
   const number = Number.parseInt(key.slice(2), 36);
   if (!Number.isSafeInteger(number) || key !== recordKey(kind, number))
-    throw corrupt(`unknown key ${JSON.stringify(key)}`);
+    throw corruptStateError(`unknown key ${JSON.stringify(key)}`);
   return number;
 }
 
-export function corrupt(what: string): FatalError {
+export function corruptStateError(what: string): FatalError {
   return new FatalError("store_corrupt", `the state store is damaged: ${what}; ${DAMAGE_REMEDY}`);
 }
 
@@ -196,18 +196,18 @@ export interface Meta {
   readonly nextSource: number;
   /** The tags that identified the message stream before restores, oldest first. */
   readonly formerTags: readonly FormerTag[];
-  readonly behaviour: number;
+  readonly clusterVersion: number;
   readonly lagMs?: number | undefined;
 }
 
-function metaVersion({ formerTags, behaviour, lagMs = 0 }: Meta): number {
+function metaVersion({ formerTags, clusterVersion, lagMs = 0 }: Meta): number {
   if (lagMs > 0) return RECORD_VERSION_LAG;
-  if (behaviour > 1) return RECORD_VERSION_BEHAVIOUR;
+  if (clusterVersion > 1) return RECORD_VERSION_CLUSTER_VERSION;
   return formerTags.length === 0 ? RECORD_VERSION : RECORD_VERSION_RENEWED;
 }
 
 export function encodeMeta(writer: ByteWriter, meta: Meta): void {
-  const { formerTags, behaviour, lagMs = 0 } = meta;
+  const { formerTags, clusterVersion, lagMs = 0 } = meta;
   const version = metaVersion(meta);
   writer.byte(version);
   writer.varint(meta.appliedIndex);
@@ -223,7 +223,7 @@ export function encodeMeta(writer: ByteWriter, meta: Meta): void {
     writer.text(tag);
     writer.varint(through);
   }
-  if (version >= RECORD_VERSION_BEHAVIOUR) writer.varint(behaviour);
+  if (version >= RECORD_VERSION_CLUSTER_VERSION) writer.varint(clusterVersion);
   if (version === RECORD_VERSION_LAG) writer.varint(lagMs);
 }
 
@@ -240,7 +240,7 @@ export function decodeMeta(value: Uint8Array): Meta {
     nextSessionNumber: isFirstVersion(value) ? 1 : reader.varint(),
     nextSource: isFirstVersion(value) ? 1 : reader.varint(),
     formerTags: version > RECORD_VERSION ? decodeFormerTags(reader, version) : [],
-    behaviour: version >= RECORD_VERSION_BEHAVIOUR ? reader.varint() : 1,
+    clusterVersion: version >= RECORD_VERSION_CLUSTER_VERSION ? reader.varint() : 1,
     lagMs: version === RECORD_VERSION_LAG ? reader.varint() : undefined,
   };
   reader.end();

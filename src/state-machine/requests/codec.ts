@@ -4,14 +4,14 @@
  *     reply     topic message
  */
 import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { decodeMessage, encodeMessage } from "../topics/message-codec.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "../topics/message-codec.js";
 import { type ReplyCommand, replyCommand } from "./commands.js";
 
 export const REPLY_CODEC: CommandCodec<ReplyCommand> = {
   code: [0x58, 0x01],
   write(writer, { topic, message }) {
     writer.text(topic);
-    encodeMessage(writer, message);
+    encodeOutgoingMessage(writer, message);
   },
-  read: (reader) => replyCommand(reader.text(), decodeMessage(reader)),
+  read: (reader) => replyCommand(reader.text(), decodeOutgoingMessage(reader)),
 };

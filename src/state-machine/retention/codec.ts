@@ -25,7 +25,10 @@ const LAST = 0x08;
 const REFUSES = 0x10;
 const FLAG_BITS = 0x1f;
 
-export function writeRule(writer: ByteWriter, { filter, ageMs, bytes, last, whenFull }: RetentionRule): void {
+export function writeRetentionRule(
+  writer: ByteWriter,
+  { filter, ageMs, bytes, last, whenFull }: RetentionRule,
+): void {
   const isForever = ageMs === Number.POSITIVE_INFINITY;
   writer.text(filter);
   writer.byte(
@@ -38,7 +41,7 @@ export function writeRule(writer: ByteWriter, { filter, ageMs, bytes, last, when
     if (limit !== undefined) writer.varint(limit);
 }
 
-export function readRule(reader: ByteReader): RetentionRule {
+export function readRetentionRule(reader: ByteReader): RetentionRule {
   const filter = reader.text();
   const flags = reader.byte();
   const has = (flag: number): boolean => (flags & flag) !== 0;
@@ -55,8 +58,8 @@ export function readRule(reader: ByteReader): RetentionRule {
 
 export const SET_RETENTION_CODEC: CommandCodec<SetRetentionCommand> = {
   code: [FIRST_BYTE, 1],
-  write: (writer, { rule }) => writeRule(writer, rule),
-  read: (reader) => ({ kind: "set-retention", rule: readRule(reader) }),
+  write: (writer, { rule }) => writeRetentionRule(writer, rule),
+  read: (reader) => ({ kind: "set-retention", rule: readRetentionRule(reader) }),
 };
 
 export const REMOVE_RETENTION_CODEC: CommandCodec<RemoveRetentionCommand> = {

@@ -7,14 +7,14 @@
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import {
-  corrupt,
-  numberOf,
+  corruptStateError,
   openRecord,
   RECORD_VERSION,
   recordKey,
+  recordNumberOf,
   type StateRecord,
 } from "../records/records.js";
-import { readRule, writeRule } from "./codec.js";
+import { readRetentionRule, writeRetentionRule } from "./codec.js";
 import type { BudgetUse, RetentionRule } from "./commands.js";
 import { RuleSet } from "./rule-set.js";
 
@@ -26,7 +26,7 @@ interface Entry {
   addedBytes: number;
 }
 
-export function ruleCost(filter: string): number {
+export function retentionRuleCost(filter: string): number {
   return COSTS.retentionRule + 2 * textCost(filter);
 }
 
@@ -130,10 +130,10 @@ export class RetentionRules {
   take({ key, value }: StateRecord): boolean {
     if (!key.startsWith("k/")) return false;
     const reader = openRecord(value);
-    const rule = readRule(reader);
-    if (this.#byFilter.has(rule.filter)) throw corrupt("two retention rules have the same filter");
+    const rule = readRetentionRule(reader);
+    if (this.#byFilter.has(rule.filter)) throw corruptStateError("two retention rules have the same filter");
     this.#insert({
-      number: numberOf("k", key),
+      number: recordNumberOf("k", key),
       rule,
       usedBytes: reader.varint(),
       addedBytes: reader.varint(),
@@ -148,7 +148,7 @@ export class RetentionRules {
   }
 
   #count({ filter, whenFull }: RetentionRule, sign: 1 | -1): void {
-    this.memoryBytes += sign * ruleCost(filter);
+    this.memoryBytes += sign * retentionRuleCost(filter);
     if (whenFull === "refuse") this.#refusing += sign;
     this.#current = null;
   }
@@ -156,7 +156,7 @@ export class RetentionRules {
 
 function writeEntry(out: RecordBatch, { number, rule, usedBytes, addedBytes }: Entry): void {
   out.writer.byte(RECORD_VERSION);
-  writeRule(out.writer, rule);
+  writeRetentionRule(out.writer, rule);
   out.writer.varint(usedBytes);
   out.writer.varint(addedBytes);
   out.put(recordKey("k", number));

@@ -23,7 +23,7 @@ import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { readPacketId, writePacketId } from "../../base/codec/packet-id.js";
-import { readLogin, writeLogin } from "../access/codec.js";
+import { readIdentity, writeIdentity } from "../access/codec.js";
 import { NO_PROPERTIES } from "../topics/commands.js";
 import {
   MESSAGE_BITS,
@@ -55,7 +55,7 @@ import { readExchange, writeExchange } from "./open-exchange.js";
 /** The flag bits of an encoded `open-session` command. */
 const OPEN_CLEAN_START = 0x01;
 const OPEN_WILL = 0x02;
-const OPEN_LOGIN = 0x04;
+const OPEN_HAS_IDENTITY = 0x04;
 const OPEN_WITHOUT_TOPIC = 0x08;
 const OPEN_ARRIVAL = 0x10;
 const OPEN_SEEN = 0x20;
@@ -74,7 +74,7 @@ const CLOSE_BITS = 0x07;
 const DISPLACE_FORGET = 0x01;
 
 /** The flag bit in the `subscribe` command code that marks a subscription that replays history. */
-const SUBSCRIBE_PAST = 0x80;
+const SUBSCRIBE_HISTORY = 0x80;
 
 /**
  * The flag bits of an encoded subscription. Bits 0 and 1 hold the QoS, and bits 4 and 5 hold Retain Handling.
@@ -131,13 +131,13 @@ export const DISPLACE_SESSION_CODEC: CommandCodec<DisplaceSessionCommand> = {
 
 export const SUBSCRIBE_CODEC: CommandCodec<SubscribeCommand> = {
   code: [0x26],
-  flagBits: SUBSCRIBE_PAST,
+  flagBits: SUBSCRIBE_HISTORY,
   write: encodeSubscribe,
   read: (reader, first) => ({
     kind: "subscribe",
     ...readConnection(reader),
     subscriptions: readList(reader, SUBSCRIPTION_BYTES_MIN, decodeSubscription),
-    ...((first & SUBSCRIBE_PAST) !== 0 && { pastAfter: reader.varint() }),
+    ...((first & SUBSCRIBE_HISTORY) !== 0 && { historyAfter: reader.varint() }),
   }),
 };
 
@@ -193,11 +193,11 @@ function writeConnection(writer: ByteWriter, of: OfSession): void {
 }
 
 function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
-  const { will, login, arrivedMs, seenMs } = command;
+  const { will, identity, arrivedMs, seenMs } = command;
   let flags = 0;
   if (command.cleanStart) flags |= OPEN_CLEAN_START;
   if (will !== null) flags |= OPEN_WILL;
-  if (login !== undefined) flags |= OPEN_LOGIN;
+  if (identity !== undefined) flags |= OPEN_HAS_IDENTITY;
   if (command.withoutTopic) flags |= OPEN_WITHOUT_TOPIC;
   if (arrivedMs !== undefined) flags |= OPEN_ARRIVAL;
   if (seenMs !== undefined) flags |= OPEN_SEEN;
@@ -205,7 +205,7 @@ function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
   writer.text(command.clientId);
   writer.varint(command.expirySeconds);
   if (will !== null) encodeWill(writer, will);
-  if (login !== undefined) writeLogin(writer, login);
+  if (identity !== undefined) writeIdentity(writer, identity);
   if (arrivedMs !== undefined) writer.varint(arrivedMs);
   if (seenMs !== undefined) writer.varint(seenMs);
 }
@@ -241,12 +241,12 @@ function encodeClose(writer: ByteWriter, command: CloseSessionCommand): void {
 }
 
 function encodeSubscribe(writer: ByteWriter, command: SubscribeCommand): void {
-  const { pastAfter } = command;
-  if (pastAfter !== undefined) writer.addFlags(SUBSCRIBE_PAST);
+  const { historyAfter } = command;
+  if (historyAfter !== undefined) writer.addFlags(SUBSCRIBE_HISTORY);
   writeConnection(writer, command);
   writer.varint(command.subscriptions.length);
   for (const subscription of command.subscriptions) encodeSubscription(writer, subscription);
-  if (pastAfter !== undefined) writer.varint(pastAfter);
+  if (historyAfter !== undefined) writer.varint(historyAfter);
 }
 
 function encodeSubscription(writer: ByteWriter, subscription: SubscriptionOptions): void {
@@ -334,8 +334,8 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
   const expirySeconds = reader.varint();
   const will = (flags & OPEN_WILL) !== 0 ? decodeWill(reader) : null;
   const cleanStart = (flags & OPEN_CLEAN_START) !== 0;
-  const login = (flags & OPEN_LOGIN) === 0 ? {} : { login: readLogin(reader) };
-  const crowded = (flags & OPEN_WITHOUT_TOPIC) === 0 ? {} : ({ withoutTopic: true } as const);
+  const identity = (flags & OPEN_HAS_IDENTITY) === 0 ? {} : { identity: readIdentity(reader) };
+  const topicOption = (flags & OPEN_WITHOUT_TOPIC) === 0 ? {} : ({ withoutTopic: true } as const);
   const arrival = (flags & OPEN_ARRIVAL) === 0 ? {} : { arrivedMs: reader.varint() };
   const seen = (flags & OPEN_SEEN) === 0 ? {} : { seenMs: reader.varint() };
   return {
@@ -344,8 +344,8 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
     cleanStart,
     expirySeconds,
     will,
-    ...login,
-    ...crowded,
+    ...identity,
+    ...topicOption,
     ...arrival,
     ...seen,
   };

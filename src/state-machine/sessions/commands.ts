@@ -1,5 +1,5 @@
 /** Defines the commands for MQTT sessions and for the nodes that serve them. */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 
 /**
  * The Session Expiry Interval of a session that never expires (MQTT 5.0, 3.1.2.11.2). It also represents
@@ -67,7 +67,7 @@ export interface OpenSessionCommand {
    * The client's authenticated identity, which is absent if access control is off. Added in cluster version
    * 4.
    */
-  readonly login?: Login;
+  readonly identity?: Identity;
   /**
    * Set if the node has no capacity for another topic, so that no status topic under `$clients/` is created
    * for this client. Added in cluster version 6.
@@ -137,7 +137,7 @@ export interface SubscribeCommand extends OfSession {
    * The stream position after which stored messages are first replayed to each new, non-shared subscription.
    * Added in cluster version 7.
    */
-  readonly pastAfter?: number;
+  readonly historyAfter?: number;
 }
 
 export interface UnsubscribeCommand extends OfSession {

@@ -1,5 +1,5 @@
 /** Estimates the memory use of sessions, subscriptions and will messages. See footprint.ts. */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import { bodyCost, COSTS, newTopicCost, textCost } from "../footprint.js";
 import type { SubscriptionOptions, Will } from "./commands.js";
 
@@ -19,16 +19,16 @@ export function sessionCost(clientId: string): number {
 
 /**
  * The fixed memory cost of the grant lists that a login service returns, in bytes. Each list element adds
- * `PLACE_COST`.
+ * `LIST_ELEMENT_COST`.
  */
-const ANSWER_COST = 250;
-const PLACE_COST = 12;
+const GRANT_LISTS_COST = 250;
+const LIST_ELEMENT_COST = 12;
 
 /** Returns the bytes of memory that a client's groups and grants use in addition to `sessionCost`. */
-export function loginCost({ groups, grants }: Login): number {
-  let bytes = grants === undefined ? 0 : ANSWER_COST;
+export function identityCost({ groups, grants }: Identity): number {
+  let bytes = grants === undefined ? 0 : GRANT_LISTS_COST;
   for (const list of grants === undefined ? [groups] : [groups, grants.read, grants.write])
-    for (const text of list) bytes += PLACE_COST + textCost(text);
+    for (const text of list) bytes += LIST_ELEMENT_COST + textCost(text);
   return bytes;
 }
 

@@ -11,7 +11,7 @@ const NONE: readonly number[] = Object.freeze([]);
 /**
  * An update to the delivery progress for one source of messages. Positions at or below `through` are ignored.
  */
-export interface ProgressNews {
+export interface ProgressUpdate {
   readonly through: number;
   readonly inflightThrough?: number;
   readonly received: readonly number[];
@@ -36,7 +36,7 @@ export class DeliveryProgress implements DeliveryState {
     return Math.max(this.through, this.inflightThrough);
   }
 
-  take(news: ProgressNews): void {
+  take(news: ProgressUpdate): void {
     const before = this.floor;
     const floor = Math.max(before, news.through, news.inflightThrough ?? 0);
     this.through = Math.max(this.through, news.through);
@@ -44,8 +44,8 @@ export class DeliveryProgress implements DeliveryState {
     if (this.done.length + this.received.length + news.done.length + news.received.length === 0) return;
     const isAbove = (position: number): boolean => position > floor;
     if (floor > before) {
-      this.done = thinned(this.done, isAbove);
-      this.received = thinned(this.received, isAbove);
+      this.done = filterPositions(this.done, isAbove);
+      this.received = filterPositions(this.received, isAbove);
     }
     const done = news.done.filter(isAbove);
     if (done.length > 0) {
@@ -54,7 +54,7 @@ export class DeliveryProgress implements DeliveryState {
     const received = news.received.filter(isAbove);
     if (received.length === 0 && done.length === 0) return;
     const isDone = new Set(this.done);
-    this.received = thinned([...new Set([...this.received, ...received])], (it) => !isDone.has(it));
+    this.received = filterPositions([...new Set([...this.received, ...received])], (it) => !isDone.has(it));
   }
 }
 
@@ -62,16 +62,19 @@ export class DeliveryProgress implements DeliveryState {
  * Returns the positions that pass the test. An empty result, which is the usual case, is a shared constant to
  * save memory.
  */
-function thinned(positions: readonly number[], isKept: (position: number) => boolean): readonly number[] {
+function filterPositions(
+  positions: readonly number[],
+  shouldKeep: (position: number) => boolean,
+): readonly number[] {
   if (positions.length === 0) return NONE;
-  const kept = positions.filter(isKept);
+  const kept = positions.filter(shouldKeep);
   return kept.length === 0 ? NONE : Object.freeze(kept);
 }
 
 export class PassProgress extends DeliveryProgress implements RetainedPass {
   readonly source: number;
   readonly asOf: number;
-  readonly pastAfter: number | undefined;
+  readonly historyAfter: number | undefined;
   subscriptions: readonly SubscriptionOptions[];
   gone: readonly number[] = NONE;
 
@@ -84,15 +87,15 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
     super(0);
     this.source = source;
     this.asOf = asOf;
-    this.pastAfter = pastAfter;
+    this.historyAfter = pastAfter;
     this.subscriptions = subscriptions;
   }
 
-  override take(news: ProgressNews): void {
+  override take(news: ProgressUpdate): void {
     super.take(news);
     if (this.gone.length === 0) return;
     const isKnown = new Set([...this.done, ...this.received]);
-    this.gone = thinned(this.gone, (position) => position > this.floor && !isKnown.has(position));
+    this.gone = filterPositions(this.gone, (position) => position > this.floor && !isKnown.has(position));
   }
 
   /**
@@ -102,7 +105,7 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
   lose(position: number): boolean {
     // A replay of history needs no such record, because all its unfinished deliveries are in the in-flight
     // table.
-    if (this.pastAfter !== undefined) return false;
+    if (this.historyAfter !== undefined) return false;
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;
     const isNotBelow = (other: number): boolean => other >= position;

@@ -8,7 +8,7 @@
 import { DueTimes } from "../due-times.js";
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { corrupt, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
+import { corruptStateError, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
 
 export const ENDED_CONNECTIONS_PREFIX = "l/";
 
@@ -16,7 +16,7 @@ export const ENDED_CONNECTIONS_PREFIX = "l/";
  * How long a closed connection is remembered. It is longer than a publish can be in transit: a partitioned
  * node accepts publishes only for a few seconds, and each has a deadline.
  */
-const KEPT_MS = 20_000;
+const REMEMBERED_MS = 20_000;
 /**
  * The maximum number of closed connections remembered per client id. It is needed because two devices with
  * the same client id disconnect each other endlessly.
@@ -62,7 +62,7 @@ export class EndedConnections {
     if (this.#byKey.has(key)) return;
     const oldest = this.#byClient.get(clientId)?.at(-CONNECTIONS_PER_CLIENT_MAX);
     if (oldest !== undefined) this.#remove(oldest);
-    this.#add({ number, epoch, clientId, dueMs: nowMs + KEPT_MS, willTopic: "" });
+    this.#add({ number, epoch, clientId, dueMs: nowMs + REMEMBERED_MS, willTopic: "" });
     this.#changed.add(key);
   }
 
@@ -79,7 +79,7 @@ export class EndedConnections {
    * Returns the closed connection if a late publish from it may still be applied. A publish to the topic of
    * its already published will message may not.
    */
-  speaker(session: number, epoch: number, topic: string): Connection | undefined {
+  latePublisher(session: number, epoch: number, topic: string): Connection | undefined {
     const ended = this.#byKey.get(keyOf(session, epoch));
     return ended?.willTopic === topic ? undefined : ended;
   }
@@ -88,7 +88,7 @@ export class EndedConnections {
    * Records that a connection has published. The client's earlier connections are forgotten, so that their
    * late publishes are rejected.
    */
-  spoke(connection: Connection): void {
+  recordPublish(connection: Connection): void {
     const earlier = this.#byClient.size === 0 ? undefined : this.#byClient.get(connection.clientId);
     if (earlier === undefined) return;
     for (const ended of earlier) if (compare(ended, connection) < 0) this.#remove(ended);
@@ -125,7 +125,7 @@ export class EndedConnections {
       willTopic: reader.text(),
     };
     reader.end();
-    if (key !== keyOf(number, epoch)) throw corrupt(`unknown key ${JSON.stringify(key)}`);
+    if (key !== keyOf(number, epoch)) throw corruptStateError(`unknown key ${JSON.stringify(key)}`);
     this.#add(ended);
   }
 

@@ -10,7 +10,7 @@ import type { SessionState } from "./session-state.js";
 
 export const NODE_PREFIX = "n/";
 
-export interface NodeUp extends SessionOwner {
+export interface RunningNodeInfo extends SessionOwner {
   /** The node's MQTT address as `host:port`; "" when it announced none. */
   readonly mqtt: string;
   /** The number of sessions that are connected to the node. */
@@ -65,7 +65,7 @@ export class Nodes {
   }
 
   /** Marks a node as up because one of its proposals was committed, even if it was declared down before. */
-  heard(node: string, incarnation: number): void {
+  markUp(node: string, incarnation: number): void {
     const known = this.#byName.get(node);
     if (known === undefined || known.isUp || known.owner.incarnation !== incarnation) return;
     known.isUp = true;
@@ -84,7 +84,7 @@ export class Nodes {
   }
 
   /** Returns the nodes that are up, sorted by name. */
-  up(): readonly NodeUp[] {
+  up(): readonly RunningNodeInfo[] {
     return [...this.#byName.values()]
       .filter(({ isUp }) => isUp)
       .map(({ owner, mqtt, sessions }) => ({ ...owner, mqtt, sessions: sessions.size }))

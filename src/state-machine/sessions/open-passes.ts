@@ -55,7 +55,7 @@ export class OpenPasses {
    */
   unsubscribe(session: SessionState, filters: ReadonlySet<string>): void {
     for (const pass of session.passes) {
-      if (pass.pastAfter === undefined || !pass.subscriptions.some(({ filter }) => filters.has(filter)))
+      if (pass.historyAfter === undefined || !pass.subscriptions.some(({ filter }) => filters.has(filter)))
         continue;
       this.#charge(session, pass, -1);
       pass.subscriptions = pass.subscriptions.filter(({ filter }) => !filters.has(filter));

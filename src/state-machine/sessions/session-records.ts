@@ -18,19 +18,19 @@
  *
  * Version 5 adds the client's identity before the subscriptions, `flag [count part...]` after each
  * subscription and option, and a flag before `inflight`. Version 7 of the progress record adds
- * `flag [pastAfter]` after the options of each pass.
+ * `flag [historyAfter]` after the options of each pass.
  */
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
-import { readLogin, writeLogin } from "../access/codec.js";
+import { readIdentity, writeIdentity } from "../access/codec.js";
 import {
   openRecord,
   RECORD_VERSION,
   RECORD_VERSION_ACCESS,
   RECORD_VERSION_GONE,
+  RECORD_VERSION_HISTORY,
   RECORD_VERSION_INFLIGHT,
   RECORD_VERSION_LATE,
-  RECORD_VERSION_PAST,
 } from "../records/records.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 import { DeliveryProgress, PassProgress } from "./delivery-progress.js";
@@ -38,7 +38,7 @@ import { readExchange, writeExchange } from "./open-exchange.js";
 import { ownedWill, SessionState } from "./session-state.js";
 import { StoredSubscription, termsOf } from "./subscription.js";
 
-const SESSION_KEPT = 1;
+const SESSION_PERSISTENT = 1;
 const SESSION_OWNED = 2;
 const SESSION_ENDS = 4;
 const SESSION_WILL = 8;
@@ -59,10 +59,10 @@ export interface LoadedSession {
 
 export function encodeSession(writer: ByteWriter, session: SessionState): void {
   const { owner, endsAtMs, will, willAtMs } = session;
-  const hasAccess = session.login.by !== "open" || hasNarrowed(session);
+  const hasAccess = session.identity.by !== "open" || hasNarrowed(session);
   writer.byte(hasAccess ? RECORD_VERSION_ACCESS : RECORD_VERSION);
   writer.byte(
-    (session.isKept ? SESSION_KEPT : 0) |
+    (session.isPersistent ? SESSION_PERSISTENT : 0) |
       (owner === null ? 0 : SESSION_OWNED) |
       (endsAtMs === 0 ? 0 : SESSION_ENDS) |
       (will === null ? 0 : SESSION_WILL) |
@@ -79,7 +79,7 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
   if (endsAtMs !== 0) writer.varint(endsAtMs);
   if (willAtMs !== 0) writer.varint(willAtMs);
   if (will !== null) encodeWill(writer, will);
-  if (hasAccess) writeLogin(writer, session.login);
+  if (hasAccess) writeIdentity(writer, session.identity);
   writer.varint(session.subscriptions.length);
   for (const subscription of session.subscriptions) {
     encodeSubscription(writer, subscription);
@@ -96,7 +96,7 @@ export function decodeSession(number: number, value: Uint8Array): LoadedSession 
   const clientId = reader.text();
   const epoch = reader.varint();
   const expirySeconds = reader.varint();
-  const session = new SessionState(number, clientId, (flags & SESSION_KEPT) !== 0, reader.varint(), 0);
+  const session = new SessionState(number, clientId, (flags & SESSION_PERSISTENT) !== 0, reader.varint(), 0);
   session.epoch = epoch;
   session.expirySeconds = expirySeconds;
   session.sinceMs = reader.varint();
@@ -106,7 +106,7 @@ export function decodeSession(number: number, value: Uint8Array): LoadedSession 
   if ((flags & SESSION_ENDS) !== 0) session.endsAtMs = reader.varint();
   if ((flags & SESSION_WILL_WAITS) !== 0) session.willAtMs = reader.varint();
   if ((flags & SESSION_WILL) !== 0) session.will = decodeWill(reader);
-  if (version === RECORD_VERSION_ACCESS) session.login = readLogin(reader);
+  if (version === RECORD_VERSION_ACCESS) session.identity = readIdentity(reader);
   const subscriptions = reader.list(() => decodeSubscription(reader, version));
   if (subscriptions.length > 0) session.subscriptions = subscriptions;
   reader.end();
@@ -221,7 +221,7 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
 
 /** Returns the oldest record format version that can represent the session's delivery progress. */
 function progressVersion({ inflight, passes }: SessionState): number {
-  if (passes.some(({ pastAfter }) => pastAfter !== undefined)) return RECORD_VERSION_PAST;
+  if (passes.some(({ historyAfter }) => historyAfter !== undefined)) return RECORD_VERSION_HISTORY;
   if (passes.some(hasNarrowed)) return RECORD_VERSION_ACCESS;
   if (inflight !== null) return RECORD_VERSION_INFLIGHT;
   return passes.some(({ gone }) => gone.length > 0) ? RECORD_VERSION_GONE : RECORD_VERSION;
@@ -232,7 +232,7 @@ export function decodeProgress(value: Uint8Array): ProgressRecord {
   // Progress records never used format version 6, so reject it.
   const reader = openRecord(
     value,
-    version < RECORD_VERSION_PAST ? RECORD_VERSION_ACCESS : RECORD_VERSION_PAST,
+    version < RECORD_VERSION_HISTORY ? RECORD_VERSION_ACCESS : RECORD_VERSION_HISTORY,
   );
   const sentThrough = reader.varint();
   const live = decodeState(reader, new DeliveryProgress(0));
@@ -261,9 +261,9 @@ function encodePass(writer: ByteWriter, pass: PassProgress, version: number): vo
     if (options.subscriptionId !== 0) writer.varint(options.subscriptionId);
     if (version >= RECORD_VERSION_ACCESS) encodeWithin(writer, options);
   }
-  if (version < RECORD_VERSION_PAST) return;
-  writer.byte(pass.pastAfter === undefined ? 0 : 1);
-  if (pass.pastAfter !== undefined) writer.varint(pass.pastAfter);
+  if (version < RECORD_VERSION_HISTORY) return;
+  writer.byte(pass.historyAfter === undefined ? 0 : 1);
+  if (pass.historyAfter !== undefined) writer.varint(pass.historyAfter);
 }
 
 function decodePass(reader: ByteReader, version: number): PassProgress {
@@ -280,8 +280,8 @@ function decodePass(reader: ByteReader, version: number): PassProgress {
       ...decodeWithin(reader, version),
     });
   });
-  const hasPast = version >= RECORD_VERSION_PAST && flagsOf(reader, 1) === 1;
-  const pass = new PassProgress(source, asOf, subscriptions, hasPast ? reader.varint() : undefined);
+  const hasHistory = version >= RECORD_VERSION_HISTORY && flagsOf(reader, 1) === 1;
+  const pass = new PassProgress(source, asOf, subscriptions, hasHistory ? reader.varint() : undefined);
   pass.take(state);
   if (version >= RECORD_VERSION_GONE) pass.gone = decodeGone(reader, pass);
   return pass;

@@ -2,13 +2,13 @@
  * The mutable state of one session. Most sessions are idle, so empty fields share constants. Every change
  * must be followed by `Sessions.touch`.
  */
-import { type Login, OPEN_LOGIN } from "../../base/access/model.js";
+import { type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
 import { ownedCopy } from "../../base/codec/owned-copy.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
 import { NO_PROPERTIES } from "../topics/commands.js";
 import type { OpenExchange, Will } from "./commands.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
-import type { Membership, Session } from "./session-view.js";
+import type { Session, SharedMembership } from "./session-view.js";
 import type { StoredSubscription } from "./subscription.js";
 
 const NONE: readonly never[] = Object.freeze([]);
@@ -37,7 +37,7 @@ export function ownedWill(will: Will): Will {
  * A session's membership in a shared subscription, with its assigned messages. It refers to the subscription
  * only by id, so that the session code does not depend on the shared subscription code.
  */
-export interface HoldingMembership extends Membership {
+export interface HoldingMembership extends SharedMembership {
   /** Returns the unacknowledged messages that the shared subscription has assigned to the session. */
   items(): Iterable<SharedItem>;
 }
@@ -51,9 +51,9 @@ const FEW_MEMBERSHIPS = 16;
 export class SessionState implements Session {
   readonly number: number;
   readonly clientId: string;
-  readonly isKept: boolean;
+  readonly isPersistent: boolean;
   readonly createdAtMs: number;
-  login: Login = OPEN_LOGIN;
+  identity: Identity = OPEN_IDENTITY;
   epoch = 0;
   owner: SessionOwner | null = null;
   expirySeconds = 0;
@@ -85,10 +85,10 @@ export class SessionState implements Session {
    */
   #memberships: readonly HoldingMembership[] | Set<HoldingMembership> = NONE;
 
-  constructor(number: number, clientId: string, isKept: boolean, createdAtMs: number, through: number) {
+  constructor(number: number, clientId: string, isPersistent: boolean, createdAtMs: number, through: number) {
     this.number = number;
     this.clientId = clientId;
-    this.isKept = isKept;
+    this.isPersistent = isPersistent;
     this.createdAtMs = createdAtMs;
     this.live = new DeliveryProgress(through);
   }

@@ -2,7 +2,7 @@
  * Defines the read-only view of a session, from which any node can serve its client. The objects are not
  * copies, and are valid only until the next log entry is applied.
  */
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "./commands.js";
 
@@ -52,7 +52,7 @@ export interface RetainedPass extends DeliveryState {
    * The stream position after which all stored messages are replayed too, or `undefined` to deliver only
    * retained messages.
    */
-  readonly pastAfter: number | undefined;
+  readonly historyAfter: number | undefined;
   /**
    * The positions of unacknowledged QoS 2 messages above `through` that are no longer retained, sorted
    * ascending. The client may have received one of them and be waiting for its PUBREL.
@@ -64,7 +64,7 @@ export interface RetainedPass extends DeliveryState {
  * A session's membership in a shared subscription. After an unsubscribe, it lasts until the session has
  * acknowledged its assigned messages.
  */
-export interface Membership {
+export interface SharedMembership {
   /** The id of the shared subscription. */
   readonly source: number;
   /**
@@ -78,7 +78,7 @@ export interface Session {
   readonly number: number;
   readonly clientId: string;
   /** The client's identity on its most recent connection. Only the same user can resume the session. */
-  readonly login: Login;
+  readonly identity: Identity;
   /** A counter that increases with each connection to the session. */
   readonly epoch: number;
   /** The process that the client is connected to, or `null` if it is offline. */
@@ -98,7 +98,7 @@ export interface Session {
    * progress are replicated. Other sessions keep these in their connection, and replicate only shared
    * subscriptions.
    */
-  readonly isKept: boolean;
+  readonly isPersistent: boolean;
   /**
    * The session's replicated subscriptions. Every change replaces the array, so comparing by identity detects
    * a change.
@@ -115,7 +115,7 @@ export interface Session {
    * PUBREC come first, in PUBREC order, and the rest follow in order of assignment.
    */
   readonly shared: readonly SharedItem[];
-  readonly memberships: readonly Membership[];
+  readonly memberships: readonly SharedMembership[];
   /**
    * The in-flight table: the recorded unfinished deliveries from all sources. It is `null` for a session from
    * before cluster version 3, until a table is first reported.

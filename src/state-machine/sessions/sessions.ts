@@ -4,14 +4,14 @@
  */
 
 import { firstIndex } from "../../../common/search.js";
-import type { Login } from "../../base/access/model.js";
+import type { Identity } from "../../base/access/model.js";
 import { DueTimes } from "../due-times.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { corrupt, recordKey } from "../records/records.js";
+import { corruptStateError, recordKey } from "../records/records.js";
 import type { Topics } from "../topics/topics.js";
 import type { Will } from "./commands.js";
-import { loginCost, passCost, sessionCost, subscriptionsCost, willCost } from "./costs.js";
+import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "./costs.js";
 import { encodeProgress, encodeSession } from "./session-records.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } from "./session-state.js";
 import type { StoredSubscription } from "./subscription.js";
@@ -104,8 +104,8 @@ export class Sessions {
   }
 
   /** Creates a session. No other session may have this client id. */
-  create(clientId: string, isKept: boolean, createdAtMs: number, through: number): SessionState {
-    const session = new SessionState(this.#nextNumber, clientId, isKept, createdAtMs, through);
+  create(clientId: string, isPersistent: boolean, createdAtMs: number, through: number): SessionState {
+    const session = new SessionState(this.#nextNumber, clientId, isPersistent, createdAtMs, through);
     this.#nextNumber += 1;
     this.#add(session);
     this.touch(session, CHANGED_SESSION | CHANGED_PROGRESS);
@@ -135,12 +135,12 @@ export class Sessions {
     this.#countAway(session, 1);
   }
 
-  setLogin(session: SessionState, login: Login): void {
+  setIdentity(session: SessionState, identity: Identity): void {
     this.#countAway(session, -1);
     this.#charge(session, -1);
     for (const pass of session.passes) this.chargePass(session, pass, -1);
-    this.#memoryBytes += loginCost(login) - loginCost(session.login);
-    session.login = login;
+    this.#memoryBytes += identityCost(identity) - identityCost(session.identity);
+    session.identity = identity;
     this.#charge(session, 1);
     for (const pass of session.passes) this.chargePass(session, pass, 1);
     this.#countAway(session, 1);
@@ -170,8 +170,8 @@ export class Sessions {
    * Charges (`sign` is 1) or refunds (`sign` is -1) the session's user for the memory of a delivery of
    * retained messages.
    */
-  chargePass({ login }: SessionState, pass: SessionState["passes"][number], sign: 1 | -1): void {
-    this.#holdings.count(login.user, sign).sessionMemory += sign * passCost(pass);
+  chargePass({ identity }: SessionState, pass: SessionState["passes"][number], sign: 1 | -1): void {
+    this.#holdings.count(identity.user, sign).sessionMemory += sign * passCost(pass);
   }
 
   /** Adds `more`, which may be negative, to the count of active subscriptions. */
@@ -205,9 +205,9 @@ export class Sessions {
   }
 
   writeChanges(out: RecordBatch): void {
-    out.drain(this.#ended, ({ number, isKept }) => {
+    out.drain(this.#ended, ({ number, isPersistent }) => {
       out.remove(recordKey("s", number));
-      if (isKept) out.remove(recordKey("p", number));
+      if (isPersistent) out.remove(recordKey("p", number));
     });
     out.drain(this.#changed, (session) => {
       if (!session.isOver && !out.isDropped) {
@@ -231,7 +231,7 @@ export class Sessions {
    */
   load(session: SessionState): void {
     if (this.#byClientId.has(session.clientId))
-      throw corrupt(`two sessions of one client id, ${session.number}`);
+      throw corruptStateError(`two sessions of one client id, ${session.number}`);
     session.marks = IS_STORED;
     session.subscriptionsBytes = subscriptionsCost(session.subscriptions);
     this.#add(session);
@@ -252,9 +252,9 @@ export class Sessions {
 
   /** Adds the session to its user's resource usage (`sign` is 1), or subtracts it (`sign` is -1). */
   #charge(session: SessionState, sign: 1 | -1): void {
-    const { login, will, subscriptions } = session;
-    if (will !== null) this.#topics.expect(will.topic, login.user, sign);
-    const holding = this.#holdings.count(login.user, sign);
+    const { identity, will, subscriptions } = session;
+    if (will !== null) this.#topics.expect(will.topic, identity.user, sign);
+    const holding = this.#holdings.count(identity.user, sign);
     holding.sessions += sign;
     holding.subscriptions += sign * subscriptions.length;
     holding.willBytes += sign * willBytesOf(will);
@@ -262,7 +262,7 @@ export class Sessions {
     holding.sessionMemory += sign * costOf(session);
   }
 
-  #countAway({ owner, login: { user } }: SessionState, more: number): void {
+  #countAway({ owner, identity: { user } }: SessionState, more: number): void {
     if (owner !== null) return;
     const count = this.awayOf(user) + more;
     if (count === 0) this.#away.delete(user);
@@ -275,8 +275,8 @@ export function willBytesOf(will: Will | null): number {
   return will === null ? 0 : will.payload.byteLength + will.properties.byteLength;
 }
 
-function costOf({ clientId, login, subscriptionsBytes, will }: SessionState): number {
-  return sessionCost(clientId) + loginCost(login) + subscriptionsBytes + willCost(will);
+function costOf({ clientId, identity, subscriptionsBytes, will }: SessionState): number {
+  return sessionCost(clientId) + identityCost(identity) + subscriptionsBytes + willCost(will);
 }
 
 function standing(session: SessionState): number {
@@ -292,7 +292,7 @@ function writeSession(out: RecordBatch, session: SessionState): void {
 
 /** Writes a session's delivery progress record. Only persistent sessions have one. */
 function writeProgress(out: RecordBatch, session: SessionState): void {
-  if (!session.isKept) return;
+  if (!session.isPersistent) return;
   encodeProgress(out.writer, session);
   out.put(recordKey("p", session.number));
 }

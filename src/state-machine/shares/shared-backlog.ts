@@ -13,7 +13,7 @@ import { encodeWaiting } from "./shared-records.js";
 const CHUNK_ITEMS = 256;
 
 /** A message of a shared subscription that is waiting to be assigned to a subscriber. */
-export interface Waiting {
+export interface UnassignedMessage {
   readonly position: number;
   readonly topicId: number;
   /** The QoS with which the message was published. The subscriber's granted QoS may lower it. */
@@ -27,7 +27,7 @@ export interface Waiting {
 
 interface Chunk {
   readonly number: number;
-  items: Waiting[];
+  items: UnassignedMessage[];
   /** The index of the first remaining item. Earlier items have been dequeued. */
   start: number;
 }
@@ -53,13 +53,13 @@ export class SharedBacklog {
     this.#nextChunk = number;
   }
 
-  get first(): Waiting | undefined {
+  get first(): UnassignedMessage | undefined {
     const chunk = this.#chunks[0];
     return chunk?.items[chunk.start];
   }
 
   /** Inserts a message in position order. Its position must not be in the backlog already. */
-  add(item: Waiting): void {
+  add(item: UnassignedMessage): void {
     this.#size += 1;
     const last = this.#chunks.at(-1);
     if (last === undefined || (lastPosition(last) < item.position && count(last) >= CHUNK_ITEMS)) {
@@ -70,7 +70,7 @@ export class SharedBacklog {
     } else this.#insert(item);
   }
 
-  shift(): Waiting | undefined {
+  shift(): UnassignedMessage | undefined {
     const chunk = this.#chunks[0];
     const item = chunk?.items[chunk.start];
     if (chunk === undefined || item === undefined) return undefined;
@@ -111,7 +111,7 @@ export class SharedBacklog {
    * Restores the backlog from non-empty chunks, given in any order. Returns false if they overlap or have
    * invalid numbers.
    */
-  load(chunks: readonly { readonly number: number; readonly items: Waiting[] }[]): boolean {
+  load(chunks: readonly { readonly number: number; readonly items: UnassignedMessage[] }[]): boolean {
     this.#chunks = chunks
       .map(({ number, items }) => ({ number, items, start: 0 }))
       .sort((a, b) => (a.items[0]?.position ?? 0) - (b.items[0]?.position ?? 0));
@@ -124,7 +124,7 @@ export class SharedBacklog {
     return true;
   }
 
-  #newChunk(items: Waiting[]): Chunk {
+  #newChunk(items: UnassignedMessage[]): Chunk {
     const number = this.#nextChunk;
     this.#nextChunk += 1;
     this.#changed.add(number);
@@ -135,7 +135,7 @@ export class SharedBacklog {
    * Inserts a message before the end of the backlog. It searches from the front, where messages returned by a
    * subscriber usually belong.
    */
-  #insert(item: Waiting): void {
+  #insert(item: UnassignedMessage): void {
     const at = this.#chunks.findIndex((chunk) => lastPosition(chunk) > item.position);
     const chunk = this.#chunks[at];
     if (chunk === undefined) return;

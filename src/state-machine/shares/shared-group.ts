@@ -7,11 +7,11 @@ import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
 import type { SubscriptionOptions } from "../sessions/commands.js";
 import type { SessionState } from "../sessions/session-state.js";
-import { SharedBacklog, type Waiting } from "./shared-backlog.js";
+import { SharedBacklog, type UnassignedMessage } from "./shared-backlog.js";
 import { SharedMember, SharedRing } from "./shared-member.js";
 import {
   chunkKey,
-  encodeShare,
+  encodeSharedGroup,
   type HeldItem,
   type MemberRecord,
   memberKey,
@@ -102,7 +102,7 @@ export class SharedGroup {
     let oldest: SessionState | undefined;
     for (const { session } of this.#members.values())
       if (oldest === undefined || session.number < oldest.number) oldest = session;
-    return oldest?.login.user ?? "";
+    return oldest?.identity.user ?? "";
   }
 
   /** Drops the oldest messages from the backlog until at most `size` remain. */
@@ -181,7 +181,7 @@ export class SharedGroup {
    * Moves a member's unacknowledged QoS 1 messages back to the backlog, if any subscriber is left. QoS 2
    * messages stay with the member (MQTT-4.8.2-4).
    */
-  giveBack(member: SharedMember): void {
+  releaseAll(member: SharedMember): void {
     if (!this.hasSubscribers) return;
     const items = member.takeReturnable();
     this.#putBack(member, items, member.session.number);
@@ -203,7 +203,7 @@ export class SharedGroup {
    */
   end(member: SharedMember): void {
     this.#setTerms(member, false, 0);
-    this.giveBack(member);
+    this.releaseAll(member);
     this.#tally.held -= member.count;
     this.#tally.ended += member.count;
     this.#remove(member);
@@ -262,7 +262,7 @@ export class SharedGroup {
   }
 
   /** Restores the backlog from stored chunks. Returns false if they are inconsistent. */
-  loadWaiting(chunks: readonly { readonly number: number; readonly items: Waiting[] }[]): boolean {
+  loadWaiting(chunks: readonly { readonly number: number; readonly items: UnassignedMessage[] }[]): boolean {
     const fits = this.backlog.load(chunks);
     this.#tally.waiting += this.backlog.size;
     return fits;
@@ -289,7 +289,7 @@ export class SharedGroup {
 
   /** Assigns a message to the next subscriber in the round robin. Returns false if none can accept it. */
   #give(
-    item: Omit<Waiting, "qos"> & { readonly qos: 0 | 1 | 2 },
+    item: Omit<UnassignedMessage, "qos"> & { readonly qos: 0 | 1 | 2 },
     asOf: number,
     acknowledges: boolean,
     effects: EffectList,
@@ -350,7 +350,7 @@ export class SharedGroup {
    * Adds a message to the backlog. If a limit is reached, the oldest waiting message is dropped, as with
    * retention.
    */
-  #wait(item: Waiting): void {
+  #wait(item: UnassignedMessage): void {
     const tally = this.#tally;
     if (tally.waiting >= tally.waitingMax && this.backlog.size < tally.backlogMax && tally.isFair())
       tally.shedLargest();
@@ -399,11 +399,11 @@ export class SharedGroup {
 
   #write(out: RecordBatch): void {
     const { share, filter, backlog, ring } = this;
-    encodeShare(out.writer, { share, filter, lastGiven: ring.last, nextChunk: backlog.nextChunk });
+    encodeSharedGroup(out.writer, { share, filter, lastGiven: ring.last, nextChunk: backlog.nextChunk });
     out.put(recordKey("g", this.number));
   }
 }
 
-function waitingOf({ position, topicId, messageQos }: HeldItem, holder: number): Waiting {
+function waitingOf({ position, topicId, messageQos }: HeldItem, holder: number): UnassignedMessage {
   return { position, topicId, qos: messageQos, holder };
 }

@@ -4,9 +4,9 @@
  * just before it leaves.
  */
 
-import { levelFor } from "../../base/limits/limits.js";
+import { maxMinFairCap } from "../../base/limits/limits.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { FAIR_SHARES_SINCE, SHARE_WINDOWS_SINCE } from "../behaviour.js";
+import { FAIR_QUOTAS_SINCE, SHARED_WINDOWS_SINCE } from "../behaviour.js";
 import type { EffectList, StoredMessage, TopicRef } from "../effects.js";
 import { COSTS } from "../footprint.js";
 import type { BacklogCursor } from "../holdings.js";
@@ -34,16 +34,16 @@ const SHED_PART = 1 / 1_000;
  * The limits on the messages of shared subscriptions. They affect replicated results, so they must be equal
  * on all nodes.
  */
-export type SharedCeilings = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
+export type SharedGroupLimits = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
 
-export type ShareView = Pick<SharedGroup, "share" | "filter"> & {
+export type SharedGroupView = Pick<SharedGroup, "share" | "filter"> & {
   readonly backlog: { readonly size: number };
 };
 
 export class SharedGroups {
   readonly #tally: SharedTally;
   readonly #takeNumber: () => number;
-  readonly #behaviour: () => number;
+  readonly #clusterVersion: () => number;
   readonly #byNumber = new Map<number, SharedGroup>();
   readonly #byKey = new Map<string, SharedGroup>();
   /** The shared subscriptions that have subscribers, indexed by topic filter. */
@@ -71,10 +71,10 @@ export class SharedGroups {
    * `takeNumber` allocates the id of each shared subscription, which must be unique among all of a session's
    * message sources.
    */
-  constructor(ceilings: SharedCeilings, takeNumber: () => number, behaviour: () => number) {
+  constructor(ceilings: SharedGroupLimits, takeNumber: () => number, clusterVersion: () => number) {
     this.#tally = {
       ...ceilings,
-      isFair: () => behaviour() >= FAIR_SHARES_SINCE,
+      isFair: () => clusterVersion() >= FAIR_QUOTAS_SINCE,
       shedLargest: () => this.#shedLargest(),
       held: 0,
       waiting: 0,
@@ -83,7 +83,7 @@ export class SharedGroups {
       unheard: 0,
     };
     this.#takeNumber = takeNumber;
-    this.#behaviour = behaviour;
+    this.#clusterVersion = clusterVersion;
   }
 
   get size(): number {
@@ -109,11 +109,11 @@ export class SharedGroups {
     return topic === undefined ? this.#byFilter.match(name).size : this.#groupsOf(topic).length;
   }
 
-  get byNumber(): ReadonlyMap<number, ShareView> {
+  get byNumber(): ReadonlyMap<number, SharedGroupView> {
     return this.#byNumber;
   }
 
-  get counts(): Omit<SharedTally, keyof SharedCeilings | "isFair" | "shedLargest"> {
+  get counts(): Omit<SharedTally, keyof SharedGroupLimits | "isFair" | "shedLargest"> {
     const { held, waiting, lost, ended, unheard } = this.#tally;
     return { held, waiting, lost, ended, unheard };
   }
@@ -165,7 +165,7 @@ export class SharedGroups {
     const lost = this.#membersOf(session).filter(({ group }) => !mayRead(group.filter));
     if (lost.length > 0) this.#noteFull();
     for (const member of lost) {
-      member.group.giveBack(member);
+      member.group.releaseAll(member);
       this.#tidy(member.group);
     }
     return lost.length > 0;
@@ -236,7 +236,7 @@ export class SharedGroups {
     for (const session of this.#left) {
       for (const member of this.#membersOf(session)) {
         const { group } = member;
-        group.giveBack(member);
+        group.releaseAll(member);
         this.#tidy(group);
       }
     }
@@ -316,7 +316,7 @@ export class SharedGroups {
   }
 
   get #hasWindows(): boolean {
-    return this.#behaviour() >= SHARE_WINDOWS_SINCE;
+    return this.#clusterVersion() >= SHARED_WINDOWS_SINCE;
   }
 
   /** Returns a snapshot of a session's memberships, which later changes do not affect. */
@@ -374,10 +374,10 @@ export class SharedGroups {
       users.set(user, ofUser);
     }
     const sizes = Array.from(users.values(), ({ size }) => size);
-    const userLevel = levelFor(sizes, Math.floor(this.#tally.waitingMax * (1 - SHED_PART)));
+    const userLevel = maxMinFairCap(sizes, Math.floor(this.#tally.waitingMax * (1 - SHED_PART)));
     for (const { size, groups } of users.values()) {
       if (size <= userLevel) continue;
-      const level = levelFor(
+      const level = maxMinFairCap(
         groups.map(({ backlog }) => backlog.size),
         userLevel,
       );

@@ -13,23 +13,23 @@ import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { SharedItem } from "../effects.js";
 import {
-  numberOf,
   openRecord,
   RECORD_VERSION,
   RECORD_VERSION_WINDOW,
   recordKey,
+  recordNumberOf,
 } from "../records/records.js";
-import type { Waiting } from "./shared-backlog.js";
+import type { UnassignedMessage } from "./shared-backlog.js";
 
-export const SHARE_PREFIX = "g/";
+export const SHARED_GROUP_PREFIX = "g/";
 
-const SHARE_KEY_LENGTH = recordKey("g", 0).length;
+const SHARED_GROUP_KEY_LENGTH = recordKey("g", 0).length;
 
 /**
  * A parsed record key, which identifies a shared subscription itself, one of its members, or a chunk of its
  * backlog.
  */
-export interface ShareKey {
+export interface SharedGroupKey {
   readonly share: number;
   readonly part: "share" | "member" | "chunk";
   /** The number of the member's session or of the chunk, or 0 for the shared subscription's own record. */
@@ -48,15 +48,15 @@ export function chunkKey(share: number, chunk: number): string {
  * Parses the key of a shared subscription record. Throws `FatalError` `store_corrupt` if the key is
  * malformed.
  */
-export function parseShareKey(key: string): ShareKey {
-  const share = numberOf("g", key.slice(0, SHARE_KEY_LENGTH));
-  if (key.length === SHARE_KEY_LENGTH) return { share, part: "share", number: 0 };
-  const rest = key.slice(SHARE_KEY_LENGTH + 1);
-  if (rest.startsWith("m/")) return { share, part: "member", number: numberOf("m", rest) };
-  return { share, part: "chunk", number: numberOf("q", rest) };
+export function parseSharedGroupKey(key: string): SharedGroupKey {
+  const share = recordNumberOf("g", key.slice(0, SHARED_GROUP_KEY_LENGTH));
+  if (key.length === SHARED_GROUP_KEY_LENGTH) return { share, part: "share", number: 0 };
+  const rest = key.slice(SHARED_GROUP_KEY_LENGTH + 1);
+  if (rest.startsWith("m/")) return { share, part: "member", number: recordNumberOf("m", rest) };
+  return { share, part: "chunk", number: recordNumberOf("q", rest) };
 }
 
-export interface ShareRecord {
+export interface SharedGroupRecord {
   readonly share: string;
   readonly filter: string;
   /** The number of the session that was last assigned a message, or 0 if none has been. */
@@ -64,7 +64,7 @@ export interface ShareRecord {
   readonly nextChunk: number;
 }
 
-export function encodeShare(writer: ByteWriter, record: ShareRecord): void {
+export function encodeSharedGroup(writer: ByteWriter, record: SharedGroupRecord): void {
   writer.byte(RECORD_VERSION);
   writer.text(record.share);
   writer.text(record.filter);
@@ -72,7 +72,7 @@ export function encodeShare(writer: ByteWriter, record: ShareRecord): void {
   writer.varint(record.nextChunk);
 }
 
-export function decodeShare(value: Uint8Array): ShareRecord {
+export function decodeSharedGroup(value: Uint8Array): SharedGroupRecord {
   const reader = openRecord(value);
   const record = {
     share: reader.text(),
@@ -149,7 +149,7 @@ export function decodeMember(value: Uint8Array, source: number): MemberRecord {
   return { window, items };
 }
 
-export function encodeWaiting(writer: ByteWriter, items: readonly Waiting[]): void {
+export function encodeWaiting(writer: ByteWriter, items: readonly UnassignedMessage[]): void {
   writer.byte(RECORD_VERSION);
   writer.varint(items.length);
   let before = 0;
@@ -162,7 +162,7 @@ export function encodeWaiting(writer: ByteWriter, items: readonly Waiting[]): vo
   }
 }
 
-export function decodeWaiting(value: Uint8Array): Waiting[] {
+export function decodeWaiting(value: Uint8Array): UnassignedMessage[] {
   let position = 0;
   const reader = openRecord(value);
   return decodeItems(reader, 1, WAITING_BITS, (flags) => {

@@ -62,7 +62,7 @@ const CLOCKS_AGREE_MS = 2_000;
  * The fraction of a backward clock jump that a later forward jump must reach to count as undoing it. The
  * forward jump is smaller if the clock was fast before, or is set only roughly.
  */
-export const PUT_RIGHT_SHARE = 0.9;
+export const UNDO_JUMP_RATIO = 0.9;
 const FIRST: Era = { fromMs: 0, idleMs: 0, offsetMs: 0 };
 
 export function dateIn(placed: Calendar["placed"], timeMs: number): number {
@@ -261,9 +261,9 @@ function erasBehind(
     if (era === undefined || next === undefined || era.runMs >= leftMs) return null;
     leftMs -= era.runMs;
     eras.push(era);
-    const roomMs = startOf(next) - endOf(era);
-    if (roomMs >= overlapMs - CLOCKS_AGREE_MS) return { eras, byMs: overlapMs };
-    if (roomMs >= PUT_RIGHT_SHARE * overlapMs) return { eras, byMs: roomMs };
+    const gapMs = startOf(next) - endOf(era);
+    if (gapMs >= overlapMs - CLOCKS_AGREE_MS) return { eras, byMs: overlapMs };
+    if (gapMs >= UNDO_JUMP_RATIO * overlapMs) return { eras, byMs: gapMs };
   }
 }
 

@@ -10,7 +10,7 @@
 import type { CommandCodec } from "../../base/codec/command-codec.js";
 import { readOffset, writeOffset } from "./calendar.js";
 import type {
-  AdoptBehaviourCommand,
+  AdoptClusterVersionCommand,
   CorrectDatesCommand,
   CountDowntimeCommand,
   GenesisCommand,
@@ -44,10 +44,10 @@ export const TICK_CODEC: CommandCodec<TickCommand> = {
   read: () => ({ kind: "tick" }),
 };
 
-export const ADOPT_CODEC: CommandCodec<AdoptBehaviourCommand> = {
+export const ADOPT_CODEC: CommandCodec<AdoptClusterVersionCommand> = {
   code: [0x0f],
-  write: (writer, { behaviour }) => writer.varint(behaviour),
-  read: (reader) => ({ kind: "adopt-behaviour", behaviour: reader.varint() }),
+  write: (writer, { clusterVersion }) => writer.varint(clusterVersion),
+  read: (reader) => ({ kind: "adopt-behaviour", clusterVersion: reader.varint() }),
 };
 
 export const CORRECT_DATES_CODEC: CommandCodec<CorrectDatesCommand> = {

@@ -32,9 +32,9 @@ export interface TickCommand {
  * Raises the cluster version (see behaviour.ts). It may be proposed only when every member supports the new
  * version.
  */
-export interface AdoptBehaviourCommand {
+export interface AdoptClusterVersionCommand {
   readonly kind: "adopt-behaviour";
-  readonly behaviour: number;
+  readonly clusterVersion: number;
 }
 
 /**
@@ -65,6 +65,6 @@ export interface CountDowntimeCommand {
 export type StreamCommand =
   | GenesisCommand
   | TickCommand
-  | AdoptBehaviourCommand
+  | AdoptClusterVersionCommand
   | CorrectDatesCommand
   | CountDowntimeCommand;

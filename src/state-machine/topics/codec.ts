@@ -24,7 +24,7 @@ import type {
   PublishCommand,
   UpdateTopicCommand,
 } from "./commands.js";
-import { decodeMessage, encodeMessage } from "./message-codec.js";
+import { decodeOutgoingMessage, encodeOutgoingMessage } from "./message-codec.js";
 
 /** The flag bits of an encoded `publish` command. */
 const PUBLISH_SAME_TOPIC = 0x08;
@@ -118,11 +118,11 @@ function encodePublish(writer: ByteWriter, command: PublishCommand, envelope: En
   }
   if ((flags & PUBLISH_SESSION) !== 0) encodePublisher(writer, command, envelope.hasDeadline);
   if (messages.length === 1) {
-    encodeMessage(writer, first);
+    encodeOutgoingMessage(writer, first);
     return;
   }
   writer.varint(messages.length);
-  for (const message of messages) encodeMessage(writer, message);
+  for (const message of messages) encodeOutgoingMessage(writer, message);
 }
 
 function encodePublisher(writer: ByteWriter, command: PublishCommand, withEpoch: boolean): void {
@@ -156,7 +156,7 @@ function decodePublish(reader: ByteReader, flags: number, lastTopic: string | nu
     }
     if (publisher === 0 && receipt === null) throw reader.malformed("no publisher");
   }
-  const messages = (flags & PUBLISH_SEVERAL) !== 0 ? decodeMessages(reader) : [decodeMessage(reader)];
+  const messages = (flags & PUBLISH_SEVERAL) !== 0 ? decodeMessages(reader) : [decodeOutgoingMessage(reader)];
   return { kind: "publish", topic, messages, autoCreate, idempotency, publisher, epoch, receipt };
 }
 
@@ -164,7 +164,7 @@ function decodeMessages(reader: ByteReader): OutgoingMessage[] {
   const count = reader.varint();
   if (count < 2 || count * MESSAGE_BYTES_MIN > reader.remaining) throw reader.malformed("bad count");
   const messages: OutgoingMessage[] = [];
-  for (let i = 0; i < count; i += 1) messages.push(decodeMessage(reader));
+  for (let i = 0; i < count; i += 1) messages.push(decodeOutgoingMessage(reader));
   return messages;
 }
 

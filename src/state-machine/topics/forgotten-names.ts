@@ -9,7 +9,13 @@ import { ownedCopy } from "../../base/codec/owned-copy.js";
 import { COSTS } from "../footprint.js";
 import { hashText } from "../hash.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { numberOf, openRecord, RECORD_VERSION, recordKey, type StateRecord } from "../records/records.js";
+import {
+  openRecord,
+  RECORD_VERSION,
+  recordKey,
+  recordNumberOf,
+  type StateRecord,
+} from "../records/records.js";
 
 /**
  * The number of hash buckets. Together they hold about the last million topic names in 10 MiB, with a false
@@ -71,7 +77,7 @@ export class ForgottenNames {
     const bytes = ownedCopy(reader.blob());
     if (bytes.length % NAME_BYTES !== 0) throw reader.malformed("half a name");
     reader.end();
-    this.#set(numberOf("f", key), Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+    this.#set(recordNumberOf("f", key), Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
   }
 
   #set(number: number, bucket: Buffer): void {

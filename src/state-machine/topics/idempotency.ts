@@ -7,7 +7,7 @@ import type { Published } from "../effects.js";
 import { COSTS, keyCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { KeyEntry, KeyList, nameOf } from "./key-lists.js";
+import { KeyEntry, KeyList, keyEntryNameOf } from "./key-lists.js";
 import { KeyQueues } from "./key-queues.js";
 import { encodeIdempotency, type IdempotencyRecord, idempotencyRecordKey } from "./topic-records.js";
 
@@ -23,7 +23,7 @@ const EXPIRED_PER_ENVELOPE_MAX = 512;
  */
 export const NO_TOPIC_ID = 0;
 
-type Answer = Omit<IdempotencyRecord, "topicId" | "key" | "digest" | "user" | "places"> &
+type OriginalResult = Omit<IdempotencyRecord, "topicId" | "key" | "digest" | "user" | "places"> &
   Pick<Published, "places">;
 
 export class IdempotencyTable {
@@ -66,14 +66,14 @@ export class IdempotencyTable {
 
   /** Returns the stored result for an idempotency key, unless the key has expired at `nowMs`. */
   find(topicId: number, key: string, nowMs: number): IdempotencyRecord | undefined {
-    const entry = this.#byName.get(nameOf(topicId, key));
+    const entry = this.#byName.get(keyEntryNameOf(topicId, key));
     return entry !== undefined && entry.timestampMs + this.#ageMs > nowMs ? entry : undefined;
   }
 
   /** Stores the result for a new idempotency key, evicting an old key if the table is full. */
-  remember(topicId: number, key: string, digest: string, answer: Answer, user: string): void {
-    const { count, firstPosition, firstOffset, timestampMs } = answer;
-    const places = answer.places !== undefined && answer.places.length > 1 ? answer.places.join() : undefined;
+  remember(topicId: number, key: string, digest: string, result: OriginalResult, user: string): void {
+    const { count, firstPosition, firstOffset, timestampMs } = result;
+    const places = result.places !== undefined && result.places.length > 1 ? result.places.join() : undefined;
     const record = { topicId, key, digest, count, firstPosition, firstOffset, timestampMs, user, places };
     const entry = new KeyEntry(this.nextNumber, user !== "" && this.#groupsRecords(), record);
     this.add(entry);

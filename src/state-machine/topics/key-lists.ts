@@ -9,7 +9,7 @@ import type { IdempotencyRecord } from "./topic-records.js";
  * Returns the map key for a topic's idempotency key. It uses `join` to get a flat string, because V8 stores a
  * concatenation as its separate parts.
  */
-export function nameOf(topicId: number, key: string): string {
+export function keyEntryNameOf(topicId: number, key: string): string {
   return [topicId, key].join("/");
 }
 
@@ -43,7 +43,7 @@ export class KeyEntry implements IdempotencyRecord {
   constructor(number: number, isGrouped: boolean, record: IdempotencyRecord) {
     this.number = number;
     this.isGrouped = isGrouped;
-    this.name = nameOf(record.topicId, record.key);
+    this.name = keyEntryNameOf(record.topicId, record.key);
     this.topicId = record.topicId;
     this.digest = record.digest;
     this.count = record.count;

@@ -15,7 +15,7 @@ export const MESSAGE_EXPIRES = 0x10;
 export const MESSAGE_PROPERTIES = 0x20;
 export const MESSAGE_BITS = 0x3f;
 
-export function encodeMessage(writer: ByteWriter, message: OutgoingMessage): void {
+export function encodeOutgoingMessage(writer: ByteWriter, message: OutgoingMessage): void {
   const { contentType, expiresAtMs, properties } = message;
   let flags: number = message.qos;
   if (message.retain) flags |= MESSAGE_RETAIN;
@@ -29,7 +29,7 @@ export function encodeMessage(writer: ByteWriter, message: OutgoingMessage): voi
   writer.blob(message.payload);
 }
 
-export function decodeMessage(reader: ByteReader): OutgoingMessage {
+export function decodeOutgoingMessage(reader: ByteReader): OutgoingMessage {
   const flags = reader.byte();
   if ((flags & ~MESSAGE_BITS) !== 0) throw reader.malformed("unknown flag");
   const qos = flags & MESSAGE_QOS_MASK;

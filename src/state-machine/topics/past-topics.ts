@@ -5,8 +5,8 @@
  */
 import { COSTS, textCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { numberOf, recordKey, type StateRecord } from "../records/records.js";
-import { decodePast, encodePast, type PastTopic } from "./topic-records.js";
+import { recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
+import { decodePastTopic, encodePastTopic, type PastTopic } from "./topic-records.js";
 import { TopicTree } from "./topic-tree.js";
 
 /**
@@ -85,9 +85,9 @@ export class PastTopics {
 
   /** Loads a record that `writeChanges` wrote. Records must be loaded in order of their numbers. */
   load({ key, value }: StateRecord): void {
-    const number = numberOf("e", key);
-    if (number === FORGOTTEN) this.#forgotten = decodePast(value);
-    else this.#set(number, decodePast(value));
+    const number = recordNumberOf("e", key);
+    if (number === FORGOTTEN) this.#forgotten = decodePastTopic(value);
+    else this.#set(number, decodePastTopic(value));
   }
 
   #set(number: number, past: PastTopic): void {
@@ -126,7 +126,7 @@ export class PastTopics {
       out.remove(recordKey("e", number));
       return;
     }
-    encodePast(out.writer, past);
+    encodePastTopic(out.writer, past);
     out.put(recordKey("e", number));
   }
 }

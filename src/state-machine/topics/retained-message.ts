@@ -2,7 +2,7 @@
  * A memory-efficient representation of a retained message. It copies its bytes, because a view would keep a
  * whole log entry in memory.
  */
-import { ownedCopy, packed, unpacked } from "../../base/codec/owned-copy.js";
+import { fromLatin1, ownedCopy, toLatin1 } from "../../base/codec/owned-copy.js";
 import type { StoredMessage, TopicRef } from "../effects.js";
 import { INLINE_BYTES_MAX, type Sized } from "../footprint.js";
 import { NO_PROPERTIES } from "./commands.js";
@@ -42,7 +42,7 @@ export class RetainedMessage implements StoredMessage {
     this.properties = properties.byteLength === 0 ? NO_PROPERTIES : ownedCopy(properties);
     this.publisher = publisher;
     this.user = user;
-    this.#payload = payload.byteLength > INLINE_BYTES_MAX ? ownedCopy(payload) : packed(payload);
+    this.#payload = payload.byteLength > INLINE_BYTES_MAX ? ownedCopy(payload) : toLatin1(payload);
   }
 
   get retain(): boolean {
@@ -51,7 +51,7 @@ export class RetainedMessage implements StoredMessage {
 
   /** The payload bytes. A small payload is stored as a string, so each access makes a copy. */
   get payload(): Uint8Array {
-    return typeof this.#payload === "string" ? unpacked(this.#payload) : this.#payload;
+    return typeof this.#payload === "string" ? fromLatin1(this.#payload) : this.#payload;
   }
 
   /** The fields that determine the message's memory cost, obtained without copying the payload. */

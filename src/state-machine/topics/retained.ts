@@ -32,26 +32,26 @@ interface Expiring extends Due {
  * If more than one in this many retained messages match a query, scanning all of them in order is cheaper
  * than sorting the matches.
  */
-const SORTED_SHARE = 8;
+const FULL_SCAN_DIVISOR = 8;
 
 /**
  * The fraction of the limits on retained messages from which expired ones are deleted eagerly. Below it, no
  * user can have reached its quota.
  */
-const CROWDED_SHARE = 0.8;
+const EAGER_EXPIRY_RATIO = 0.8;
 /**
  * The maximum number of expired retained messages deleted per log entry, which bounds how long the entry
  * blocks the event loop.
  */
 const EXPIRED_PER_ENVELOPE_MAX = 4_096;
 
-export interface RetainedCeiling {
+export interface RetainedLimits {
   readonly messages: number;
   readonly bytes: number;
 }
 
 export class RetainedMessages {
-  readonly #ceiling: () => RetainedCeiling;
+  readonly #ceiling: () => RetainedLimits;
   readonly #onGone: (message: StoredMessage) => void;
   readonly #holdings: Holdings;
   /**
@@ -72,13 +72,13 @@ export class RetainedMessages {
    * `ceiling` returns the limits, which depend on the cluster version. `onGone` is called for each replaced
    * or deleted message.
    */
-  constructor(ceiling: () => RetainedCeiling, onGone: (message: StoredMessage) => void, holdings: Holdings) {
+  constructor(ceiling: () => RetainedLimits, onGone: (message: StoredMessage) => void, holdings: Holdings) {
     this.#holdings = holdings;
     this.#ceiling = ceiling;
     this.#onGone = onGone;
   }
 
-  get ceiling(): RetainedCeiling {
+  get ceiling(): RetainedLimits {
     return this.#ceiling();
   }
 
@@ -144,7 +144,7 @@ export class RetainedMessages {
    * Deletes expired messages, earliest expiry first, until the new message fits within the limits. Returns
    * whether it fits. `nowMs` must be log time, so that every node deletes the same messages.
    */
-  makeRoom(
+  ensureCapacity(
     topicId: number | undefined,
     message: Pick<StoredMessage, "payload" | "properties">,
     nowMs: number,
@@ -157,7 +157,7 @@ export class RetainedMessages {
    * Deletes expired messages until the additional messages and bytes in `more` fit within the limits. Returns
    * whether they fit.
    */
-  makeRoomFor(more: RetainedCeiling, nowMs: number): boolean {
+  ensureCapacityFor(more: RetainedLimits, nowMs: number): boolean {
     const { messages, bytes } = this.#ceiling();
     while (this.count + more.messages > messages || this.#bytes + more.bytes > bytes)
       if (!this.#deleteExpired(nowMs)) return false;
@@ -170,7 +170,7 @@ export class RetainedMessages {
   expire(nowMs: number): void {
     if (!this.mayHaveExpired(nowMs)) return;
     const { messages, bytes } = this.#ceiling();
-    if (this.count < CROWDED_SHARE * messages && this.#bytes < CROWDED_SHARE * bytes) return;
+    if (this.count < EAGER_EXPIRY_RATIO * messages && this.#bytes < EAGER_EXPIRY_RATIO * bytes) return;
     for (let i = 0; i < EXPIRED_PER_ENVELOPE_MAX; i += 1) if (!this.#deleteExpired(nowMs)) return;
   }
 
@@ -240,7 +240,7 @@ export class RetainedMessages {
    */
   matching(filters: readonly string[], nowMs: number): StoredMessage[] {
     const ids = this.#idsMatching(filters);
-    const isMost = ids.size > this.#byTopic.size / SORTED_SHARE;
+    const isMost = ids.size > this.#byTopic.size / FULL_SCAN_DIVISOR;
     const found = isMost
       ? [...this.#byTopic.values()].filter(({ topic }) => ids.has(topic.id))
       : [...ids].flatMap((id) => this.#byTopic.get(id) ?? []).sort((a, b) => a.position - b.position);

@@ -217,14 +217,14 @@ export interface PastTopic {
   readonly newestPosition: number;
 }
 
-export function encodePast(writer: ByteWriter, past: PastTopic): void {
+export function encodePastTopic(writer: ByteWriter, past: PastTopic): void {
   writer.byte(RECORD_VERSION);
   writer.varint(past.nextOffset);
   writer.varint(past.newestPosition);
   writer.text(past.name);
 }
 
-export function decodePast(value: Uint8Array): PastTopic {
+export function decodePastTopic(value: Uint8Array): PastTopic {
   const reader = openRecord(value);
   const past = { nextOffset: reader.varint(), newestPosition: reader.varint(), name: reader.text() };
   reader.end();

@@ -9,7 +9,7 @@ import type { TopicRef } from "../effects.js";
 import { newTopicCost, topicCost } from "../footprint.js";
 import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
+import { corruptStateError, recordKey, recordNumberOf, type StateRecord } from "../records/records.js";
 import type { RuledTopic } from "../retention/rule-set.js";
 import type { Retention } from "./commands.js";
 import { type TopicPool, topicPoolOf } from "./topic-pool.js";
@@ -34,7 +34,7 @@ export interface Topic extends TopicRef, RuledTopic {
 }
 
 /** The mutable state of a topic. Every change must be followed by `Topics.touch`. */
-export interface TopicState extends Topic, AlarmedTopic {
+export interface MutableTopic extends Topic, AlarmedTopic {
   retention: Retention;
   nextOffset: number;
   newestPosition: number;
@@ -46,13 +46,13 @@ export interface TopicState extends Topic, AlarmedTopic {
 }
 
 export class Topics {
-  readonly #byName = new Map<string, TopicState>();
-  readonly #byId = new Map<number, TopicState>();
+  readonly #byName = new Map<string, MutableTopic>();
+  readonly #byId = new Map<number, MutableTopic>();
   readonly #list = new TopicList();
   readonly #counts: Record<TopicPool, number> = { topics: 0, systemTopics: 0 };
   #nextId = 1;
   #memoryBytes = 0;
-  readonly #changed: TopicState[] = [];
+  readonly #changed: MutableTopic[] = [];
   readonly #deleted: number[] = [];
   readonly #holdings: Holdings;
   /**
@@ -134,11 +134,11 @@ export class Topics {
     this.#nextId = id;
   }
 
-  byName(name: string): TopicState | undefined {
+  byName(name: string): MutableTopic | undefined {
     return this.#byName.get(name);
   }
 
-  byId(id: number): TopicState | undefined {
+  byId(id: number): MutableTopic | undefined {
     return this.#byId.get(id);
   }
 
@@ -163,8 +163,8 @@ export class Topics {
   /** Creates a topic with a new id. The name must be valid and unused. */
   create(
     name: string,
-    fields: Pick<TopicState, "user" | "retention" | "createdAtMs" | "nextOffset" | "isNamed">,
-  ): TopicState {
+    fields: Pick<MutableTopic, "user" | "retention" | "createdAtMs" | "nextOffset" | "isNamed">,
+  ): MutableTopic {
     const id = this.#nextId;
     this.#nextId += 1;
     const topic = topicState(id, { ...fields, name, newestPosition: 0 });
@@ -173,7 +173,7 @@ export class Topics {
     return topic;
   }
 
-  delete(topic: TopicState): void {
+  delete(topic: MutableTopic): void {
     this.#byName.delete(topic.name);
     this.#byId.delete(topic.id);
     this.#list.remove(topic);
@@ -185,7 +185,7 @@ export class Topics {
    * Marks a topic as changed, so that the next checkpoint writes it once, however often it changes until
    * then.
    */
-  touch(topic: TopicState): void {
+  touch(topic: MutableTopic): void {
     if (topic.changed) return;
     topic.changed = true;
     this.#changed.push(topic);
@@ -210,13 +210,14 @@ export class Topics {
 
   /** Loads a topic record that `writeChanges` wrote. Throws `FatalError` `store_corrupt`. */
   load(record: StateRecord): void {
-    const topic = topicState(numberOf("t", record.key), decodeTopic(record.value));
-    if (this.#byName.has(topic.name)) throw corrupt(`two topics of one name, ${topic.id} among them`);
+    const topic = topicState(recordNumberOf("t", record.key), decodeTopic(record.value));
+    if (this.#byName.has(topic.name))
+      throw corruptStateError(`two topics of one name, ${topic.id} among them`);
     this.#add(topic);
     if (topic.id >= this.#nextId) this.#nextId = topic.id + 1;
   }
 
-  #add(topic: TopicState): void {
+  #add(topic: MutableTopic): void {
     this.#byName.set(topic.name, topic);
     this.#byId.set(topic.id, topic);
     this.#list.add(topic);
@@ -224,7 +225,7 @@ export class Topics {
     this.#endExpectation(topic.name);
   }
 
-  #count({ name, user }: TopicState, sign: 1 | -1): void {
+  #count({ name, user }: MutableTopic, sign: 1 | -1): void {
     this.#memoryBytes += sign * topicCost(name);
     const holding = this.#holdings.count(user, sign);
     const pool = topicPoolOf(name);
@@ -245,12 +246,12 @@ export class Topics {
   }
 }
 
-function writeTopic(out: RecordBatch, topic: TopicState): void {
+function writeTopic(out: RecordBatch, topic: MutableTopic): void {
   encodeTopic(out.writer, topic);
   out.put(recordKey("t", topic.id));
 }
 
-function topicState(id: number, fields: TopicRecord): TopicState {
+function topicState(id: number, fields: TopicRecord): MutableTopic {
   const { name, createdAtMs, retention, nextOffset, newestPosition, isNamed, user } = fields;
   const ref = Object.freeze({ id, name });
   return {

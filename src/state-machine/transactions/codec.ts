@@ -14,10 +14,10 @@ import type { CommandCodec, EnvelopeSoFar } from "../../base/codec/command-codec
 import { DELAY_CODEC } from "../delays/codec.js";
 import { PUBLISH_CODEC } from "../topics/codec.js";
 import {
-  type Condition,
   type HeldJob,
   immediateWrite,
   type TransactionCommand,
+  type TransactionCondition,
   type Write,
 } from "./commands.js";
 
@@ -47,7 +47,7 @@ export const TRANSACTION_CODEC: CommandCodec<TransactionCommand> = {
   }),
 };
 
-function encodeCondition(writer: ByteWriter, condition: Condition): void {
+function encodeCondition(writer: ByteWriter, condition: TransactionCondition): void {
   writer.byte(Number("topic" in condition));
   if (!("topic" in condition)) {
     encodeJob(writer, condition);
@@ -65,7 +65,7 @@ function encodeCondition(writer: ByteWriter, condition: Condition): void {
   }
 }
 
-function decodeCondition(reader: ByteReader): Condition {
+function decodeCondition(reader: ByteReader): TransactionCondition {
   if (!reader.flag()) return decodeJob(reader);
   return {
     topic: reader.sharedText(),
@@ -106,14 +106,14 @@ function encodeWrite(writer: ByteWriter, write: Write, envelope: EnvelopeSoFar):
 
 function decodeWrite(reader: ByteReader): Write {
   const first = reader.byte();
-  if (leads(first, DELAY_CODEC)) return DELAY_CODEC.read(reader, first, null);
-  if (!leads(first, PUBLISH_CODEC)) throw reader.malformed("no such write");
+  if (matchesCode(first, DELAY_CODEC)) return DELAY_CODEC.read(reader, first, null);
+  if (!matchesCode(first, PUBLISH_CODEC)) throw reader.malformed("no such write");
   const publish = PUBLISH_CODEC.read(reader, first, null);
   const expiry = reader.varint();
   return immediateWrite(publish, expiry === 0 ? null : expiry - 1, reader.varint());
 }
 
-function leads(
+function matchesCode(
   first: number,
   { code, flagBits = 0 }: Pick<CommandCodec<never>, "code" | "flagBits">,
 ): boolean {

@@ -9,7 +9,7 @@ import type { PublishCommand } from "../topics/commands.js";
  * The version of a retained message, which is its event id. A position can be reused after a restore, but
  * never with the same tag.
  */
-export interface Version {
+export interface RetainedVersion {
   readonly position: number;
   readonly tag: string;
 }
@@ -21,7 +21,7 @@ export interface Version {
 export interface VersionCondition {
   readonly topic: string;
   /** The versions that match, or `null` to match any existing retained message. */
-  readonly versions: readonly Version[] | null;
+  readonly versions: readonly RetainedVersion[] | null;
   readonly isNegated: boolean;
 }
 
@@ -34,7 +34,7 @@ export interface HeldJob {
   readonly lease: number;
 }
 
-export type Condition = VersionCondition | HeldJob;
+export type TransactionCondition = VersionCondition | HeldJob;
 
 export interface ImmediateWrite extends PublishCommand {
   /**
@@ -61,7 +61,7 @@ export type Write = ImmediateWrite | DelayCommand;
  */
 export interface TransactionCommand {
   readonly kind: "transaction";
-  readonly conditions: readonly Condition[];
+  readonly conditions: readonly TransactionCondition[];
   readonly writes: readonly Write[];
   /** The consumer jobs to acknowledge as done. The transaction fails unless their leases are still valid. */
   readonly done: readonly HeldJob[];

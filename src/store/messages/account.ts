@@ -9,7 +9,7 @@ import type { TopicLimits } from "../message-store.js";
  * A set of topics whose disk usage counts together, because they have the same `rule` and `isProtected` in
  * their `TopicLimits`.
  */
-export interface Account {
+export interface RetentionAccount {
   readonly rule: RetentionRule | undefined;
   readonly isProtected: boolean;
 }
@@ -25,13 +25,16 @@ export type Tier = (typeof TIERS)[number];
  * The fraction of a byte limit that unprotected topics keep even if protected topics fill the whole limit, so
  * that their readers can still resume.
  */
-const ORDINARY_SHARE_MIN = 1 / 10;
+const ORDINARY_RATIO_MIN = 1 / 10;
 
-export const ORDINARY: Account = { rule: undefined, isProtected: false };
-const PROTECTED: Account = { rule: undefined, isProtected: true };
-const OF_RULES = new WeakMap<RetentionRule, readonly [Account, Account]>();
+export const ORDINARY: RetentionAccount = { rule: undefined, isProtected: false };
+const PROTECTED: RetentionAccount = { rule: undefined, isProtected: true };
+const OF_RULES = new WeakMap<RetentionRule, readonly [RetentionAccount, RetentionAccount]>();
 
-export function accountOf({ rule, isProtected }: Pick<TopicLimits, "rule" | "isProtected">): Account {
+export function accountOf({
+  rule,
+  isProtected,
+}: Pick<TopicLimits, "rule" | "isProtected">): RetentionAccount {
   if (rule === undefined) return isProtected ? PROTECTED : ORDINARY;
   let pair = OF_RULES.get(rule);
   if (pair === undefined) {
@@ -45,15 +48,15 @@ export function accountOf({ rule, isProtected }: Pick<TopicLimits, "rule" | "isP
 }
 
 export function isBudgeted(
-  account: Account,
-): account is Account & { readonly rule: { readonly bytes: number } } {
+  account: RetentionAccount,
+): account is RetentionAccount & { readonly rule: { readonly bytes: number } } {
   return account.rule?.bytes !== undefined;
 }
 
-export function tierOf(account: Account): Tier {
+export function tierOf(account: RetentionAccount): Tier {
   return isBudgeted(account) ? "budgeted" : account.isProtected ? "protected" : "ordinary";
 }
 
-export function ordinaryRoom(bytesMax: number, protectedBytes: number): number {
-  return Math.max(bytesMax - protectedBytes, bytesMax * ORDINARY_SHARE_MIN);
+export function ordinaryCapacity(bytesMax: number, protectedBytes: number): number {
+  return Math.max(bytesMax - protectedBytes, bytesMax * ORDINARY_RATIO_MIN);
 }

@@ -8,27 +8,36 @@ import {
   decodeGroupHeader,
   GROUP_HEADER_BYTES,
   type GroupHead,
-  isSoundBlock,
+  isIntactBlock,
   type Scratch,
   scratch,
 } from "./block.js";
-import { isPiece, MESSAGE_PIECE, type OpenPiece, openPiece, PieceCursor, unpack } from "./piece.js";
+import {
+  decodePieceRecord,
+  isPiece,
+  MESSAGE_PIECE,
+  type OpenPiece,
+  openPiece,
+  PieceCursor,
+} from "./piece.js";
 import type { SegmentHandle } from "./segment-catalog.js";
-import { corrupt } from "./segment-format.js";
+import { storeCorrupt } from "./segment-format.js";
 
 /**
- * Reads a byte range of a segment, into the buffer `room` if it is large enough. Throws `store_corrupt` if
+ * Reads a byte range of a segment, into the buffer `reusableBuffer` if it is large enough. Throws `store_corrupt` if
  * the file is too short.
  */
-export async function readBytes(
+export async function readSegmentBytes(
   handle: SegmentHandle,
   offset: number,
   end: number,
-  room?: Buffer,
+  reusableBuffer?: Buffer,
 ): Promise<Scratch> {
   const length = end - offset;
   const bytes =
-    room !== undefined && length <= room.length ? room.subarray(0, length) : Buffer.allocUnsafeSlow(length);
+    reusableBuffer !== undefined && length <= reusableBuffer.length
+      ? reusableBuffer.subarray(0, length)
+      : Buffer.allocUnsafeSlow(length);
   const got = await readFully(handle.file, bytes, offset);
   if (got !== bytes.length) throw endsEarly(handle, offset + got);
   return scratch(bytes);
@@ -48,7 +57,7 @@ export type Decode = (
 
 /** The parts of an open segment that are needed to read blocks whose index entries are already known. */
 export interface BlockFile extends Pick<SegmentHandle, "path" | "reads" | "pieces"> {
-  readonly index: { readonly isPacked: boolean };
+  readonly index: { readonly isCompressed: boolean };
 }
 
 /** The number of compressed pieces that are read concurrently. */
@@ -62,9 +71,9 @@ export async function readBlocks(
   handle: BlockFile,
   blocks: readonly BlockEntry[],
   visit: (decode: Decode, block: BlockEntry) => void,
-  messageOf = unpack,
+  messageOf = decodePieceRecord,
 ): Promise<void> {
-  if (handle.index.isPacked) return readPackedBlocks(handle, blocks, visit, messageOf);
+  if (handle.index.isCompressed) return readCompressedBlocks(handle, blocks, visit, messageOf);
   const bodies = await Promise.all(blocks.map(({ offset, length }) => handle.reads.read(offset, length)));
   for (const [place, block] of blocks.entries()) {
     const from = checked(handle, bodies[place], block);
@@ -72,11 +81,11 @@ export async function readBlocks(
   }
 }
 
-async function readPackedBlocks(
+async function readCompressedBlocks(
   handle: BlockFile,
   blocks: readonly BlockEntry[],
   visit: (decode: Decode, block: BlockEntry) => void,
-  messageOf: typeof unpack,
+  messageOf: typeof decodePieceRecord,
 ): Promise<void> {
   for (let first = 0; first < blocks.length; first += PIECES_AT_ONCE) {
     const some = blocks.slice(first, first + PIECES_AT_ONCE);
@@ -112,18 +121,18 @@ async function readPiece(handle: BlockFile, block: BlockEntry): Promise<OpenPiec
 }
 
 function endsEarly(handle: BlockFile, end: number): Error {
-  return corrupt(handle.path, `the segment ends at byte ${end}, but its index lists more data`);
+  return storeCorrupt(handle.path, `the segment ends at byte ${end}, but its index lists more data`);
 }
 
 function doesNotCheck(handle: BlockFile, { offset }: BlockEntry): Error {
-  return corrupt(handle.path, `the block at byte ${offset} does not check`);
+  return storeCorrupt(handle.path, `the block at byte ${offset} does not check`);
 }
 
 function checked(handle: BlockFile, bytes: Buffer | undefined, block: BlockEntry): Scratch {
   if (bytes === undefined || bytes.length < block.length)
     throw endsEarly(handle, block.offset + (bytes?.length ?? 0));
   const from = scratch(bytes);
-  if (isSoundBlock(from, 0, block.length) && hasBlock(decodeBlockEntry(from, 0, block.offset), block))
+  if (isIntactBlock(from, 0, block.length) && hasBlock(decodeBlockEntry(from, 0, block.offset), block))
     return from;
   throw doesNotCheck(handle, block);
 }
@@ -133,7 +142,7 @@ function checked(handle: BlockFile, bytes: Buffer | undefined, block: BlockEntry
  */
 export function hasBlock(found: BlockEntry, row: BlockEntry): boolean {
   if (found.length !== row.length) return false;
-  if (row.packed === undefined)
+  if (row.compressed === undefined)
     return found.topicId === row.topicId && found.firstPosition === row.firstPosition;
   return (
     found.topicId === MESSAGE_PIECE &&
@@ -153,15 +162,15 @@ export function openGroup(
   offset: number,
 ): { readonly head: GroupHead; readonly blocks: readonly number[] } {
   const head = decodeGroupHeader(from, at);
-  if (head === null) throw corrupt(handle.path, `no group begins at byte ${offset + at}`);
+  if (head === null) throw storeCorrupt(handle.path, `no group begins at byte ${offset + at}`);
   const blocks: number[] = [];
   let block = at + GROUP_HEADER_BYTES;
   for (let i = 0; i < head.blocks; i += 1) {
-    const isSound = isSoundBlock(from, block, Math.min(at + head.bytes, from.bytes.length));
+    const isIntact = isIntactBlock(from, block, Math.min(at + head.bytes, from.bytes.length));
     // Also reject a block if it and the index disagree on compression, because a reader would silently skip
     // it. This happens only with the index of a file that has been replaced.
-    if (!isSound || isPiece(from.view.getUint32(block + 8, true)) !== handle.index.isPacked) {
-      throw corrupt(handle.path, `the block at byte ${offset + block} does not check`);
+    if (!isIntact || isPiece(from.view.getUint32(block + 8, true)) !== handle.index.isCompressed) {
+      throw storeCorrupt(handle.path, `the block at byte ${offset + block} does not check`);
     }
     blocks.push(block);
     block += from.view.getUint32(block, true);

@@ -80,10 +80,10 @@ export interface BlockEntry {
    * The block's sizes, set only in a compressed segment. `offset` and `length` then refer to the compressed
    * piece that contains the block.
    */
-  readonly packed?: PackedFacts | undefined;
+  readonly compressed?: CompressedBlockSizes | undefined;
 }
 
-export interface PackedFacts {
+export interface CompressedBlockSizes {
   /** The size of the block's records before compression. */
   readonly recordBytes: number;
   /** The bytes of the segment file and its index that are attributed to this block. */
@@ -94,14 +94,17 @@ export interface PackedFacts {
  * Returns the disk usage of a block, or 0 if it has no message above the position `floor`. A compressed block
  * may span weeks, so it counts only in proportion to its positions above `floor`.
  */
-export function diskBytesOf({ length, packed, firstPosition, lastPosition }: BlockEntry, floor = 0): number {
+export function diskBytesOf(
+  { length, compressed, firstPosition, lastPosition }: BlockEntry,
+  floor = 0,
+): number {
   if (lastPosition <= floor) return 0;
-  if (packed === undefined) return length + ROW_BYTES;
-  return packed.diskBytes * Math.min(1, (lastPosition - floor) / (lastPosition - firstPosition + 1));
+  if (compressed === undefined) return length + ROW_BYTES;
+  return compressed.diskBytes * Math.min(1, (lastPosition - floor) / (lastPosition - firstPosition + 1));
 }
 
 /** Returns an upper bound on the encoded size of a message's record, in bytes. */
-export function roomOf({ payload, contentType, publisher, properties }: StoredMessage): number {
+export function encodedBytesMaxOf({ payload, contentType, publisher, properties }: StoredMessage): number {
   const extra = publisher !== 0 || properties.length > 0 ? properties.length + RECORD_EXTRA_BYTES_MAX : 0;
   return payload.length + contentType.length * UTF8_BYTES_PER_UNIT + RECORD_BYTES_MAX + extra;
 }
@@ -313,7 +316,7 @@ export function decodeBlockStart(
  * Returns whether the block at `at` is intact: it ends at or before `end`, its checksum matches, and its
  * header fields are plausible.
  */
-export function isSoundBlock(from: Scratch, at: number, end: number): boolean {
+export function isIntactBlock(from: Scratch, at: number, end: number): boolean {
   if (at + BLOCK_HEADER_BYTES > end) return false;
   const { bytes, view } = from;
   const length = view.getUint32(at, true);
@@ -395,7 +398,7 @@ export function decodeBlock(
       timestampMs,
       payload: new Uint8Array(bytes.buffer, bytes.byteOffset + payloadStart, length),
       contentType,
-      qos: qosOf(flags),
+      qos: qosFromRecordFlags(flags),
       retain: (flags & FLAG_RETAIN) !== 0,
       expiresAtMs,
       properties,
@@ -404,7 +407,7 @@ export function decodeBlock(
   }
 }
 
-export function qosOf(flags: number): 0 | 1 | 2 {
+export function qosFromRecordFlags(flags: number): 0 | 1 | 2 {
   const qos = flags & FLAG_QOS;
   return qos === 0 ? 0 : qos === 1 ? 1 : 2;
 }

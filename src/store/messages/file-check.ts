@@ -4,7 +4,7 @@
  */
 import { type Disk, type DiskFile, readWhole } from "../../../common/disk.js";
 import { SealedIndex } from "./sealed-index.js";
-import { corrupt, parseStoreFileName, SEGMENT_HEADER_BYTES } from "./segment-format.js";
+import { parseStoreFileName, SEGMENT_HEADER_BYTES, storeCorrupt } from "./segment-format.js";
 import { readBasePosition, walkGroups } from "./segment-walk.js";
 import { decodeTrims } from "./trims.js";
 
@@ -43,7 +43,7 @@ export async function checkStoreFile(
 
 async function checkIndex(disk: Disk, path: string): Promise<void> {
   const index = await SealedIndex.open(disk, path);
-  if (index === null) throw corrupt(path, "the index is missing or does not check");
+  if (index === null) throw storeCorrupt(path, "the index is missing or does not check");
   try {
     await index.verify();
   } finally {

@@ -4,9 +4,9 @@ import { unlessDamaged } from "../../../common/errors.js";
 import type { StorePorts } from "./segment-catalog.js";
 import { GrowingIndex } from "./segment-index.js";
 import { scanSegment } from "./segment-walk.js";
-import { encodeSidecar, type SealedFacts } from "./sidecar.js";
+import { encodeSidecar, type SegmentMetadata } from "./sidecar.js";
 
-export interface IndexJob extends SealedFacts {
+export interface IndexJob extends SegmentMetadata {
   readonly segmentPath: string;
   readonly indexPath: string;
   readonly blocks: number;
@@ -16,7 +16,7 @@ export interface IndexJob extends SealedFacts {
 export async function writeIndex(
   ports: StorePorts,
   path: string,
-  facts: SealedFacts,
+  facts: SegmentMetadata,
   index: GrowingIndex,
 ): Promise<number> {
   const sidecar = await encodeSidecar(index, facts, ports.scheduler);

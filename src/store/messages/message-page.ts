@@ -5,7 +5,7 @@
  * node would use several times their size. Pages are reused for the same reason.
  */
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
-import { roomOf } from "./block.js";
+import { encodedBytesMaxOf } from "./block.js";
 
 export const PAGE_MESSAGES = 256;
 /**
@@ -21,18 +21,18 @@ const COPIED_BYTES_MAX = 2_048;
 export const TIMESTAMP = 0;
 export const PAYLOAD_BYTES = 1;
 export const BODY_BYTES = 2;
-/** The index of the field with the upper bound on the message's encoded size. See `roomOf`. */
-export const ROOM = 3;
+/** The index of the field with the upper bound on the message's encoded size. See `encodedBytesMaxOf`. */
+export const ENCODED_BYTES_MAX = 3;
 /**
  * The index of the field with the position of the same topic's previous message, which is 0 if there is none.
  */
 export const PREVIOUS = 4;
 export const QOS = 5;
-export type Figure =
+export type MessageField =
   | typeof TIMESTAMP
   | typeof PAYLOAD_BYTES
   | typeof BODY_BYTES
-  | typeof ROOM
+  | typeof ENCODED_BYTES_MAX
   | typeof PREVIOUS
   | typeof QOS;
 
@@ -75,7 +75,7 @@ export class MessagePage {
     numbers[at + TIMESTAMP] = message.timestampMs;
     numbers[at + PAYLOAD_BYTES] = payload.length;
     numbers[at + BODY_BYTES] = length;
-    numbers[at + ROOM] = roomOf(message);
+    numbers[at + ENCODED_BYTES_MAX] = encodedBytesMaxOf(message);
     numbers[at + PREVIOUS] = 0;
     numbers[at + QOS] = message.qos;
     this.#topics[slot] = message.topic;
@@ -100,20 +100,20 @@ export class MessagePage {
   get(slot: number, position: number, isCopy: boolean): StoredMessage {
     const rest = this.#rests[slot];
     if (typeof rest !== "string") return rest as StoredMessage;
-    const start = this.figure(slot, START);
-    const middle = start + this.figure(slot, PAYLOAD_BYTES);
+    const start = this.field(slot, START);
+    const middle = start + this.field(slot, PAYLOAD_BYTES);
     return {
       position,
-      offset: this.figure(slot, OFFSET),
+      offset: this.field(slot, OFFSET),
       topic: this.topic(slot),
-      timestampMs: this.figure(slot, TIMESTAMP),
+      timestampMs: this.field(slot, TIMESTAMP),
       payload: this.#part(start, middle, isCopy),
       contentType: rest,
-      qos: this.figure(slot, QOS) as StoredMessage["qos"],
-      retain: this.figure(slot, RETAIN) === 1,
-      expiresAtMs: this.figure(slot, EXPIRY),
-      properties: this.#part(middle, start + this.figure(slot, BODY_BYTES), isCopy),
-      publisher: this.figure(slot, PUBLISHER),
+      qos: this.field(slot, QOS) as StoredMessage["qos"],
+      retain: this.field(slot, RETAIN) === 1,
+      expiresAtMs: this.field(slot, EXPIRY),
+      properties: this.#part(middle, start + this.field(slot, BODY_BYTES), isCopy),
+      publisher: this.field(slot, PUBLISHER),
     };
   }
 
@@ -125,8 +125,8 @@ export class MessagePage {
    * Returns a numeric field of the message in a slot. All fields are integers, but without `Math.floor` V8
    * boxes even small values, and then changes the layout of every object that stores one.
    */
-  figure(slot: number, figure: number): number {
-    return Math.floor(this.#numbers[slot * NUMBERS + figure] as number);
+  field(slot: number, field: number): number {
+    return Math.floor(this.#numbers[slot * NUMBERS + field] as number);
   }
 
   link(slot: number, previous: number): void {
@@ -150,10 +150,10 @@ export class MessagePage {
   /**
    * Grows the page's buffer, with enough space for the remaining slots at the average message size so far.
    */
-  #grow(keptBytes: number, remaining: number): void {
+  #grow(usedBytes: number, remaining: number): void {
     const wanted = (1.125 * this.#used * PAGE_MESSAGES) / (PAGE_MESSAGES - remaining);
     const grown = Buffer.allocUnsafeSlow(Math.ceil(wanted));
-    this.#bytes.copy(grown, 0, 0, keptBytes);
+    this.#bytes.copy(grown, 0, 0, usedBytes);
     this.#bytes = grown;
     this.#memory = grown.buffer;
   }

@@ -12,7 +12,7 @@ import { deflate, inflate } from "./piece.js";
 
 export const ROWS_PER_PAGE = 256;
 /** The approximate size of one index row after compression. */
-export const PACKED_ROW_BYTES = 8;
+export const COMPRESSED_ROW_BYTES = 8;
 
 const COLUMNS: readonly ((block: BlockEntry) => number)[] = [
   (block) => block.topicId,
@@ -23,11 +23,11 @@ const COLUMNS: readonly ((block: BlockEntry) => number)[] = [
   (block) => block.firstPosition,
   (block) => block.lastPosition - block.firstPosition,
   (block) => block.newestTimestampMs,
-  (block) => (block.packed?.recordBytes ?? 0) - block.bytes,
-  (block) => block.packed?.diskBytes ?? 0,
+  (block) => (block.compressed?.recordBytes ?? 0) - block.bytes,
+  (block) => block.compressed?.diskBytes ?? 0,
 ];
 
-export function encodePage(blocks: readonly BlockEntry[]): Buffer {
+export function encodeRowPage(blocks: readonly BlockEntry[]): Buffer {
   const bytes = Buffer.allocUnsafe(blocks.length * COLUMNS.length * VARINT_BYTES_MAX);
   let at = 0;
   for (const column of COLUMNS) {
@@ -75,7 +75,7 @@ export class RowPage {
    * Returns the index entry in a row. `diskBytesOf` converts the block's compressed size into its disk usage
    * across the segment and index files.
    */
-  entry(row: number, diskBytesOf: (share: number) => number): BlockEntry {
+  entry(row: number, diskBytesOf: (compressedBytes: number) => number): BlockEntry {
     const bytes = this.#at(4, row);
     const firstPosition = this.#at(5, row);
     return {
@@ -87,7 +87,7 @@ export class RowPage {
       firstPosition,
       lastPosition: firstPosition + this.#at(6, row),
       newestTimestampMs: this.#at(7, row),
-      packed: { recordBytes: bytes + this.#at(8, row), diskBytes: diskBytesOf(this.#at(9, row)) },
+      compressed: { recordBytes: bytes + this.#at(8, row), diskBytes: diskBytesOf(this.#at(9, row)) },
     };
   }
 

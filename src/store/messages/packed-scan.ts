@@ -8,13 +8,13 @@
 import type { Scheduler } from "../../../common/scheduler.js";
 import { lowerBound } from "../../../common/search.js";
 import { decodeBlockEntry, scratch } from "./block.js";
-import { openGroup, readBytes } from "./block-reader.js";
-import { contentBytesOf, MESSAGE_PIECE, openPiece, PieceCursor, unpack } from "./piece.js";
+import { openGroup, readSegmentBytes } from "./block-reader.js";
+import { contentBytesOf, decodePieceRecord, MESSAGE_PIECE, openPiece, PieceCursor } from "./piece.js";
 import { ReadCache } from "./read-cache.js";
-import type { Reading } from "./recent-reader.js";
+import type { PageReadState } from "./recent-reader.js";
 import { type RecordColumns, RecordTable, TABLE_ROW_BYTES } from "./record-table.js";
 import type { Segment, SegmentHandle, StorePorts } from "./segment-catalog.js";
-import { corrupt } from "./segment-format.js";
+import { storeCorrupt } from "./segment-format.js";
 import type { TopicTable } from "./topic-table.js";
 
 /** The maximum number of decompressed ranges in the cache, which is searched linearly. */
@@ -33,7 +33,7 @@ interface Range {
   isFinished: boolean;
 }
 
-export interface UnpackJob {
+export interface DecompressJob {
   /** The verified bytes of a compressed group. `offsets` are the starts of the pieces to decompress in it. */
   readonly group: Uint8Array;
   readonly offsets: readonly number[];
@@ -45,27 +45,30 @@ export interface UnpackJob {
 }
 
 /** A table of decompressed messages. `rows` lists its row numbers in position order. */
-export type Unpacked = RecordColumns & { readonly rows: Uint32Array };
+export type DecompressedRange = RecordColumns & { readonly rows: Uint32Array };
 
-export async function unpackRange({ scheduler }: StorePorts, job: UnpackJob): Promise<Unpacked> {
+export async function decompressRange(
+  { scheduler }: StorePorts,
+  job: DecompressJob,
+): Promise<DecompressedRange> {
   const { group, after, through } = job;
   const from = scratch(Buffer.from(group.buffer, group.byteOffset, group.length));
   const records = new RecordTable(after, job.messages, job.bytes);
   await scheduler.each(job.offsets, (offset) => {
     const cursor = new PieceCursor(openPiece(from, offset));
     while (cursor.next())
-      if (cursor.position > after && cursor.position <= through) records.addPacked(cursor);
+      if (cursor.position > after && cursor.position <= through) records.addEncoded(cursor);
   });
   return { ...records.columns, rows: await records.byPosition(scheduler) };
 }
 
-export class PackedScan {
+export class CompressedScan {
   readonly cache: ReadCache<Range, Range>;
   readonly #table: TopicTable;
   readonly #bytesMax: number;
   readonly #scheduler: Scheduler;
-  /** Runs `unpackRange` as a maintenance task. */
-  readonly #unpack: (job: UnpackJob) => Promise<Unpacked>;
+  /** Runs `decompressRange` as a maintenance task. */
+  readonly #decompress: (job: DecompressJob) => Promise<DecompressedRange>;
   /**
    * The queue that decompresses ranges one at a time, because each decompression holds a whole group in
    * memory.
@@ -78,9 +81,9 @@ export class PackedScan {
     table: TopicTable,
     bytesMax: number,
     scheduler: Scheduler,
-    unpack: (job: UnpackJob) => Promise<Unpacked>,
+    decompress: (job: DecompressJob) => Promise<DecompressedRange>,
   ) {
-    this.#unpack = unpack;
+    this.#decompress = decompress;
     this.#scheduler = scheduler;
     this.#table = table;
     this.#bytesMax = bytesMax;
@@ -92,7 +95,7 @@ export class PackedScan {
    * reached.
    */
   async take(
-    { page, visibleAbove }: Reading,
+    { page, visibleAbove }: PageReadState,
     segment: Segment,
     handle: SegmentHandle,
     after: number,
@@ -113,7 +116,7 @@ export class PackedScan {
       if (position > through) return through;
       const state = position > visibleAbove(topicId) ? this.#table.get(topicId) : undefined;
       range.isFinished = i + 1 === rows.length;
-      if (state !== undefined && !page.add(unpack(records.at(row), state.ref))) return position;
+      if (state !== undefined && !page.add(decodePieceRecord(records.at(row), state.ref))) return position;
     }
     range.isFinished = true;
     return Math.min(through, range.through);
@@ -142,26 +145,26 @@ export class PackedScan {
     const { index } = handle;
     const group = index.groupAt(wanted + 1);
     const offset = index.groupOffset(group);
-    const from = await readBytes(
+    const from = await readSegmentBytes(
       handle,
       offset,
       group + 1 < index.groupCount ? index.groupOffset(group + 1) : segment.bytes,
     );
     const { head, blocks } = openGroup(handle, from, 0, offset);
     if (wanted + 1 < head.firstPosition || wanted >= head.lastPosition)
-      throw corrupt(handle.path, `the group at byte ${offset} is not the one in the index`);
+      throw storeCorrupt(handle.path, `the group at byte ${offset} is not the one in the index`);
     const pieces = blocks
       .map((at) => decodeBlockEntry(from, at, at))
       .filter(({ topicId }) => topicId === MESSAGE_PIECE);
     const messages = pieces.reduce((sum, piece) => sum + piece.messages, 0);
     const bytes = pieces.reduce((sum, piece) => sum + contentBytesOf(from, piece.offset), 0);
-    const parts = Math.ceil((bytes + messages * TABLE_ROW_BYTES) / this.#shareBytes());
+    const parts = Math.ceil((bytes + messages * TABLE_ROW_BYTES) / this.#rangeQuotaBytes());
     const width = Math.ceil((head.lastPosition - head.firstPosition + 1) / Math.max(1, parts));
     // Align the range to a multiple of `width` instead of starting at the reader's position, so that it also
     // serves a backward search.
     const after = wanted - ((wanted + 1 - head.firstPosition) % width);
     const through = Math.min(after + width, head.lastPosition);
-    const { rows, ...columns } = await this.#unpack({
+    const { rows, ...columns } = await this.#decompress({
       group: from.bytes,
       offsets: pieces
         .filter((it) => it.lastPosition > after && it.firstPosition <= through)
@@ -179,7 +182,7 @@ export class PackedScan {
    * Returns the cache bytes that a new range may use. Space is left for one more range than are being read,
    * so that ranges shrink until every reader's range fits.
    */
-  #shareBytes(): number {
+  #rangeQuotaBytes(): number {
     const others = this.cache.keys().filter(({ isFinished }) => !isFinished).length + this.#awaited.size;
     return this.#bytesMax / Math.min(RANGES_MAX, others + 2);
   }

@@ -7,12 +7,12 @@
  */
 import { FairQueue } from "../../../common/fair-queue.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
-import type { PastQuery, ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
+import type { HistoryStartQuery, ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
 import type { SegmentCatalog } from "./segment-catalog.js";
 import type { SegmentReader } from "./segment-reader.js";
 import { positionBefore } from "./time-search.js";
-import type { TopicState, TopicTable } from "./topic-table.js";
+import type { StoredTopicState, TopicTable } from "./topic-table.js";
 
 const PAGE_MESSAGES_MAX = 2_000;
 const PAGE_BYTES_MAX = 1024 * 1024;
@@ -29,7 +29,7 @@ interface Parts {
   readonly reader: SegmentReader;
 }
 
-export class PastSearch {
+export class HistorySearch {
   readonly #parts: Parts;
   readonly #reads = new FairQueue(READS_MAX);
 
@@ -38,7 +38,7 @@ export class PastSearch {
   }
 
   /** Returns the position at which the requested history starts. See `MessageStore.startOfPast`. */
-  async start(query: PastQuery): Promise<number> {
+  async start(query: HistoryStartQuery): Promise<number> {
     const { catalog, recent } = this.#parts;
     const { last, sinceMs } = query;
     const through = Math.min(query.through, recent.lastPosition);
@@ -49,7 +49,7 @@ export class PastSearch {
   }
 
   async #goBack(
-    { topics, last, nowMs, isWanted }: PastQuery,
+    { topics, last, nowMs, isWanted }: HistoryStartQuery,
     lowest: number,
     through: number,
   ): Promise<number> {
@@ -81,11 +81,11 @@ export class PastSearch {
       const page = reader.readRecent(query) ?? (await this.#reads.run("", () => reader.read(query)));
       window.adapt(query, page);
       if (page.next === upper) {
-        const kept = page.messages.filter((message) => isUnexpired(message, nowMs));
-        const counted = kept.slice(-missing);
+        const unexpired = page.messages.filter((message) => isUnexpired(message, nowMs));
+        const counted = unexpired.slice(-missing);
         start = (counted[0]?.position ?? start + 1) - 1;
         missing -= counted.length;
-        expired += page.messages.length - kept.length;
+        expired += page.messages.length - unexpired.length;
         upper = after;
         if (states !== null && missing > 0)
           window.widenTo(Math.min(missing, PAGE_MESSAGES_MAX / 2) * meanDistance(states, upper));
@@ -105,7 +105,7 @@ class Window {
    * The position at which the last overflowing page ended. The window does not grow until the search reaches
    * that position, because it would overflow again.
    */
-  #crowdedThrough = Number.POSITIVE_INFINITY;
+  #overflowedThrough = Number.POSITIVE_INFINITY;
 
   constructor(missing: number) {
     this.width = Math.min(missing, PAGE_MESSAGES_MAX);
@@ -116,16 +116,16 @@ class Window {
    * unevenly spread.
    */
   widenTo(width: number): void {
-    if (!Number.isFinite(this.#crowdedThrough)) this.width = Math.max(this.width, Math.ceil(width));
+    if (!Number.isFinite(this.#overflowedThrough)) this.width = Math.max(this.width, Math.ceil(width));
   }
 
   adapt({ after, through, messagesMax, bytesMax }: ReadQuery, { messages, next }: ReadPage): void {
     if (next < through) {
       this.width = Math.ceil((through - after) / 2);
-      this.#crowdedThrough = next;
+      this.#overflowedThrough = next;
       return;
     }
-    if (after > this.#crowdedThrough) return;
+    if (after > this.#overflowedThrough) return;
     const bytes = messages.reduce((sum, message) => sum + bodyBytes(message), 0);
     if (messages.length === 0) this.width *= 4;
     else if (2 * messages.length <= messagesMax && 2 * bytes < bytesMax) this.width *= 2;
@@ -140,7 +140,7 @@ function isUnexpired({ expiresAtMs }: StoredMessage, nowMs: number): boolean {
  * Returns the highest position up to `through` at which these topics may have a message, or 0 if there is
  * none.
  */
-function newestUpTo(states: readonly TopicState[], through: number): number {
+function newestUpTo(states: readonly StoredTopicState[], through: number): number {
   let newest = 0;
   for (const { messages, firstPosition, lastPosition } of states)
     if (messages > 0 && firstPosition <= through) newest = Math.max(newest, lastPosition);
@@ -151,7 +151,7 @@ function newestUpTo(states: readonly TopicState[], through: number): number {
  * Estimates the number of positions between consecutive messages of these topics, assuming that they are
  * evenly spread. The estimate errs on the low side.
  */
-function meanDistance(states: readonly TopicState[], through: number): number {
+function meanDistance(states: readonly StoredTopicState[], through: number): number {
   let oldest = through;
   let count = 1;
   for (const { messages, firstPosition } of states) {
@@ -163,7 +163,7 @@ function meanDistance(states: readonly TopicState[], through: number): number {
 }
 
 /** Selects the topics that may have a message above `after` and up to `through`. */
-function within(states: readonly TopicState[], after: number, through: number): TopicSelection {
+function within(states: readonly StoredTopicState[], after: number, through: number): TopicSelection {
   const ids: number[] = [];
   for (const { ref, firstPosition, lastPosition } of states)
     if (firstPosition <= through && lastPosition > after) ids.push(ref.id);

@@ -33,14 +33,14 @@ import {
   FLAG_PROPERTIES,
   FLAG_PUBLISHER,
   FLAG_RETAIN,
-  qosOf,
+  qosFromRecordFlags,
   RecordReader,
   type Scratch,
   scratch,
   sealBlock,
   writeVarint,
 } from "./block.js";
-import { corrupt } from "./segment-format.js";
+import { storeCorrupt } from "./segment-format.js";
 
 export const MESSAGE_PIECE = 0xffff_fffe;
 export const TIME_PIECE = 0xffff_fffd;
@@ -63,7 +63,7 @@ export const SAMPLE_BYTES = 8 * 1024;
  * The highest ratio of compressed to original size at which data is stored compressed. A smaller saving is
  * not worth decompressing on every read.
  */
-export const DEFLATED_SHARE_MAX = 7 / 8;
+export const DEFLATED_RATIO_MAX = 7 / 8;
 
 export function isPiece(topicId: number): boolean {
   return topicId === MESSAGE_PIECE || topicId === TIME_PIECE;
@@ -92,7 +92,7 @@ function shortened(content: Buffer): Buffer {
     if (shortened(sample) === sample) return content;
   }
   const deflated = deflate(content);
-  return deflated.length < content.length * DEFLATED_SHARE_MAX ? deflated : content;
+  return deflated.length < content.length * DEFLATED_RATIO_MAX ? deflated : content;
 }
 
 export function encodePiece(
@@ -138,12 +138,12 @@ export function openPiece(from: Scratch, at: number): OpenPiece {
   const bytes = contentBytesOf(from, at);
   const content = stored.length === bytes ? stored : inflate(stored, Math.min(bytes, CONTENT_BYTES_MAX));
   if (content?.length !== bytes)
-    throw corrupt(`the messages from position ${position}`, "they do not inflate");
+    throw storeCorrupt(`the messages from position ${position}`, "they do not inflate");
   return { position, timestampMs, content };
 }
 
 /** A message whose record is still encoded, in `bytes` from `start` to `end`. */
-export interface PackedMessage {
+export interface EncodedRecord {
   readonly topicId: number;
   readonly position: number;
   readonly offset: number;
@@ -154,7 +154,7 @@ export interface PackedMessage {
 }
 
 /** Iterates over the messages of a decompressed piece without allocating an object for each. */
-export class PieceCursor implements PackedMessage {
+export class PieceCursor implements EncodedRecord {
   topicId = 0;
   position = 0;
   offset = 0;
@@ -215,7 +215,7 @@ export class PieceCursor implements PackedMessage {
  * Encodes a message's record at `start`, and returns the end offset. The buffer must have as many free bytes
  * as `roomOf` returns for the message.
  */
-export function writeRecord(bytes: Buffer, start: number, message: StoredMessage): number {
+export function encodePieceRecord(bytes: Buffer, start: number, message: StoredMessage): number {
   const { expiresAtMs, contentType, publisher, properties, payload } = message;
   let flags = message.qos | (message.retain ? FLAG_RETAIN : 0);
   let at = start + 1;
@@ -247,21 +247,21 @@ export function writeRecord(bytes: Buffer, start: number, message: StoredMessage
  * Decodes a record into a message. The payload and properties are copied, because with views one queued
  * message could keep megabytes of other messages in memory.
  */
-export function unpack(packed: PackedMessage, topic: TopicRef): StoredMessage {
-  return messageOf(packed, topic, copyOf);
+export function decodePieceRecord(record: EncodedRecord, topic: TopicRef): StoredMessage {
+  return messageOf(record, topic, copyOf);
 }
 
-/** Decodes a record like `unpack`, but without copying its bytes. The caller must not keep the message. */
-export function peek(packed: PackedMessage, topic: TopicRef): StoredMessage {
-  return messageOf(packed, topic, viewOf);
+/** Decodes a record like `decodePieceRecord`, but without copying its bytes. The caller must not keep the message. */
+export function peekPieceRecord(record: EncodedRecord, topic: TopicRef): StoredMessage {
+  return messageOf(record, topic, viewOf);
 }
 
 function viewOf({ buffer, byteOffset }: Buffer, start: number, end: number): Uint8Array {
   return new Uint8Array(buffer, byteOffset + start, end - start);
 }
 
-function messageOf(packed: PackedMessage, topic: TopicRef, partOf: typeof copyOf): StoredMessage {
-  const { position, offset, timestampMs, bytes, start, end } = packed;
+function messageOf(record: EncodedRecord, topic: TopicRef, partOf: typeof copyOf): StoredMessage {
+  const { position, offset, timestampMs, bytes, start, end } = record;
   const reader = new RecordReader(bytes, start, end);
   const flags = reader.byte();
   const expiresAtMs = (flags & FLAG_EXPIRY) === 0 ? 0 : reader.varint();
@@ -277,7 +277,7 @@ function messageOf(packed: PackedMessage, topic: TopicRef, partOf: typeof copyOf
     timestampMs,
     payload: partOf(bytes, reader.at, end),
     contentType,
-    qos: qosOf(flags),
+    qos: qosFromRecordFlags(flags),
     retain: (flags & FLAG_RETAIN) !== 0,
     expiresAtMs,
     properties,
@@ -291,7 +291,7 @@ function copyOf(bytes: Buffer, start: number, end: number): Uint8Array {
   return copy;
 }
 
-function payloadBytesOf({ bytes, start, end }: PackedMessage): number {
+function payloadBytesOf({ bytes, start, end }: EncodedRecord): number {
   const reader = new RecordReader(bytes, start, end);
   const flags = reader.byte();
   if ((flags & FLAG_EXPIRY) !== 0) reader.varint();
@@ -302,7 +302,7 @@ function payloadBytesOf({ bytes, start, end }: PackedMessage): number {
 }
 
 /** Calls `take` with the index entry and the oldest timestamp of each block in a decompressed piece. */
-export function eachPackedBlock(
+export function eachBlockInPiece(
   { offset, length }: BlockEntry,
   piece: OpenPiece,
   take: (block: BlockEntry, oldestTimestampMs: number) => void,
@@ -324,7 +324,7 @@ export function eachPackedBlock(
         firstPosition,
         lastPosition: cursor.position,
         newestTimestampMs: cursor.timestampMs,
-        packed: { recordBytes, diskBytes: Math.round(recordBytes * ratio) },
+        compressed: { recordBytes, diskBytes: Math.round(recordBytes * ratio) },
       },
       timestampMs,
     );

@@ -3,7 +3,7 @@
  * longer used.
  */
 
-interface Kept<Value> {
+interface CacheEntry<Value> {
   value: Value | undefined;
   readonly bytes: number;
   isUsed: boolean;
@@ -13,23 +13,23 @@ export class ReadCache<Key, Value> {
   bytes = 0;
   readonly #bytesMax: number;
   /** The cache entries, least recently used first. */
-  readonly #kept = new Map<Key, Kept<Value>>();
+  readonly #entries = new Map<Key, CacheEntry<Value>>();
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
   keys(): Key[] {
-    return [...this.#kept.keys()];
+    return [...this.#entries.keys()];
   }
 
   get(key: Key): Value | undefined {
-    const kept = this.#kept.get(key);
-    if (kept === undefined) return undefined;
-    kept.isUsed = true;
-    this.#kept.delete(key);
-    this.#kept.set(key, kept);
-    return kept.value;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return undefined;
+    entry.isUsed = true;
+    this.#entries.delete(key);
+    this.#entries.set(key, entry);
+    return entry.value;
   }
 
   /**
@@ -38,31 +38,31 @@ export class ReadCache<Key, Value> {
    */
   set(key: Key, value: Value, bytes: number, spare: readonly Key[] = []): void {
     this.#delete(key);
-    for (const keys of [spare, this.#kept.keys()]) {
+    for (const keys of [spare, this.#entries.keys()]) {
       for (const other of keys) {
         if (this.bytes + bytes <= this.#bytesMax) break;
         this.#delete(other);
       }
     }
-    this.#kept.set(key, { value, bytes, isUsed: true });
+    this.#entries.set(key, { value, bytes, isUsed: true });
     this.bytes += bytes;
   }
 
   /** Evicts the entries that have not been used since the previous sweep. */
   sweep(): void {
-    for (const [key, kept] of this.#kept) {
-      if (kept.isUsed) kept.isUsed = false;
+    for (const [key, entry] of this.#entries) {
+      if (entry.isUsed) entry.isUsed = false;
       else this.#delete(key);
     }
   }
 
   #delete(key: Key): void {
-    const kept = this.#kept.get(key);
-    if (kept === undefined) return;
-    this.bytes -= kept.bytes;
+    const entry = this.#entries.get(key);
+    if (entry === undefined) return;
+    this.bytes -= entry.bytes;
     // Clear the value explicitly, because the map's old hash tables keep their entries alive until the next
     // full garbage collection.
-    kept.value = undefined;
-    this.#kept.delete(key);
+    entry.value = undefined;
+    this.#entries.delete(key);
   }
 }

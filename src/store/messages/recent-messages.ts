@@ -4,7 +4,7 @@
  */
 import { assertInvariant } from "../../base/errors.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../../state-machine/effects.js";
-import { BODY_BYTES, type Figure, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
+import { BODY_BYTES, type MessageField, MessagePage, PAGE_MESSAGES, PREVIOUS } from "./message-page.js";
 
 /**
  * The maximum memory that a message uses in addition to its body: its object, its buffer view and its slot.
@@ -15,7 +15,7 @@ export const MESSAGE_OVERHEAD_BYTES = 200;
  * together.
  */
 const SPARE_PAGES_MAX = 128;
-const RESTING_BYTES_MAX = 1024 * 1024;
+const IDLE_BYTES_MAX = 1024 * 1024;
 
 export class RecentMessages {
   readonly #bytesMax: number;
@@ -76,8 +76,8 @@ export class RecentMessages {
     return this.#pageOf(position).topic(this.#slotOf(position));
   }
 
-  figureAt(position: number, figure: Figure): number {
-    return this.#pageOf(position).figure(this.#slotOf(position), figure);
+  fieldAt(position: number, field: MessageField): number {
+    return this.#pageOf(position).field(this.#slotOf(position), field);
   }
 
   /**
@@ -94,7 +94,7 @@ export class RecentMessages {
    */
   linkToDisk(): void {
     for (let at = this.#first; at <= this.#last; at += 1)
-      this.link(at, Math.max(this.figureAt(at, PREVIOUS), this.#first - 1));
+      this.link(at, Math.max(this.fieldAt(at, PREVIOUS), this.#first - 1));
   }
 
   /**
@@ -104,7 +104,7 @@ export class RecentMessages {
   trace(newest: number, after: number, found: number[], foundMax: number): number | null {
     const lowest = Math.max(after + 1, this.#first);
     let at = newest;
-    for (; at >= lowest; at = this.figureAt(at, PREVIOUS)) {
+    for (; at >= lowest; at = this.fieldAt(at, PREVIOUS)) {
       if (found.length >= foundMax) return null;
       found.push(at);
     }
@@ -118,7 +118,7 @@ export class RecentMessages {
     while (this.#bytes > bytesMax && this.#first <= Math.min(through, this.#last)) {
       const page = this.#pageOf(this.#first);
       const slot = this.#slotOf(this.#first);
-      this.#bytes -= page.figure(slot, BODY_BYTES) + MESSAGE_OVERHEAD_BYTES;
+      this.#bytes -= page.field(slot, BODY_BYTES) + MESSAGE_OVERHEAD_BYTES;
       page.release(slot);
       this.#first += 1;
       if (slot < PAGE_MESSAGES - 1) continue;
@@ -134,7 +134,7 @@ export class RecentMessages {
    */
   sweep(through: number): void {
     if (this.#sweptAt === this.#last) {
-      this.evict(through, Math.min(this.#bytesMax, RESTING_BYTES_MAX));
+      this.evict(through, Math.min(this.#bytesMax, IDLE_BYTES_MAX));
       this.#spare.length = 0;
     }
     this.#sweptAt = this.#last;

@@ -4,19 +4,19 @@
  */
 import { PageBuilder, type ReadPage, type ReadQuery, type TopicSelection } from "../message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
-import type { TopicState, TopicTable } from "./topic-table.js";
+import type { StoredTopicState, TopicTable } from "./topic-table.js";
 
 /**
  * Following a topic's links is faster than scanning memory for up to `TRACED_MAX` messages, and for up to one
- * in `TRACED_SHARE` positions of the range.
+ * in `TRACED_DIVISOR` positions of the range.
  */
 const TRACED_MAX = 4_096;
-const TRACED_SHARE = 4;
+const TRACED_DIVISOR = 4;
 
 /** The state of a page read in progress. */
-export interface Reading {
+export interface PageReadState {
   /** The selected topics that have messages to read; `null` for a selection by predicate. */
-  readonly waiting: readonly TopicState[] | null;
+  readonly waiting: readonly StoredTopicState[] | null;
   /** The read covers the positions above `start`, up to `through`. */
   readonly start: number;
   readonly through: number;
@@ -46,7 +46,7 @@ export class RecentReader {
     return reading.page.finish(this.take(reading, start, through), reading.gap);
   }
 
-  begin(query: ReadQuery): Reading {
+  begin(query: ReadQuery): PageReadState {
     const { topics, after } = query;
     const through = Math.max(after, Math.min(query.through, this.#recent.lastPosition));
     const gap = Math.min(this.#table.trimmedThrough(topics, after, query.isBacklog), through);
@@ -60,7 +60,7 @@ export class RecentReader {
    * Returns the position just before the first possible message of these topics, or `through` if they have
    * none.
    */
-  skip(waiting: readonly TopicState[], after: number, through: number): number {
+  skip(waiting: readonly StoredTopicState[], after: number, through: number): number {
     let first = through + 1;
     for (const { firstPosition } of waiting) first = Math.min(first, Math.max(after + 1, firstPosition));
     const start = Math.max(after, first - 1);
@@ -74,11 +74,11 @@ export class RecentReader {
    * the disk has no further messages above `after`. Returns `null` if a scan would be as fast.
    */
   #trace(
-    waiting: readonly TopicState[],
+    waiting: readonly StoredTopicState[],
     after: number,
     through: number,
   ): { readonly positions: number[]; readonly isAll: boolean } | null {
-    const foundMax = Math.min(TRACED_MAX, (through - after) / TRACED_SHARE);
+    const foundMax = Math.min(TRACED_MAX, (through - after) / TRACED_DIVISOR);
     const positions: number[] = [];
     let isAll = true;
     for (const { ref, floor, lastPosition } of waiting) {
@@ -92,7 +92,7 @@ export class RecentReader {
     return { positions, isAll };
   }
 
-  take(reading: Reading, after: number, through: number): number {
+  take(reading: PageReadState, after: number, through: number): number {
     const { page, waiting, visibleAbove: visible } = reading;
     const traced = waiting === null ? null : this.#trace(waiting, after, through);
     if (traced !== null) {
@@ -148,6 +148,6 @@ export function waitingTopics(
   topics: TopicSelection,
   table: TopicTable,
   after: number,
-): readonly TopicState[] | null {
+): readonly StoredTopicState[] | null {
   return "ids" in topics ? table.above(topics.ids, after) : null;
 }

@@ -4,8 +4,8 @@
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
-import { roomOf } from "./block.js";
-import { type PackedMessage, writeRecord } from "./piece.js";
+import { encodedBytesMaxOf } from "./block.js";
+import { type EncodedRecord, encodePieceRecord } from "./piece.js";
 
 /**
  * The memory per message in a `RecordTable`, excluding its record. The offset and the timestamp take 8 bytes
@@ -65,12 +65,12 @@ export class RecordTable {
   }
 
   add(message: StoredMessage): void {
-    this.#reserve(roomOf(message));
-    this.recordBytes = writeRecord(this.#bytes, this.recordBytes, message);
+    this.#reserve(encodedBytesMaxOf(message));
+    this.recordBytes = encodePieceRecord(this.#bytes, this.recordBytes, message);
     this.#addRow(message.topic.id, message.position, message.offset, message.timestampMs);
   }
 
-  addPacked({ topicId, position, offset, timestampMs, bytes, start, end }: PackedMessage): void {
+  addEncoded({ topicId, position, offset, timestampMs, bytes, start, end }: EncodedRecord): void {
     this.#reserve(end - start);
     this.recordBytes += bytes.copy(this.#bytes, this.recordBytes, start, end);
     this.#addRow(topicId, position, offset, timestampMs);
@@ -106,7 +106,7 @@ export class RecordTable {
     return at + this.#bytes.copy(to, at, this.#start(row), this.#start(row + 1));
   }
 
-  at(row: number): PackedMessage {
+  at(row: number): EncodedRecord {
     return {
       topicId: this.topicId(row),
       position: this.position(row),

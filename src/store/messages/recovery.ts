@@ -12,7 +12,7 @@ import {
   readFully,
   readWhole,
   unlessMissing,
-  writeAside,
+  writeAtomically,
 } from "../../../common/disk.js";
 import { unlessDamaged } from "../../../common/errors.js";
 import { lowerBound } from "../../../common/search.js";
@@ -31,15 +31,15 @@ import {
   sealedSegment,
 } from "./segment-catalog.js";
 import {
-  corrupt,
+  type MessageSegmentHeader,
   parseStoreFileName,
   SEGMENT_HEADER_BYTES,
-  type SegmentHeader,
   type StoreFileKind,
+  storeCorrupt,
   storeFileName,
 } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";
-import { readBasePosition, readHeader, scanSegment } from "./segment-walk.js";
+import { readBasePosition, readMessageSegmentHeader, scanSegment } from "./segment-walk.js";
 import { newActiveSegment } from "./segment-writer.js";
 import { encodeSidecar } from "./sidecar.js";
 import type { TopicTable } from "./topic-table.js";
@@ -54,13 +54,13 @@ import {
 } from "./trims.js";
 
 /** The contents of the current trims file, with its file number (0 if there is no file) and its size. */
-export interface KeptTrims {
+export interface TrimsFile {
   readonly trims: Trims;
   readonly number: number;
   readonly bytes: number;
 }
 
-export class Recovery {
+export class SegmentRecovery {
   readonly #catalog: SegmentCatalog;
   readonly #disk: Disk;
   readonly #mark: StoreMark;
@@ -78,33 +78,33 @@ export class Recovery {
    * Loads the segments on disk into the catalog, and returns the current trims file. Throws `FatalError`
    * `store_corrupt` or `store_version`.
    */
-  async segments(): Promise<KeptTrims> {
+  async segments(): Promise<TrimsFile> {
     for (const name of await this.#disk.list(this.#catalog.directory)) {
       const parsed = parseStoreFileName(name);
       if (parsed !== null) this.#names[parsed.kind].add(parsed.number);
       else if (name.endsWith(".tmp"))
         await unlessMissing(this.#disk.unlink(`${this.#catalog.directory}/${name}`));
     }
-    const kept = await this.#trims();
-    this.#floors = kept.trims.floors.filter((_, i) => i % 2 === 1).sort();
-    await this.#cutAway(kept.trims);
+    const trimsFile = await this.#trims();
+    this.#floors = trimsFile.trims.floors.filter((_, i) => i % 2 === 1).sort();
+    await this.#cutAway(trimsFile.trims);
     const { segment } = this.#mark;
     const covered: number[] = [];
-    for (let number = kept.trims.droppedThrough + 1; number < segment; number += 1) {
-      if (isDropped(kept.trims, number)) continue;
+    for (let number = trimsFile.trims.droppedThrough + 1; number < segment; number += 1) {
+      if (isDropped(trimsFile.trims, number)) continue;
       const sealed = await this.#sealed(number).catch((error: unknown) =>
-        this.#salvagedSealed(number, kept.trims, error),
+        this.#salvagedSealed(number, trimsFile.trims, error),
       );
       covered.push(...this.#takeCovered(sealed));
       this.#checkOrder(number, sealed.basePosition);
       this.#catalog.sealed.push(sealed);
     }
-    if (segment > 0 && !isDropped(kept.trims, segment))
+    if (segment > 0 && !isDropped(trimsFile.trims, segment))
       await this.#active().catch((error: unknown) => this.#salvagedActive(error));
-    if (covered.length === 0) return kept;
-    const finished = await this.#keep(
-      { ...kept.trims, ...withDropped(kept.trims, covered) },
-      kept.number + 1,
+    if (covered.length === 0) return trimsFile;
+    const finished = await this.#writeTrims(
+      { ...trimsFile.trims, ...withDropped(trimsFile.trims, covered) },
+      trimsFile.number + 1,
     );
     await this.#cutAway(finished.trims);
     return finished;
@@ -148,7 +148,7 @@ export class Recovery {
    * Loads the newest trims file. Segments after the checkpoint are no longer listed as dropped, because log
    * replay will write them again under the same numbers.
    */
-  async #trims(): Promise<KeptTrims> {
+  async #trims(): Promise<TrimsFile> {
     const number = Math.max(0, ...this.#names.trims);
     if (number === 0) return { trims: NO_TRIMS, number, bytes: 0 };
     const path = this.#catalog.path(number, "trims");
@@ -157,12 +157,12 @@ export class Recovery {
     const cut = withoutAbove(trims, this.#mark.segment);
     return cut === null
       ? { trims, number, bytes: file.length }
-      : this.#keep({ ...trims, ...cut }, number + 1);
+      : this.#writeTrims({ ...trims, ...cut }, number + 1);
   }
 
-  async #keep(trims: Trims, number: number): Promise<KeptTrims> {
+  async #writeTrims(trims: Trims, number: number): Promise<TrimsFile> {
     const bytes = encodeTrims(trims);
-    await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "trims"), bytes);
+    await writeAtomically(this.#disk, this.#catalog.directory, storeFileName(number, "trims"), bytes);
     this.#names.trims.add(number);
     return { trims, number, bytes: bytes.length };
   }
@@ -177,9 +177,9 @@ export class Recovery {
     await this.#disk.syncDirectory(this.#catalog.directory);
   }
 
-  async #removeSegments(goes: (number: number) => boolean): Promise<void> {
+  async #removeSegments(shouldRemove: (number: number) => boolean): Promise<void> {
     for (const kind of ["idx", "seg"] as const) {
-      for (const number of [...this.#names[kind]].filter(goes)) {
+      for (const number of [...this.#names[kind]].filter(shouldRemove)) {
         await unlessMissing(this.#disk.unlink(this.#catalog.path(number, kind)));
         this.#names[kind].delete(number);
       }
@@ -194,20 +194,23 @@ export class Recovery {
         ? basePosition === previous.lastPosition
         : basePosition >= previous.lastPosition;
     if (!follows)
-      throw corrupt(this.#catalog.path(number, "seg"), "it does not start where the previous segment ends");
+      throw storeCorrupt(
+        this.#catalog.path(number, "seg"),
+        "it does not start where the previous segment ends",
+      );
   }
 
   /** Opens a segment that must exist, and runs `work` on it. Closes the file only if that fails. */
   async #opened<T>(
     number: number,
     mode: "read" | "update",
-    work: (file: DiskFile, header: SegmentHeader) => Promise<T>,
+    work: (file: DiskFile, header: MessageSegmentHeader) => Promise<T>,
   ): Promise<T> {
     const path = this.#catalog.path(number, "seg");
-    if (!this.#names.seg.has(number)) throw corrupt(path, "the segment is missing");
+    if (!this.#names.seg.has(number)) throw storeCorrupt(path, "the segment is missing");
     const file = await this.#disk.open(path, mode);
     try {
-      return await work(file, await readHeader(file, path, number));
+      return await work(file, await readMessageSegmentHeader(file, path, number));
     } catch (error) {
       await file.close();
       throw error;
@@ -215,15 +218,15 @@ export class Recovery {
   }
 
   async #sealed(number: number): Promise<SealedSegment> {
-    return this.#opened(number, "read", async (file, { basePosition, isPacked }) => {
+    return this.#opened(number, "read", async (file, { basePosition, isCompressed }) => {
       const bytes = await file.size();
-      const index = await this.#soundIndex(number);
+      const index = await this.#intactIndex(number);
       const header = index?.header;
       const fits =
         header?.number === number &&
         header.segmentBytes === bytes &&
         header.basePosition === basePosition &&
-        header.isPacked === isPacked;
+        header.isCompressed === isCompressed;
       const sealed: SealedSegment =
         index !== null && header !== undefined && fits
           ? sealedSegment(header, bytes, index.fileBytes, index)
@@ -242,7 +245,7 @@ export class Recovery {
   /**
    * Verifies a segment's index and closes it again; `null` when it is missing or damaged and must be rebuilt.
    */
-  async #soundIndex(number: number): Promise<SealedIndex | null> {
+  async #intactIndex(number: number): Promise<SealedIndex | null> {
     const index = await SealedIndex.open(this.#disk, this.#catalog.path(number, "idx"));
     try {
       if (index !== null && this.#needsRows(index)) await index.verify();
@@ -261,7 +264,7 @@ export class Recovery {
    * background scrub.
    */
   #needsRows(index: SealedIndex): boolean {
-    if (!index.isPacked || index.summary(UNKNOWN_TOPIC) !== undefined) return true;
+    if (!index.isCompressed || index.summary(UNKNOWN_TOPIC) !== undefined) return true;
     const { basePosition, lastPosition } = index.header;
     const floors = this.#floors;
     return (
@@ -287,7 +290,7 @@ export class Recovery {
       this.#catalog.suspects.isRepairable &&
       lastPosition < (indexedThrough ?? (await this.#baseOf(number + 1)) ?? 0)
     )
-      throw corrupt(path, "the segment is cut short");
+      throw storeCorrupt(path, "the segment is cut short");
     // Sync the segment first, because it may come from a peer's snapshot and not be durable yet.
     await file.sync();
     const sidecar = await encodeSidecar(
@@ -295,7 +298,7 @@ export class Recovery {
       { number, bytes, basePosition, lastPosition },
       this.#catalog.scheduler,
     );
-    await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);
+    await writeAtomically(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);
     return sealedSegment({ number, basePosition, lastPosition }, bytes, sidecar.length, index);
   }
 
@@ -316,7 +319,7 @@ export class Recovery {
     }
     const head = decodeGroupHeader(first, 0);
     if (head !== null) return head.firstPosition - 1;
-    return (await unlessDamaged(this.#soundIndex(number)))?.header.basePosition ?? null;
+    return (await unlessDamaged(this.#intactIndex(number)))?.header.basePosition ?? null;
   }
 
   /** Opens a damaged segment and runs `work` on it, like `#opened`. A missing file is created empty. */
@@ -346,7 +349,7 @@ export class Recovery {
     // the file that it replaced.
     const again = await unlessDamaged(this.#sealed(number));
     if (again !== null) return again;
-    const stored = await unlessDamaged(this.#soundIndex(number));
+    const stored = await unlessDamaged(this.#intactIndex(number));
     if (stored?.header.number === number) {
       await this.#openedDamaged(number, (file) => file.close());
       return sealedSegment(stored.header, stored.header.segmentBytes, stored.fileBytes, stored);
@@ -360,7 +363,7 @@ export class Recovery {
       const facts = { number, basePosition, lastPosition, bytes: await file.size() };
       const index = await new Salvage(this.#catalog.scheduler, file, facts, null).index();
       const sidecar = await encodeSidecar(index, facts, this.#catalog.scheduler);
-      await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);
+      await writeAtomically(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);
       await file.close();
       return sealedSegment(facts, facts.bytes, sidecar.length, index);
     });
@@ -395,14 +398,17 @@ export class Recovery {
       this.#checkOrder(number, basePosition);
       const size = await file.size();
       if (size < bytes || bytes < SEGMENT_HEADER_BYTES) {
-        throw corrupt(path, `the segment has ${size} bytes where ${bytes} were made durable`);
+        throw storeCorrupt(path, `the segment has ${size} bytes where ${bytes} were made durable`);
       }
       const index = new GrowingIndex();
       const active = newActiveSegment(number, basePosition, path, file, index);
       active.lastPosition = await scanSegment(file, path, bytes, basePosition, index);
       active.bytes = bytes;
       if (active.lastPosition !== position) {
-        throw corrupt(path, `it ends at position ${active.lastPosition} where ${position} was made durable`);
+        throw storeCorrupt(
+          path,
+          `it ends at position ${active.lastPosition} where ${position} was made durable`,
+        );
       }
       if (size > bytes) await file.truncate(bytes);
       this.#catalog.active = active;
@@ -452,7 +458,7 @@ async function countSegment(
     for (const block of await index.blocks(topicId, state.floor, Number.POSITIVE_INFINITY)) {
       // A compressed block may span weeks, so use the topic's oldest timestamp in the segment. The next
       // retention round then looks up the real age of the oldest message.
-      const timestampMs = index.isPacked ? summary.firstTimestampMs : block.newestTimestampMs;
+      const timestampMs = index.isCompressed ? summary.firstTimestampMs : block.newestTimestampMs;
       table.countBlock(state, await above(block, state.floor), timestampMs);
     }
   }

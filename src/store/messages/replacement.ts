@@ -6,7 +6,7 @@
 import { type Disk, readWhole, unlessMissing, writeFully } from "../../../common/disk.js";
 import { assertInvariant } from "../../base/errors.js";
 import type { StoreMark } from "../message-store.js";
-import { corrupt, parseStoreFileName, storeFileName } from "./segment-format.js";
+import { parseStoreFileName, storeCorrupt, storeFileName } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";
 import { readBasePosition, scanSegment } from "./segment-walk.js";
 import { decodeTrims, isDropped } from "./trims.js";
@@ -42,7 +42,8 @@ export async function stageReplacement(
   await disk.removeTree(incoming);
   await disk.makeDirectory(incoming);
   for (const { name, bytes } of files) {
-    if (parseStoreFileName(name) === null) throw corrupt(name, "this is not a file of the message store");
+    if (parseStoreFileName(name) === null)
+      throw storeCorrupt(name, "this is not a file of the message store");
     const path = `${incoming}/${name}`;
     if (await source.link(name, path)) continue;
     await writeFile(disk, path, bytes, (offset, length) => source.read(name, offset, length));

@@ -6,7 +6,7 @@
  */
 
 import { type DiskFile, readFully } from "../../../common/disk.js";
-import { isUnreadable } from "../../../common/errors.js";
+import { isUnreadableDataError } from "../../../common/errors.js";
 import type { Scheduler } from "../../../common/scheduler.js";
 import { UNKNOWN_TOPIC } from "../repairs.js";
 import {
@@ -16,7 +16,7 @@ import {
   decodeGroupHeader,
   GROUP_HEADER_BYTES,
   type GroupHead,
-  isSoundBlock,
+  isIntactBlock,
   scratch,
 } from "./block.js";
 import { hasBlock } from "./block-reader.js";
@@ -24,7 +24,7 @@ import { isPiece, TIME_PIECE } from "./piece.js";
 import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "./segment-format.js";
 import { GrowingIndex, type SegmentIndex } from "./segment-index.js";
 import { indexBlock } from "./segment-walk.js";
-import type { SealedFacts } from "./sidecar.js";
+import type { SegmentMetadata } from "./sidecar.js";
 
 /** The number of bytes that are read and verified in one turn of the event loop. */
 const READ_BYTES = 256 * 1024;
@@ -37,12 +37,12 @@ const LISTED_BYTES = 4 * 1024 * 1024;
  * The start of a group of messages: its byte offset in the segment, and the position before its first
  * message.
  */
-export interface Place {
+export interface GroupLocation {
   readonly offset: number;
   readonly after: number;
 }
 
-export interface SoundBlock {
+export interface IntactBlock {
   readonly entry: BlockEntry;
   readonly bytes: Buffer;
 }
@@ -51,18 +51,18 @@ export interface SoundBlock {
  * A part of a segment with its intact and missing blocks. It covers one group, or several groups whose
  * headers are damaged.
  */
-export interface Extent extends Place {
+export interface Extent extends GroupLocation {
   readonly end: number;
   readonly through: number;
-  readonly isSound: boolean;
-  readonly blocks: readonly SoundBlock[];
+  readonly isIntact: boolean;
+  readonly blocks: readonly IntactBlock[];
   readonly missing: readonly BlockEntry[];
 }
 
 export class Salvage {
   readonly #scheduler: Scheduler;
   readonly #file: DiskFile | null;
-  readonly #facts: SealedFacts;
+  readonly #facts: SegmentMetadata;
   readonly #index: SegmentIndex | null;
   #window: { readonly offset: number; readonly bytes: Buffer } = { offset: 0, bytes: Buffer.alloc(0) };
   #listed = { offset: 0, end: 0, byGroup: new Map<number, BlockEntry[]>() };
@@ -71,7 +71,12 @@ export class Salvage {
    * Creates a reader for one segment. `file` is `null` if the file is missing. An active segment is read only
    * up to its current length.
    */
-  constructor(scheduler: Scheduler, file: DiskFile | null, facts: SealedFacts, index: SegmentIndex | null) {
+  constructor(
+    scheduler: Scheduler,
+    file: DiskFile | null,
+    facts: SegmentMetadata,
+    index: SegmentIndex | null,
+  ) {
     this.#scheduler = scheduler;
     this.#file = file;
     this.#facts = { ...facts };
@@ -79,13 +84,13 @@ export class Salvage {
   }
 
   /** Returns whether the segment's header is intact and the file is not truncated. */
-  async hasSoundEnds(): Promise<boolean> {
+  async hasIntactEnds(): Promise<boolean> {
     const header = await this.#read(0, SEGMENT_HEADER_BYTES);
     const size = (await this.#file?.size()) ?? 0;
     return header.equals(encodeSegmentHeader(this.#facts)) && size >= this.#facts.bytes;
   }
 
-  async *extents(from?: Place): AsyncGenerator<Extent> {
+  async *extents(from?: GroupLocation): AsyncGenerator<Extent> {
     let place = from ?? { offset: SEGMENT_HEADER_BYTES, after: this.#facts.basePosition };
     while (place.after < this.#facts.lastPosition) {
       const extent = await this.extentAt(place);
@@ -94,7 +99,7 @@ export class Salvage {
     }
   }
 
-  async extentAt({ offset, after }: Place): Promise<Extent> {
+  async extentAt({ offset, after }: GroupLocation): Promise<Extent> {
     const place = { offset, after };
     const head = await this.#headAt(offset);
     if (head?.firstPosition !== after + 1)
@@ -104,7 +109,7 @@ export class Salvage {
       { offset: offset + head.bytes, after: head.lastPosition },
       true,
     );
-    return extent.isSound ? extent : ((await this.#byIndex(place)) ?? extent);
+    return extent.isIntact ? extent : ((await this.#byIndex(place)) ?? extent);
   }
 
   /**
@@ -123,30 +128,30 @@ export class Salvage {
         else indexBlock(scratch(bytes), 0, entry.offset, index);
         if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       }
-      if (!extent.isSound) onDamaged?.(extent);
+      if (!extent.isIntact) onDamaged?.(extent);
     }
     return index;
   }
 
-  async #byIndex({ offset, after }: Place): Promise<Extent | null> {
+  async #byIndex({ offset, after }: GroupLocation): Promise<Extent | null> {
     const index = this.#index;
     const group = index?.groupAt(after + 1) ?? 0;
     if (index === null || group >= index.groupCount || index.groupOffset(group) !== offset) return null;
     const isLast = group + 1 === index.groupCount;
     const end = isLast ? this.#facts.bytes : index.groupOffset(group + 1);
     const through = isLast ? this.#facts.lastPosition : index.groupFirst(group + 1) - 1;
-    const blocks: SoundBlock[] = [];
+    const blocks: IntactBlock[] = [];
     const missing: BlockEntry[] = [];
-    let [block, blockAt]: [SoundBlock | null, number] = [null, -1];
+    let [block, blockAt]: [IntactBlock | null, number] = [null, -1];
     for (const entry of await this.#rowsOf(index, group, offset, end)) {
       // Read each offset only once, because many index rows point to the same compressed piece.
       if (entry.offset !== blockAt)
-        block = soundBlock(await this.#read(entry.offset, entry.length), entry.offset);
+        block = intactBlock(await this.#read(entry.offset, entry.length), entry.offset);
       blockAt = entry.offset;
       if (block === null || !hasBlock(block.entry, entry)) missing.push(entry);
       else if (blocks.at(-1) !== block) blocks.push(block);
     }
-    return { offset, after, end, through, isSound: false, blocks, missing };
+    return { offset, after, end, through, isIntact: false, blocks, missing };
   }
 
   async #rowsOf(index: SegmentIndex, group: number, offset: number, end: number): Promise<BlockEntry[]> {
@@ -169,14 +174,18 @@ export class Salvage {
     return (this.#listed.byGroup.get(group) ?? []).sort((a, b) => a.offset - b.offset);
   }
 
-  async #byLengths({ offset, after }: Place, next: Place, hasHeader: boolean): Promise<Extent> {
+  async #byLengths(
+    { offset, after }: GroupLocation,
+    next: GroupLocation,
+    hasHeader: boolean,
+  ): Promise<Extent> {
     const { offset: end, after: through } = next;
     const bytes = await this.#read(offset, end - offset);
-    const found: (SoundBlock | null)[] = [];
+    const found: (IntactBlock | null)[] = [];
     let at = GROUP_HEADER_BYTES;
     while (at + BLOCK_HEADER_BYTES <= bytes.length && bytes.readUInt32LE(at) >= BLOCK_HEADER_BYTES) {
       const length = bytes.readUInt32LE(at);
-      const block = soundBlock(bytes.subarray(at, at + length), offset + at);
+      const block = intactBlock(bytes.subarray(at, at + length), offset + at);
       found.push(block !== null && this.#belongs(block.entry, after, through) ? block : null);
       at += length;
     }
@@ -188,25 +197,25 @@ export class Salvage {
       (it) => it !== null,
     );
     const extent = { offset, after, end, through, blocks };
-    if (hasHeader && isFilled && firstBad === -1) return { ...extent, isSound: true, missing: [] };
+    if (hasHeader && isFilled && firstBad === -1) return { ...extent, isIntact: true, missing: [] };
     const messages = blocks
       .filter(({ entry }) => entry.topicId !== TIME_PIECE)
       .reduce((left, { entry }) => left - entry.messages, through - after);
     const unknown = { topicId: UNKNOWN_TOPIC, offset, length: 0, messages, bytes: 0, newestTimestampMs: 0 };
     const missing = messages > 0 ? [{ ...unknown, firstPosition: after + 1, lastPosition: through }] : [];
-    return { ...extent, isSound: false, missing };
+    return { ...extent, isIntact: false, missing };
   }
 
   #belongs({ topicId, firstPosition, lastPosition }: BlockEntry, after: number, through: number): boolean {
-    const { isPacked = isPiece(topicId) } = this.#facts;
-    return firstPosition > after && lastPosition <= through && isPiece(topicId) === isPacked;
+    const { isCompressed = isPiece(topicId) } = this.#facts;
+    return firstPosition > after && lastPosition <= through && isPiece(topicId) === isCompressed;
   }
 
   /**
    * Searches for the next group after one whose header is damaged. Returns the end of the segment if there is
    * none.
    */
-  async #nextGroup({ offset, after }: Place): Promise<Place> {
+  async #nextGroup({ offset, after }: GroupLocation): Promise<GroupLocation> {
     const { bytes: end, lastPosition } = this.#facts;
     for (let from = offset + GROUP_HEADER_BYTES; from < end; ) {
       const chunk = scratch(await this.#read(from, READ_BYTES + GROUP_HEADER_BYTES));
@@ -229,7 +238,7 @@ export class Salvage {
   /**
    * Follows the chain of valid, consecutive group headers that starts at `from`, and returns where it ends.
    */
-  async #follow(from: Place): Promise<Place> {
+  async #follow(from: GroupLocation): Promise<GroupLocation> {
     for (let place = from; ; ) {
       const head = await this.#headAt(place.offset);
       if (head?.firstPosition !== place.after + 1) return place;
@@ -271,13 +280,13 @@ export class Salvage {
       if (this.#file !== null) await readFully(this.#file, target, offset);
       return true;
     } catch (error) {
-      if (isUnreadable(error)) return false;
+      if (isUnreadableDataError(error)) return false;
       throw error;
     }
   }
 }
 
-function soundBlock(bytes: Buffer, offset: number): SoundBlock | null {
+function intactBlock(bytes: Buffer, offset: number): IntactBlock | null {
   const from = scratch(bytes);
-  return isSoundBlock(from, 0, bytes.length) ? { entry: decodeBlockEntry(from, 0, offset), bytes } : null;
+  return isIntactBlock(from, 0, bytes.length) ? { entry: decodeBlockEntry(from, 0, offset), bytes } : null;
 }

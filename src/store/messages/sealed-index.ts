@@ -7,15 +7,15 @@ import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, type Pace, readFully, unlessMissing } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
 import { type BlockEntry, ROW_BYTES, scratch } from "./block.js";
-import { PACKED_ROW_BYTES, ROWS_PER_PAGE, RowPage } from "./packed-rows.js";
-import { corrupt } from "./segment-format.js";
+import { COMPRESSED_ROW_BYTES, ROWS_PER_PAGE, RowPage } from "./packed-rows.js";
+import { storeCorrupt } from "./segment-format.js";
 import type { SegmentIndex, TopicSummary } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
 import {
   decodeRow,
   decodeSidecarHeader,
   GROUP_BYTES,
-  isSoundSidecar,
+  isIntactSidecar,
   PAGE_BYTES,
   pageListOffset,
   rowsOffset,
@@ -41,8 +41,8 @@ interface Rows {
 }
 
 /** Returns the compressed size of some blocks plus the size of their rows and topic entries in the index. */
-function listedBytes(share: number, rows: number, topics: number): number {
-  return share + rows * PACKED_ROW_BYTES + topics * TOPIC_BYTES;
+function listedBytes(compressedBytes: number, rows: number, topics: number): number {
+  return compressedBytes + rows * COMPRESSED_ROW_BYTES + topics * TOPIC_BYTES;
 }
 
 export class SealedIndex implements SegmentIndex {
@@ -70,7 +70,7 @@ export class SealedIndex implements SegmentIndex {
     this.#path = path;
     this.header = header;
     this.#view = new DataView(table.buffer, table.byteOffset, table.byteLength);
-    const listed = header.isPacked ? listedBytes(this.#sum(28), header.blocks, header.topics) : 0;
+    const listed = header.isCompressed ? listedBytes(this.#sum(28), header.blocks, header.topics) : 0;
     this.#scale = (header.segmentBytes + this.fileBytes) / Math.max(1, listed);
   }
 
@@ -108,7 +108,7 @@ export class SealedIndex implements SegmentIndex {
     if (header === null || (await file.size()) !== sidecarBytes(header)) return null;
     const table = Buffer.allocUnsafeSlow(rowsOffset(header));
     await readFully(file, table, 0);
-    return isSoundSidecar(table) ? new SealedIndex(file, path, header, table) : null;
+    return isIntactSidecar(table) ? new SealedIndex(file, path, header, table) : null;
   }
 
   /** The memory that the loaded index uses, in bytes. */
@@ -121,8 +121,8 @@ export class SealedIndex implements SegmentIndex {
     return sidecarBytes(this.header);
   }
 
-  get isPacked(): boolean {
-    return this.header.isPacked;
+  get isCompressed(): boolean {
+    return this.header.isCompressed;
   }
 
   totals(): Pick<TopicSummary, "messages" | "bytes"> {
@@ -198,7 +198,7 @@ export class SealedIndex implements SegmentIndex {
   async verify(pace?: Pace): Promise<void> {
     const { blocks } = this.header;
     await pace?.(this.bytes);
-    if (this.isPacked) return this.#verifyPages(pace);
+    if (this.isCompressed) return this.#verifyPages(pace);
     for (let row = 0; row < blocks; row += ROWS_PER_READ) {
       const { count, entryAt } = await this.#read(row, blocks - row);
       for (let i = 0; i < count; i += 1) entryAt(i);
@@ -232,10 +232,11 @@ export class SealedIndex implements SegmentIndex {
    */
   async #read(row: number, wanted: number, topicRows = 1): Promise<Rows> {
     if (row + wanted > this.header.blocks) throw this.#damaged();
-    if (this.isPacked) {
+    if (this.isCompressed) {
       const page = await this.#pageOf(Math.floor(row / ROWS_PER_PAGE));
       const first = row % ROWS_PER_PAGE;
-      const diskBytesOf = (share: number): number => this.#scale * listedBytes(share, 1, 1 / topicRows);
+      const diskBytesOf = (compressedBytes: number): number =>
+        this.#scale * listedBytes(compressedBytes, 1, 1 / topicRows);
       return {
         count: Math.min(wanted, ROWS_PER_PAGE - first),
         entryAt: (i) => page.entry(first + i, diskBytesOf),
@@ -290,7 +291,7 @@ export class SealedIndex implements SegmentIndex {
   }
 
   #damaged(): Error {
-    return corrupt(
+    return storeCorrupt(
       this.#path,
       "the index is damaged (remove this index file and start the node, which rebuilds it)",
     );
@@ -315,7 +316,7 @@ export class SealedIndex implements SegmentIndex {
       bytes: view.getUint32(at + 24, true),
       firstTimestampMs: view.getFloat64(at + 32, true),
       newestTimestampMs: view.getFloat64(at + 40, true),
-      diskBytes: this.isPacked
+      diskBytes: this.isCompressed
         ? this.#scale * listedBytes(view.getUint32(at + 28, true), view.getUint32(at + 12, true), 1)
         : undefined,
     };

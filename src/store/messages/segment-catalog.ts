@@ -12,10 +12,10 @@ import type { OpenPiece } from "./piece.js";
 import { ReadCache } from "./read-cache.js";
 import { TABLE_ROW_BYTES } from "./record-table.js";
 import { SealedIndex } from "./sealed-index.js";
-import { corrupt, storeFileName } from "./segment-format.js";
+import { storeCorrupt, storeFileName } from "./segment-format.js";
 import type { GrowingIndex, SegmentIndex } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
-import type { Suspects } from "./suspects.js";
+import type { SuspectSegments } from "./suspects.js";
 
 export interface StorePorts {
   readonly disk: Disk;
@@ -31,16 +31,16 @@ export interface SealedSegment {
   readonly lastPosition: number;
   readonly bytes: number;
   readonly indexBytes: number;
-  readonly isPacked: boolean;
+  readonly isCompressed: boolean;
   /**
-   * The number of blocks in the segment and, in `unpackedBytes`, the memory of its decompressed messages.
+   * The number of blocks in the segment and, in `decompressedBytes`, the memory of its decompressed messages.
    * Both limit how many compressed segments are merged.
    */
   readonly blocks: number;
-  readonly unpackedBytes: number;
+  readonly decompressedBytes: number;
   /** Whether compressing the segment would save enough space. Undefined until a rewrite has sampled it. */
-  isWorthPacking?: boolean;
-  readonly marks: TopicMarks;
+  isWorthCompressing?: boolean;
+  readonly marks: TopicBitmap;
   /**
    * A topic that had untrimmed messages in this segment when it was last checked. Retention tests this topic
    * first, so that it can keep the segment without opening it.
@@ -73,7 +73,7 @@ export function sealedSegment(
   index: SegmentIndex,
 ): SealedSegment {
   const { number, basePosition, lastPosition } = facts;
-  const marks = new TopicMarks(index.topicIds(), index.topicCount);
+  const marks = new TopicBitmap(index.topicIds(), index.topicCount);
   const totals = index.totals();
   const isDamaged = index.summary(UNKNOWN_TOPIC) !== undefined;
   return {
@@ -83,9 +83,9 @@ export function sealedSegment(
     lastPosition,
     bytes,
     indexBytes,
-    isPacked: index.isPacked,
+    isCompressed: index.isCompressed,
     blocks: index.blockCount,
-    unpackedBytes: totals.bytes + totals.messages * TABLE_ROW_BYTES,
+    decompressedBytes: totals.bytes + totals.messages * TABLE_ROW_BYTES,
     marks,
     witness: null,
     isDamaged,
@@ -194,7 +194,7 @@ export class SegmentHandle {
 export class SegmentCatalog implements StorePorts {
   readonly directory: string;
   readonly disk: Disk;
-  readonly suspects: Suspects;
+  readonly suspects: SuspectSegments;
   readonly scheduler: Scheduler;
   /** A counter that increases whenever segments are dropped. */
   version = 0;
@@ -224,7 +224,7 @@ export class SegmentCatalog implements StorePorts {
   constructor(
     directory: string,
     disk: Disk,
-    suspects: Suspects,
+    suspects: SuspectSegments,
     scheduler: Scheduler,
     indexBytesMax: number,
   ) {
@@ -390,7 +390,8 @@ export class SegmentCatalog implements StorePorts {
 
   async #openFiles(number: number): Promise<SegmentHandle> {
     const index = await SealedIndex.open(this.disk, this.path(number, "idx"));
-    if (index === null) throw corrupt(this.path(number, "idx"), "the index is missing or does not check");
+    if (index === null)
+      throw storeCorrupt(this.path(number, "idx"), "the index is missing or does not check");
     const path = this.path(number, "seg");
     const file = await this.disk.open(path, "read").catch(async (error: unknown) => {
       await index.close();
@@ -443,7 +444,7 @@ const BITS_PER_TOPIC = 8;
  * A bitmap of the topics in a sealed segment, so that readers can skip it unopened. It has false positives
  * but no false negatives.
  */
-export class TopicMarks {
+export class TopicBitmap {
   readonly #bits: Uint8Array;
   readonly #lowest: number = Number.POSITIVE_INFINITY;
   readonly #highest: number = 0;

@@ -14,16 +14,16 @@ import { FatalError } from "../../base/errors.js";
 export const SEGMENT_HEADER_BYTES = 40;
 const MAGIC = 0x4753_474a; // "JGSG"
 const PLAIN_VERSION = 1;
-const PACKED_VERSION = 2;
+const COMPRESSED_VERSION = 2;
 /** The id of the Raft group that a segment belongs to. There is currently only one group. */
 const GROUP = 0;
 
 /** The header of a segment file: its number, and the position before its first message. */
-export interface SegmentHeader {
+export interface MessageSegmentHeader {
   readonly number: number;
   readonly basePosition: number;
   /** Whether the segment is compressed. Its groups then contain pieces (piece.ts) instead of blocks. */
-  readonly isPacked?: boolean;
+  readonly isCompressed?: boolean;
 }
 
 export type StoreFileKind = "seg" | "idx" | "trims";
@@ -43,7 +43,7 @@ export function parseStoreFileName(
   return { number: Number(match?.[1]), kind };
 }
 
-export function corrupt(path: string, what: string): FatalError {
+export function storeCorrupt(path: string, what: string): FatalError {
   return new FatalError("store_corrupt", `${path}: ${what}; ${DAMAGE_REMEDY}`);
 }
 
@@ -56,10 +56,10 @@ export function diskError(error: unknown, doing: string): FatalError {
     : new FatalError("disk_failed", `the disk failed while ${doing}: ${cause.message}`, { cause });
 }
 
-export function encodeSegmentHeader(header: SegmentHeader): Buffer {
+export function encodeSegmentHeader(header: MessageSegmentHeader): Buffer {
   const bytes = Buffer.alloc(SEGMENT_HEADER_BYTES);
   bytes.writeUInt32LE(MAGIC, 0);
-  bytes.writeUInt32LE(header.isPacked ? PACKED_VERSION : PLAIN_VERSION, 8);
+  bytes.writeUInt32LE(header.isCompressed ? COMPRESSED_VERSION : PLAIN_VERSION, 8);
   bytes.writeUInt32LE(GROUP, 12);
   bytes.writeDoubleLE(header.number, 16);
   bytes.writeDoubleLE(header.basePosition, 24);
@@ -71,22 +71,22 @@ export function encodeSegmentHeader(header: SegmentHeader): Buffer {
  * Decodes and verifies a segment's header. Throws `FatalError` `store_corrupt`, or `store_version` if a newer
  * release wrote the file.
  */
-export function decodeSegmentHeader(bytes: Buffer, path: string, number: number): SegmentHeader {
+export function decodeSegmentHeader(bytes: Buffer, path: string, number: number): MessageSegmentHeader {
   if (bytes.length < SEGMENT_HEADER_BYTES || bytes.readUInt32LE(0) !== MAGIC) {
-    throw corrupt(path, "this is not a message segment");
+    throw storeCorrupt(path, "this is not a message segment");
   }
   // Verify the checksum before the version, so that a flipped bit is not mistaken for a newer format. Newer
   // formats keep the checksum in the same place.
   const whole = crc32(bytes.subarray(8, SEGMENT_HEADER_BYTES)) === bytes.readUInt32LE(4);
   const version = bytes.readUInt32LE(8);
-  if (whole && version > PACKED_VERSION) {
+  if (whole && version > COMPRESSED_VERSION) {
     throw new FatalError(
       "store_version",
       `${path}: written by a newer version of Jangada (format ${version})`,
     );
   }
   if (!whole || bytes.readUInt32LE(12) !== GROUP || bytes.readDoubleLE(16) !== number) {
-    throw corrupt(path, "the segment's header does not check");
+    throw storeCorrupt(path, "the segment's header does not check");
   }
-  return { number, basePosition: bytes.readDoubleLE(24), isPacked: version === PACKED_VERSION };
+  return { number, basePosition: bytes.readDoubleLE(24), isCompressed: version === COMPRESSED_VERSION };
 }

@@ -27,7 +27,7 @@ export interface TopicSummary {
 
 export interface SegmentIndex {
   topicIds(): Iterable<number>;
-  readonly isPacked: boolean;
+  readonly isCompressed: boolean;
   readonly topicCount: number;
   readonly blockCount: number;
   /** Returns the number of messages and payload bytes of all topics in the segment. */
@@ -101,7 +101,7 @@ class Column {
 }
 
 export class GrowingIndex implements SegmentIndex {
-  isPacked = false;
+  isCompressed = false;
   /**
    * Maps a topic id to the start of its five values in `#topics`: first block, last block, messages, bytes
    * and first timestamp.
@@ -111,8 +111,8 @@ export class GrowingIndex implements SegmentIndex {
   readonly #words = new Column(Uint32Array);
   readonly #lastPositions = new Column(Float64Array);
   readonly #newestTimes = new Column(Float64Array);
-  /** The two `PackedFacts` values of each block, used only for a compressed segment. */
-  readonly #packed = new Column(Float64Array);
+  /** The two `CompressedBlockSizes` values of each block, used only for a compressed segment. */
+  readonly #compressedSizes = new Column(Float64Array);
   readonly #groupFirst = new Column(Float64Array);
   readonly #groupOffset = new Column(Float64Array);
   readonly #totals = { messages: 0, bytes: 0 };
@@ -153,12 +153,12 @@ export class GrowingIndex implements SegmentIndex {
     words.push(place === undefined ? 0 : 1 + topics.at(place + 1));
     this.#lastPositions.push(block.lastPosition);
     this.#newestTimes.push(block.newestTimestampMs);
-    if (block.packed !== undefined) {
-      this.isPacked = true;
+    if (block.compressed !== undefined) {
+      this.isCompressed = true;
       // Pad with zeros for earlier damaged blocks of unknown topics, which have no compressed sizes.
-      while (this.#packed.length < 2 * number) this.#packed.push(0);
-      this.#packed.push(block.packed.recordBytes);
-      this.#packed.push(block.packed.diskBytes);
+      while (this.#compressedSizes.length < 2 * number) this.#compressedSizes.push(0);
+      this.#compressedSizes.push(block.compressed.recordBytes);
+      this.#compressedSizes.push(block.compressed.diskBytes);
     }
     this.#totals.messages += block.messages;
     this.#totals.bytes += block.bytes;
@@ -256,8 +256,11 @@ export class GrowingIndex implements SegmentIndex {
       firstPosition: this.#firstPosition(block),
       lastPosition: this.#lastPositions.at(block),
       newestTimestampMs: this.#newestTimes.at(block),
-      packed: this.isPacked
-        ? { recordBytes: this.#packed.at(2 * block), diskBytes: this.#packed.at(2 * block + 1) }
+      compressed: this.isCompressed
+        ? {
+            recordBytes: this.#compressedSizes.at(2 * block),
+            diskBytes: this.#compressedSizes.at(2 * block + 1),
+          }
         : undefined,
     };
   }

@@ -6,10 +6,10 @@ import { JangadaError } from "../../base/errors.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ReadPage, ReadQuery } from "../message-store.js";
 import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "./block.js";
-import { openGroup, readBlocks, readBytes } from "./block-reader.js";
-import type { PackedScan } from "./packed-scan.js";
+import { openGroup, readBlocks, readSegmentBytes } from "./block-reader.js";
+import type { CompressedScan } from "./packed-scan.js";
 import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "./recent-messages.js";
-import { NOTHING_VISIBLE, type Reading, RecentReader, waitingTopics } from "./recent-reader.js";
+import { NOTHING_VISIBLE, type PageReadState, RecentReader, waitingTopics } from "./recent-reader.js";
 import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
 import { diskError } from "./segment-format.js";
 import type { SegmentIndex } from "./segment-index.js";
@@ -39,9 +39,9 @@ export class SegmentReader {
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
   readonly #inMemory: RecentReader;
-  readonly #scan: PackedScan;
+  readonly #scan: CompressedScan;
 
-  constructor(catalog: SegmentCatalog, table: TopicTable, recent: RecentMessages, scan: PackedScan) {
+  constructor(catalog: SegmentCatalog, table: TopicTable, recent: RecentMessages, scan: CompressedScan) {
     this.#scan = scan;
     this.#catalog = catalog;
     this.#table = table;
@@ -107,7 +107,7 @@ export class SegmentReader {
     return page.finish(await this.#take(reading, next, through), reading.gap);
   }
 
-  async #take(reading: Reading, after: number, through: number): Promise<number> {
+  async #take(reading: PageReadState, after: number, through: number): Promise<number> {
     let next = after;
     while (next < through && !reading.page.full) {
       if (next + 1 >= this.#recent.firstPosition) next = this.#inMemory.take(reading, next, through);
@@ -116,7 +116,7 @@ export class SegmentReader {
     return next;
   }
 
-  async #takeDisk(reading: Reading, after: number, through: number): Promise<number> {
+  async #takeDisk(reading: PageReadState, after: number, through: number): Promise<number> {
     let next = after;
     while (next < through && !reading.page.full) {
       const segment = this.#catalog.firstAbove(next);
@@ -139,7 +139,7 @@ export class SegmentReader {
   }
 
   #takeSegment(
-    reading: Reading,
+    reading: PageReadState,
     segment: Segment,
     handle: SegmentHandle,
     after: number,
@@ -147,7 +147,7 @@ export class SegmentReader {
   ): Promise<number> {
     const ids = topicsByIndex(reading, segment, handle.index, after, through);
     if (ids !== null) return this.#takeTopics(reading, handle, ids, after, through);
-    if (handle.index.isPacked) return this.#scan.take(reading, segment, handle, after, through);
+    if (handle.index.isCompressed) return this.#scan.take(reading, segment, handle, after, through);
     return this.#takeGroups(reading, segment, handle, after, through);
   }
 
@@ -156,7 +156,7 @@ export class SegmentReader {
    * Returns the position reached.
    */
   async #takeTopics(
-    reading: Reading,
+    reading: PageReadState,
     handle: SegmentHandle,
     ids: readonly number[],
     after: number,
@@ -195,7 +195,7 @@ export class SegmentReader {
    * reached.
    */
   async #takeGroups(
-    reading: Reading,
+    reading: PageReadState,
     segment: Segment,
     handle: SegmentHandle,
     after: number,
@@ -213,7 +213,7 @@ export class SegmentReader {
       let last = group;
       const needed = Math.min(count - 1, index.groupAt(through));
       while (last < needed && endOf(last + 1) - start <= GROUPS_BYTES) last += 1;
-      const bytes = await readBytes(handle, start, endOf(last));
+      const bytes = await readSegmentBytes(handle, start, endOf(last));
       for (let at = 0; group <= last && next < through && !reading.page.full; group += 1) {
         const { head, blocks } = openGroup(handle, bytes, at, start);
         next = this.#takeGroup(
@@ -231,7 +231,7 @@ export class SegmentReader {
   }
 
   #takeGroup(
-    reading: Reading,
+    reading: PageReadState,
     bytes: Scratch,
     blocks: readonly number[],
     firstPosition: number,
@@ -262,7 +262,7 @@ export class SegmentReader {
  * Returns whether the segment may contain any of the reader's topics, based on their position ranges and the
  * segment's topic bitmap.
  */
-function mayHave(segment: Segment, { waiting }: Reading): boolean {
+function mayHave(segment: Segment, { waiting }: PageReadState): boolean {
   if (segment.kind === "active" || waiting === null) return true;
   return waiting.some(
     ({ ref, firstPosition, lastPosition }) =>
@@ -293,14 +293,14 @@ const BYTES_PER_READ = 16 * 1024;
  * Reading one topic by index from a compressed segment costs about as much as scanning this many messages,
  * because each page decompresses index rows and a piece for each topic.
  */
-const OTHERS_PER_PACKED_TOPIC = 512;
+const OTHERS_PER_COMPRESSED_TOPIC = 512;
 
 /**
  * Returns the ids of the topics to read by index, or `null` if there are so many that scanning the segment is
  * faster.
  */
 function topicsByIndex(
-  { waiting, page, visibleAbove: visible }: Reading,
+  { waiting, page, visibleAbove: visible }: PageReadState,
   segment: Segment,
   index: SegmentIndex,
   after: number,
@@ -322,8 +322,8 @@ function topicsByIndex(
     ids.push(ref.id);
     reads += 1 + summary.messages;
   }
-  const lookups = index.isPacked ? ids.length * Math.ceil(reads / page.messagesLeft) : 0;
-  const cost = Math.max(reads * OTHERS_PER_READ, lookups * OTHERS_PER_PACKED_TOPIC);
+  const lookups = index.isCompressed ? ids.length * Math.ceil(reads / page.messagesLeft) : 0;
+  const cost = Math.max(reads * OTHERS_PER_READ, lookups * OTHERS_PER_COMPRESSED_TOPIC);
   return ids.length <= TOPICS_BY_INDEX_MAX || cost < through - after || savesBytes(segment, index, ids, page)
     ? ids
     : null;
@@ -341,7 +341,7 @@ function savesBytes(
   segment: Segment,
   index: SegmentIndex,
   ids: readonly number[],
-  page: Reading["page"],
+  page: PageReadState["page"],
 ): boolean {
   if (!hasLargeBlocks(segment, index)) return false;
   let messages = 0;
@@ -362,7 +362,7 @@ function savesBytes(
  * unless there is none up to `through`.
  */
 async function pick(
-  reading: Reading,
+  reading: PageReadState,
   index: SegmentIndex,
   ids: readonly number[],
   after: number,
@@ -396,7 +396,7 @@ async function pick(
     messages += block.messages;
     // Count the whole length, because properties count against the page's limit too and `block.bytes` covers
     // only payloads.
-    bytes += block.packed?.recordBytes ?? block.length;
+    bytes += block.compressed?.recordBytes ?? block.length;
   }
   const blocks = found.slice(0, count).sort((a, b) => a.offset - b.offset);
   return { blocks, horizon };

@@ -9,13 +9,18 @@ import {
   decodeGroupHeader,
   GROUP_HEADER_BYTES,
   type GroupHead,
-  isSoundBlock,
+  isIntactBlock,
   isWithinGroup,
   type Scratch,
   scratch,
 } from "./block.js";
-import { eachPackedBlock, isPiece, MESSAGE_PIECE, type OpenPiece, openPiece } from "./piece.js";
-import { corrupt, decodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from "./segment-format.js";
+import { eachBlockInPiece, isPiece, MESSAGE_PIECE, type OpenPiece, openPiece } from "./piece.js";
+import {
+  decodeSegmentHeader,
+  type MessageSegmentHeader,
+  SEGMENT_HEADER_BYTES,
+  storeCorrupt,
+} from "./segment-format.js";
 import type { GrowingIndex } from "./segment-index.js";
 
 /** The number of bytes that are read and verified at a time, which takes a few milliseconds. */
@@ -26,10 +31,14 @@ const READ_BYTES = 1024 * 1024;
  * `decodeSegmentHeader` does.
  */
 export async function readBasePosition(file: DiskFile, path: string, number: number): Promise<number> {
-  return (await readHeader(file, path, number)).basePosition;
+  return (await readMessageSegmentHeader(file, path, number)).basePosition;
 }
 
-export async function readHeader(file: DiskFile, path: string, number: number): Promise<SegmentHeader> {
+export async function readMessageSegmentHeader(
+  file: DiskFile,
+  path: string,
+  number: number,
+): Promise<MessageSegmentHeader> {
   const head = Buffer.alloc(SEGMENT_HEADER_BYTES);
   const got = await readFully(file, head, 0);
   return decodeSegmentHeader(head.subarray(0, got), path, number);
@@ -63,21 +72,21 @@ export function indexBlock(
   opened?: OpenPiece,
 ): number {
   const entry = decodeBlockEntry(from, at, offset);
-  if (isPiece(entry.topicId)) index.isPacked = true;
+  if (isPiece(entry.topicId)) index.isCompressed = true;
   else index.addBlock(entry);
   if (entry.topicId === MESSAGE_PIECE)
-    eachPackedBlock(entry, opened ?? openPiece(from, at), (block, oldestMs) =>
+    eachBlockInPiece(entry, opened ?? openPiece(from, at), (block, oldestMs) =>
       index.addBlock(block, oldestMs),
     );
   return entry.length;
 }
 
 /** Returns whether the group's blocks fill it exactly and have valid checksums. */
-function isSoundGroup(from: Scratch, at: number, head: GroupHead): boolean {
+function isIntactGroup(from: Scratch, at: number, head: GroupHead): boolean {
   const end = at + head.bytes;
   let block = at + GROUP_HEADER_BYTES;
   for (let i = 0; i < head.blocks; i += 1) {
-    if (!isSoundBlock(from, block, end) || !isWithinGroup(from, block, head)) return false;
+    if (!isIntactBlock(from, block, end) || !isWithinGroup(from, block, head)) return false;
     block += from.view.getUint32(block, true);
   }
   return block === end && head.blocks > 0;
@@ -122,27 +131,27 @@ export async function walkGroups(
   let lastPosition = after;
   let offset = from;
   let readBytes = READ_BYTES;
-  let room = Buffer.alloc(0);
+  let reusableBuffer = Buffer.alloc(0);
   while (offset < to) {
     const length = Math.min(readBytes, to - offset);
-    if (length > room.length) room = Buffer.allocUnsafeSlow(length);
-    const chunk = scratch(room.subarray(0, length));
+    if (length > reusableBuffer.length) reusableBuffer = Buffer.allocUnsafeSlow(length);
+    const chunk = scratch(reusableBuffer.subarray(0, length));
     if ((await readFully(file, chunk.bytes, offset)) !== chunk.bytes.length)
-      throw corrupt(path, "the segment is cut short");
+      throw storeCorrupt(path, "the segment is cut short");
     let at = 0;
     while (at < chunk.bytes.length) {
       const isTail = offset + chunk.bytes.length === to;
       if (!isTail && at + GROUP_HEADER_BYTES > chunk.bytes.length) break;
       const head = decodeGroupHeader(chunk, at);
-      if (head === null) throw corrupt(path, `no group begins at byte ${offset + at}`);
+      if (head === null) throw storeCorrupt(path, `no group begins at byte ${offset + at}`);
       if (at + head.bytes > chunk.bytes.length) {
-        if (isTail) throw corrupt(path, `the group at byte ${offset + at} is cut short`);
+        if (isTail) throw storeCorrupt(path, `the group at byte ${offset + at} is cut short`);
         readBytes = Math.max(READ_BYTES, head.bytes + BLOCK_HEADER_BYTES);
         break;
       }
       const follows = lastPosition === null || head.firstPosition === lastPosition + 1;
-      if (!follows || !isSoundGroup(chunk, at, head)) {
-        throw corrupt(path, `the group at byte ${offset + at} does not check`);
+      if (!follows || !isIntactGroup(chunk, at, head)) {
+        throw storeCorrupt(path, `the group at byte ${offset + at} does not check`);
       }
       onGroup(chunk, at, offset + at, head);
       lastPosition = head.lastPosition;

@@ -17,7 +17,7 @@ import {
   scratch,
 } from "./block.js";
 import { type IndexJob, writeIndex } from "./index-file.js";
-import { BODY_BYTES, ROOM } from "./message-page.js";
+import { BODY_BYTES, ENCODED_BYTES_MAX } from "./message-page.js";
 import { TIME_PIECE } from "./piece.js";
 import type { RecentMessages } from "./recent-messages.js";
 import {
@@ -57,7 +57,7 @@ export interface WriterOptions {
    * Runs `indexSegment` as a maintenance task. If it resolves with `null`, the writer writes the index from
    * memory instead.
    */
-  readonly indexAsChore: (job: IndexJob) => Promise<number | null>;
+  readonly indexInBackground: (job: IndexJob) => Promise<number | null>;
 }
 
 export class SegmentWriter {
@@ -68,7 +68,7 @@ export class SegmentWriter {
   readonly #recent: RecentMessages;
   readonly #segmentBytes: number;
   readonly #encoder: GroupEncoder;
-  readonly #indexAsChore: WriterOptions["indexAsChore"];
+  readonly #indexInBackground: WriterOptions["indexInBackground"];
   #buffer: Scratch = scratch(Buffer.allocUnsafeSlow(512 * KIB));
   #queue: Promise<unknown> = Promise.resolve();
   #beside: Promise<unknown> = Promise.resolve();
@@ -91,7 +91,7 @@ export class SegmentWriter {
     this.#table = options.table;
     this.#recent = options.recent;
     this.#segmentBytes = options.segmentBytes;
-    this.#indexAsChore = options.indexAsChore;
+    this.#indexInBackground = options.indexInBackground;
     this.#mark = options.mark;
     this.#end = options.mark;
     this.#writtenThrough = options.recent.lastPosition;
@@ -177,7 +177,7 @@ export class SegmentWriter {
     };
     const job = { number, bytes, basePosition, lastPosition, blocks: index.blockCount, ...paths };
     const indexBytes =
-      (await this.#indexAsChore(job)) ?? (await writeIndex(catalog, job.indexPath, job, index));
+      (await this.#indexInBackground(job)) ?? (await writeIndex(catalog, job.indexPath, job, index));
     await catalog.disk.rename(job.indexPath, catalog.path(number, "idx"));
     await catalog.disk.syncDirectory(catalog.directory);
     catalog.sealed.push(sealedSegment(active, bytes, indexBytes, index));
@@ -191,7 +191,7 @@ export class SegmentWriter {
    */
   async roll(): Promise<void> {
     await this.seal();
-    const { number, bytes } = await this.#segmentWithRoom(0);
+    const { number, bytes } = await this.#segmentWithCapacity(0);
     this.#end = { segment: number, bytes };
   }
 
@@ -258,15 +258,15 @@ export class SegmentWriter {
     const last = this.#writableThrough;
     if (this.#writtenThrough === last) return;
     this.#encoder.plan(this.#writtenThrough + 1, last);
-    const active = await this.#segmentWithRoom(this.#encoder.roomBytes);
+    const active = await this.#segmentWithCapacity(this.#encoder.encodedBytesMax);
     let used = 0;
     for (;;) {
-      this.#reserve(used, this.#encoder.roomBytes);
+      this.#reserve(used, this.#encoder.encodedBytesMax);
       used = this.#encoder.encode(this.#buffer, used);
       if (this.#encoder.lastPosition === last || used >= WRITE_BYTES_MAX) break;
       const through = this.#encoder.lastPosition;
       this.#encoder.plan(through + 1, last);
-      if (active.bytes + used + this.#encoder.roomBytes > this.#segmentBytes) break;
+      if (active.bytes + used + this.#encoder.encodedBytesMax > this.#segmentBytes) break;
     }
     await writeFully(active.handle.file, [this.#buffer.bytes.subarray(0, used)], active.bytes);
     this.#publish(active, used);
@@ -286,7 +286,7 @@ export class SegmentWriter {
     this.#end = { segment: active.number, bytes: active.bytes };
     this.#writtenThrough = active.lastPosition;
     for (let position = from + 1; position <= this.#writtenThrough; position += 1) {
-      this.#unwrittenBytes -= this.#recent.figureAt(position, BODY_BYTES) + MESSAGE_BYTES;
+      this.#unwrittenBytes -= this.#recent.fieldAt(position, BODY_BYTES) + MESSAGE_BYTES;
     }
     this.#table.countThrough(this.#recent, this.#writtenThrough);
     this.#recent.evict(this.#writtenThrough);
@@ -296,7 +296,7 @@ export class SegmentWriter {
    * Returns the active segment if a group of `bytes` still fits into it, and otherwise starts a new segment.
    * An empty segment accepts a group of any size.
    */
-  async #segmentWithRoom(bytes: number): Promise<ActiveSegment> {
+  async #segmentWithCapacity(bytes: number): Promise<ActiveSegment> {
     const active = this.#catalog.active;
     if (active !== null) {
       const isEmpty = active.lastPosition === active.basePosition;
@@ -362,7 +362,7 @@ class GroupEncoder {
   #places = new Map<number, number>();
   #first = 0;
   #last = 0;
-  #roomBytes = 0;
+  #encodedBytesMax = 0;
 
   /**
    * Creates an encoder that ends a group once it has `bytesMax` bytes of records. A single message may be
@@ -379,8 +379,8 @@ class GroupEncoder {
   }
 
   /** An upper bound on the encoded size of the planned group, in bytes. */
-  get roomBytes(): number {
-    return this.#roomBytes;
+  get encodedBytesMax(): number {
+    return this.#encodedBytesMax;
   }
 
   /**
@@ -398,7 +398,7 @@ class GroupEncoder {
     let position = first;
     for (; position <= last && (recordBytes < this.#bytesMax || position === first); position += 1) {
       const { id } = this.#recent.topicAt(position);
-      recordBytes += this.#recent.figureAt(position, ROOM);
+      recordBytes += this.#recent.fieldAt(position, ENCODED_BYTES_MAX);
       if (id !== topicId) {
         topicId = id;
         place = this.#places.get(topicId) ?? -1;
@@ -406,7 +406,7 @@ class GroupEncoder {
       place = this.#link(position - first, topicId, place);
     }
     this.#last = position - 1;
-    this.#roomBytes = GROUP_HEADER_BYTES + this.#heads.length * BLOCK_HEADER_BYTES + recordBytes;
+    this.#encodedBytesMax = GROUP_HEADER_BYTES + this.#heads.length * BLOCK_HEADER_BYTES + recordBytes;
   }
 
   /**
@@ -432,7 +432,7 @@ class GroupEncoder {
   }
 
   /**
-   * Encodes the planned group at `start`, and returns the end offset. The buffer must have `roomBytes` free
+   * Encodes the planned group at `start`, and returns the end offset. The buffer must have `encodedBytesMax` free
    * bytes there.
    */
   encode(to: Scratch, start: number): number {

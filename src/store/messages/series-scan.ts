@@ -5,10 +5,10 @@
 import { limits } from "../../base/limits/limits.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ScanQuery } from "../message-store.js";
-import { type ScanPlan, type Summed, sumUpPages } from "../series/scan.js";
+import { type AggregatedPage, aggregatePages, type ScanPlan } from "../series/scan.js";
 import type { BlockEntry } from "./block.js";
 import { type BlockFile, readBlocks } from "./block-reader.js";
-import { peek } from "./piece.js";
+import { peekPieceRecord } from "./piece.js";
 import type { SegmentCatalog, StorePorts } from "./segment-catalog.js";
 import { SharedReads } from "./shared-reads.js";
 
@@ -21,12 +21,12 @@ const BLOCKS_PER_READ = 16;
 
 export interface ScanJob extends ScanQuery {
   readonly path: string;
-  readonly isPacked: boolean;
+  readonly isCompressed: boolean;
   readonly blocks: readonly BlockEntry[];
   readonly plan: ScanPlan;
 }
 
-const bytesOf = ({ packed, length }: BlockEntry): number => packed?.recordBytes ?? length;
+const bytesOf = ({ compressed, length }: BlockEntry): number => compressed?.recordBytes ?? length;
 
 /**
  * Returns the topic's next blocks to scan, all from one segment, or `null` if they total less than
@@ -36,7 +36,7 @@ export async function nextBlocks(
   catalog: SegmentCatalog,
   { topicId, after, through }: ScanQuery,
   bytesMin: number,
-): Promise<Pick<ScanJob, "path" | "isPacked" | "blocks"> | null> {
+): Promise<Pick<ScanJob, "path" | "isCompressed" | "blocks"> | null> {
   for (const segment of catalog.between(after, through)) {
     if (segment.kind === "sealed" && !segment.marks.mayHave(topicId)) continue;
     const found = await catalog.use(segment, async ({ path, index }) => {
@@ -47,7 +47,7 @@ export async function nextBlocks(
         bytes += bytesOf(block);
         return true;
       });
-      return { path, isPacked: index.isPacked, blocks, bytes };
+      return { path, isCompressed: index.isCompressed, blocks, bytes };
     });
     if (found.blocks.length > 0) return found.bytes < bytesMin ? null : found;
   }
@@ -58,10 +58,13 @@ export async function nextBlocks(
  * Reads the task's blocks and aggregates their messages for a time series. Throws `store_corrupt` if the file
  * is damaged, and also if a rewrite has replaced it.
  */
-export async function scanBlocks({ disk, scheduler }: StorePorts, job: ScanJob): Promise<readonly Summed[]> {
+export async function scanBlocks(
+  { disk, scheduler }: StorePorts,
+  job: ScanJob,
+): Promise<readonly AggregatedPage[]> {
   const file = await disk.open(job.path, "read");
   const source = { path: job.path, index: job, reads: new SharedReads(file), pieces: undefined };
-  return sumUpPages(pagesOf(source, job), job.plan, scheduler).finally(() => file.close());
+  return aggregatePages(pagesOf(source, job), job.plan, scheduler).finally(() => file.close());
 }
 
 async function* pagesOf(
@@ -73,7 +76,7 @@ async function* pagesOf(
   const take = (message: StoredMessage): number => waiting.push(message);
   for (let at = 0; at < blocks.length; at += BLOCKS_PER_READ) {
     const some = blocks.slice(at, at + BLOCKS_PER_READ);
-    await readBlocks(source, some, (decode) => decode(topic, after, through, take), peek);
+    await readBlocks(source, some, (decode) => decode(topic, after, through, take), peekPieceRecord);
     while (waiting.length >= limits.historyLimitMax) yield waiting.splice(0, limits.historyLimitMax);
   }
   yield waiting;

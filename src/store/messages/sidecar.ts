@@ -23,7 +23,7 @@
 import { crc32 } from "node:zlib";
 import type { Scheduler } from "../../../common/scheduler.js";
 import { type BlockEntry, ROW_BYTES, scratch } from "./block.js";
-import { encodePage, ROWS_PER_PAGE } from "./packed-rows.js";
+import { encodeRowPage, ROWS_PER_PAGE } from "./packed-rows.js";
 import type { GrowingIndex, TopicSummary } from "./segment-index.js";
 
 export const SIDECAR_HEADER_BYTES = 56;
@@ -32,7 +32,7 @@ export const GROUP_BYTES = 8;
 export const PAGE_BYTES = 8;
 const MAGIC = 0x5849_474a; // "JGIX"
 const PLAIN_VERSION = 1;
-const PACKED_VERSION = 2;
+const COMPRESSED_VERSION = 2;
 
 export interface SidecarHeader {
   readonly number: number;
@@ -42,11 +42,11 @@ export interface SidecarHeader {
   readonly topics: number;
   readonly groups: number;
   readonly blocks: number;
-  readonly isPacked: boolean;
+  readonly isCompressed: boolean;
   readonly rowsBytes: number;
 }
 
-type Counts = Pick<SidecarHeader, "topics" | "groups" | "blocks" | "isPacked">;
+type Counts = Pick<SidecarHeader, "topics" | "groups" | "blocks" | "isCompressed">;
 
 export function pageListOffset({ topics, groups }: Counts): number {
   return SIDECAR_HEADER_BYTES + topics * TOPIC_BYTES + groups * GROUP_BYTES;
@@ -58,7 +58,7 @@ export function pageListOffset({ topics, groups }: Counts): number {
  */
 export function rowsOffset(counts: Counts): number {
   return (
-    pageListOffset(counts) + (counts.isPacked ? Math.ceil(counts.blocks / ROWS_PER_PAGE) * PAGE_BYTES : 0)
+    pageListOffset(counts) + (counts.isCompressed ? Math.ceil(counts.blocks / ROWS_PER_PAGE) * PAGE_BYTES : 0)
   );
 }
 
@@ -67,14 +67,14 @@ export function sidecarBytes(header: SidecarHeader): number {
 }
 
 /**
- * Decodes the header of an index file, or returns `null` if the format is not recognised. `isSoundSidecar`
+ * Decodes the header of an index file, or returns `null` if the format is not recognised. `isIntactSidecar`
  * verifies the CRC, which covers everything before the rows.
  */
 export function decodeSidecarHeader(bytes: Buffer): SidecarHeader | null {
   if (bytes.length < SIDECAR_HEADER_BYTES) return null;
   const version = bytes.readUInt32LE(4);
-  const isPacked = version === PACKED_VERSION;
-  if (bytes.readUInt32LE(0) !== MAGIC || (version !== PLAIN_VERSION && !isPacked)) return null;
+  const isCompressed = version === COMPRESSED_VERSION;
+  if (bytes.readUInt32LE(0) !== MAGIC || (version !== PLAIN_VERSION && !isCompressed)) return null;
   const [number, basePosition, lastPosition] = [32, 40, 48].map((at) => bytes.readDoubleLE(at));
   if (!isCount(number) || !isCount(basePosition) || !isCount(lastPosition)) return null;
   return {
@@ -82,8 +82,8 @@ export function decodeSidecarHeader(bytes: Buffer): SidecarHeader | null {
     groups: bytes.readUInt32LE(16),
     blocks: bytes.readUInt32LE(20),
     segmentBytes: bytes.readUInt32LE(24),
-    rowsBytes: isPacked ? bytes.readUInt32LE(28) : bytes.readUInt32LE(20) * ROW_BYTES,
-    ...{ number, basePosition, lastPosition, isPacked },
+    rowsBytes: isCompressed ? bytes.readUInt32LE(28) : bytes.readUInt32LE(20) * ROW_BYTES,
+    ...{ number, basePosition, lastPosition, isCompressed },
   };
 }
 
@@ -94,7 +94,7 @@ function isCount(value: number | undefined): value is number {
 /**
  * Returns whether an index file's CRC is valid. `bytes` must be the whole part of the file before the rows.
  */
-export function isSoundSidecar(bytes: Buffer): boolean {
+export function isIntactSidecar(bytes: Buffer): boolean {
   return crc32(bytes.subarray(12)) === bytes.readUInt32LE(8);
 }
 
@@ -138,24 +138,24 @@ function writeRow(view: DataView, at: number, block: BlockEntry, basePosition: n
 }
 
 /** The metadata of a segment that its in-memory index does not contain. */
-export interface SealedFacts {
+export interface SegmentMetadata {
   readonly number: number;
   readonly bytes: number;
   readonly basePosition: number;
   readonly lastPosition: number;
-  readonly isPacked?: boolean;
+  readonly isCompressed?: boolean;
 }
 
 /** Encodes the index of a finished segment. */
 export async function encodeSidecar(
   index: GrowingIndex,
-  facts: SealedFacts,
+  facts: SegmentMetadata,
   scheduler: Scheduler,
 ): Promise<Buffer> {
-  const { topicCount: topics, groupCount: groups, blockCount: blocks, isPacked } = index;
+  const { topicCount: topics, groupCount: groups, blockCount: blocks, isCompressed } = index;
   const { basePosition } = facts;
-  const rowsAt = rowsOffset({ topics, groups, blocks, isPacked });
-  const { bytes, view } = scratch(Buffer.alloc(rowsAt + (isPacked ? 0 : blocks * ROW_BYTES)));
+  const rowsAt = rowsOffset({ topics, groups, blocks, isCompressed });
+  const { bytes, view } = scratch(Buffer.alloc(rowsAt + (isCompressed ? 0 : blocks * ROW_BYTES)));
   const pages: Buffer[] = [];
   const page: BlockEntry[] = [];
   let at = SIDECAR_HEADER_BYTES;
@@ -165,14 +165,14 @@ export async function encodeSidecar(
     const summary = index.summary(topicId);
     if (summary !== undefined) writeTopic(view, at, summary, own, row, basePosition);
     for (const block of own) {
-      if (!isPacked) writeRow(view, rowsAt + row * ROW_BYTES, block, basePosition);
-      else if (page.push(block) === ROWS_PER_PAGE) pages.push(encodePage(page.splice(0)));
+      if (!isCompressed) writeRow(view, rowsAt + row * ROW_BYTES, block, basePosition);
+      else if (page.push(block) === ROWS_PER_PAGE) pages.push(encodeRowPage(page.splice(0)));
       row += 1;
       if (scheduler.isDue()) await scheduler.nextTurn();
     }
     at += TOPIC_BYTES;
   }
-  if (page.length > 0) pages.push(encodePage(page));
+  if (page.length > 0) pages.push(encodeRowPage(page));
   for (let group = 0; group < groups; group += 1) {
     view.setUint32(at, index.groupFirst(group) - basePosition, true);
     view.setUint32(at + 4, index.groupOffset(group), true);
@@ -185,14 +185,14 @@ export async function encodeSidecar(
     view.setUint32(at + 4, crc32(deflated), true);
     at += PAGE_BYTES;
   }
-  const version = isPacked ? PACKED_VERSION : PLAIN_VERSION;
+  const version = isCompressed ? COMPRESSED_VERSION : PLAIN_VERSION;
   for (const [i, value] of [MAGIC, version, 0, topics, groups, blocks, facts.bytes, pagesBytes].entries())
     view.setUint32(i * 4, value, true);
   view.setFloat64(32, facts.number, true);
   view.setFloat64(40, basePosition, true);
   view.setFloat64(48, facts.lastPosition, true);
   view.setUint32(8, crc32(bytes.subarray(12, rowsAt)), true);
-  return isPacked ? Buffer.concat([bytes, ...pages]) : bytes;
+  return isCompressed ? Buffer.concat([bytes, ...pages]) : bytes;
 }
 
 function writeTopic(
@@ -203,7 +203,7 @@ function writeTopic(
   firstRow: number,
   base: number,
 ): void {
-  const share = blocks.reduce((sum, { packed }) => sum + (packed?.diskBytes ?? 0), 0);
+  const compressedBytes = blocks.reduce((sum, { compressed }) => sum + (compressed?.diskBytes ?? 0), 0);
   view.setUint32(at, blocks[0]?.topicId ?? 0, true);
   view.setUint32(at + 4, summary.messages, true);
   view.setUint32(at + 8, firstRow, true);
@@ -211,7 +211,7 @@ function writeTopic(
   view.setUint32(at + 16, summary.firstPosition - base, true);
   view.setUint32(at + 20, summary.lastPosition - base, true);
   view.setUint32(at + 24, summary.bytes, true);
-  view.setUint32(at + 28, share, true);
+  view.setUint32(at + 28, compressedBytes, true);
   view.setFloat64(at + 32, summary.firstTimestampMs, true);
   view.setFloat64(at + 40, summary.newestTimestampMs, true);
 }

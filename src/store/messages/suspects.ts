@@ -3,7 +3,7 @@
  * positions that readers must not skip.
  */
 import { asError, isDamage } from "../../../common/errors.js";
-import { corrupt } from "./segment-format.js";
+import { storeCorrupt } from "./segment-format.js";
 
 /**
  * The number that stands for the trims file in sets of segment numbers. Real segments are numbered from 1.
@@ -14,21 +14,21 @@ export const TRIMS = 0;
  * A damaged range of positions whose topics are unknown, because no index lists them. The topic table lacks
  * these messages, so a reader of any topic could miss some.
  */
-export interface Unlisted {
+export interface UnindexedRange {
   readonly number: number;
   readonly path: string;
   readonly after: number;
   readonly through: number;
 }
 
-export class Suspects {
+export class SuspectSegments {
   readonly numbers = new Set<number>();
   /**
    * The numbers of the segments that are already known to be damaged. Further read errors in them are not
    * reported again.
    */
   confirmed: Pick<ReadonlySet<number>, "has"> = new Set();
-  unlisted: Unlisted[] = [];
+  unlisted: UnindexedRange[] = [];
   /**
    * The numbers of the damaged segments whose messages are counted wrongly in the topic table until they are
    * repaired.
@@ -82,7 +82,7 @@ export class Suspects {
     });
   }
 
-  unlistedIn(after: number, through: number, ranges = this.unlisted): Unlisted | undefined {
+  unlistedIn(after: number, through: number, ranges = this.unlisted): UnindexedRange | undefined {
     if (ranges.length === 0) return undefined;
     return ranges.find((range) => Math.min(range.through, through) > Math.max(range.after, after));
   }
@@ -100,7 +100,7 @@ export class Suspects {
   assertListed(after: number, through: number, ranges = this.unlisted): void {
     const range = this.unlistedIn(after, through, ranges);
     if (range === undefined) return;
-    const error = corrupt(range.path, `positions ${range.after + 1} to ${range.through} are damaged`);
+    const error = storeCorrupt(range.path, `positions ${range.after + 1} to ${range.through} are damaged`);
     this.#noted.add(error);
     throw error;
   }

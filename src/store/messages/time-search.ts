@@ -12,12 +12,12 @@ import {
   decodeBlockStart,
   GROUP_HEADER_BYTES,
 } from "./block.js";
-import { openGroup, readBytes } from "./block-reader.js";
+import { openGroup, readSegmentBytes } from "./block-reader.js";
 import { TIMESTAMP } from "./message-page.js";
 import { MESSAGE_PIECE, openPiece, positionSince, TIME_PIECE } from "./piece.js";
 import type { RecentMessages } from "./recent-messages.js";
 import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
-import { corrupt, diskError } from "./segment-format.js";
+import { diskError, storeCorrupt } from "./segment-format.js";
 
 /**
  * A placeholder topic for decoding blocks. The search uses only positions and timestamps, including those of
@@ -36,7 +36,7 @@ export async function positionBefore(
 ): Promise<number> {
   const { firstPosition, lastPosition } = recent;
   const count = lastPosition - firstPosition + 1;
-  const older = lowerBound(count, (i) => recent.figureAt(firstPosition + i, TIMESTAMP) >= timeMs);
+  const older = lowerBound(count, (i) => recent.fieldAt(firstPosition + i, TIMESTAMP) >= timeMs);
   if (older > 0) return firstPosition + older - 1;
   // Loop invariant: messages up to `after` are older than `timeMs`, and messages above `through` are not.
   let after = 0;
@@ -79,7 +79,7 @@ export async function positionBefore(
 async function checkedStart(segment: Segment, handle: SegmentHandle): ReturnType<typeof startOf> {
   const start = await startOf(handle, 0);
   if (start.position > segment.basePosition && start.position <= segment.lastPosition) return start;
-  throw corrupt(handle.path, "the first block does not check");
+  throw storeCorrupt(handle.path, "the first block does not check");
 }
 
 /**
@@ -91,7 +91,7 @@ async function startOf(
   group: number,
 ): Promise<{ readonly position: number; readonly timestampMs: number }> {
   const offset = handle.index.groupOffset(group) + GROUP_HEADER_BYTES;
-  return decodeBlockStart(await readBytes(handle, offset, offset + BLOCK_HEADER_BYTES), 0);
+  return decodeBlockStart(await readSegmentBytes(handle, offset, offset + BLOCK_HEADER_BYTES), 0);
 }
 
 /**
@@ -113,7 +113,11 @@ async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: numbe
   }
   for (let group = Math.max(0, low - 1); group < count; group += 1) {
     const offset = index.groupOffset(group);
-    const bytes = await readBytes(handle, offset, group + 1 < count ? index.groupOffset(group + 1) : end);
+    const bytes = await readSegmentBytes(
+      handle,
+      offset,
+      group + 1 < count ? index.groupOffset(group + 1) : end,
+    );
     let found = Number.POSITIVE_INFINITY;
     for (const at of openGroup(handle, bytes, 0, offset).blocks) {
       const { topicId, newestTimestampMs } = decodeBlockEntry(bytes, at, at);

@@ -6,12 +6,12 @@
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { TopicRef } from "../../state-machine/effects.js";
 import type { TopicSelection } from "../message-store.js";
-import { type Account, ORDINARY } from "./account.js";
-import { PAYLOAD_BYTES, QOS, ROOM, TIMESTAMP } from "./message-page.js";
+import { ORDINARY, type RetentionAccount } from "./account.js";
+import { ENCODED_BYTES_MAX, PAYLOAD_BYTES, QOS, TIMESTAMP } from "./message-page.js";
 import { Qos0Runs, type TopicQos } from "./qos0-runs.js";
 import type { RecentMessages } from "./recent-messages.js";
 
-export interface TopicState extends TopicQos {
+export interface StoredTopicState extends TopicQos {
   ref: TopicRef;
   /** The number of the topic's untrimmed messages. `bytes` is the size of their payloads. */
   messages: number;
@@ -32,27 +32,30 @@ export interface TopicState extends TopicQos {
    */
   backlogFloor: number;
   /** The retention account that the topic's bytes count against, as of the last retention round. */
-  account: Account;
+  account: RetentionAccount;
 }
 
-/** The bytes that `sizeOf` adds per message, so that messages with empty payloads count too. */
+/** The bytes that `uncompressedSizeOf` adds per message, so that messages with empty payloads count too. */
 const MESSAGE_SIZE = 32;
 
 /**
  * Returns the uncompressed size of a set of messages, by which eviction compares topics. `bytes` is the size
  * of their payloads.
  */
-export function sizeOf({ messages, bytes }: Pick<TopicState, "messages" | "bytes">): number {
+export function uncompressedSizeOf({
+  messages,
+  bytes,
+}: Pick<StoredTopicState, "messages" | "bytes">): number {
   return bytes + MESSAGE_SIZE * messages;
 }
 
 export class TopicTable {
   readonly qos0: Qos0Runs;
-  readonly #states = new Map<number, TopicState>();
+  readonly #states = new Map<number, StoredTopicState>();
   readonly #resolve: (topicId: number) => TopicRef | undefined;
   #floorMax = 0;
   #version = 0;
-  #byFloor: TopicState[] | null = null;
+  #byFloor: StoredTopicState[] | null = null;
   /**
    * The stored trim positions of topics that were created after the checkpoint, by topic id. Each is applied
    * when log replay creates the topic again.
@@ -122,11 +125,11 @@ export class TopicTable {
     return this.#version;
   }
 
-  get(topicId: number): TopicState | undefined {
+  get(topicId: number): StoredTopicState | undefined {
     return this.#states.get(topicId);
   }
 
-  states(): IterableIterator<TopicState> {
+  states(): IterableIterator<StoredTopicState> {
     return this.#states.values();
   }
 
@@ -135,8 +138,8 @@ export class TopicTable {
   }
 
   /** Returns the distinct topics among `ids` that have messages above `after`. */
-  above(ids: readonly number[], after: number): TopicState[] {
-    const found = new Set<TopicState>();
+  above(ids: readonly number[], after: number): StoredTopicState[] {
+    const found = new Set<StoredTopicState>();
     for (const id of ids) {
       const state = this.#states.get(id);
       if (state !== undefined && hasAbove(state, after)) found.add(state);
@@ -153,8 +156,8 @@ export class TopicTable {
     accepts: (topicId: number) => boolean,
     after: number,
     foundMax = Number.POSITIVE_INFINITY,
-  ): Promise<TopicState[]> {
-    const found: TopicState[] = [];
+  ): Promise<StoredTopicState[]> {
+    const found: StoredTopicState[] = [];
     for (const state of this.#states.values()) {
       if (hasAbove(state, after) && accepts(state.ref.id) && found.push(state) >= foundMax) break;
       if (scheduler.isDue()) await scheduler.nextTurn();
@@ -166,7 +169,7 @@ export class TopicTable {
    * Returns the state of a topic whose id was found on disk, creating it if necessary. Returns `undefined` if
    * the topic was deleted.
    */
-  found(topicId: number): TopicState | undefined {
+  found(topicId: number): StoredTopicState | undefined {
     const known = this.#states.get(topicId);
     if (known !== undefined) return known;
     const ref = this.#resolve(topicId);
@@ -182,7 +185,7 @@ export class TopicTable {
       const topic = recent.topicAt(at);
       const state = this.#states.get(topic.id) ?? this.#create(topic);
       recent.link(at, state.lastPosition);
-      this.qos0.add(state, at, recent.figureAt(at, QOS), recent.figureAt(at, ROOM));
+      this.qos0.add(state, at, recent.fieldAt(at, QOS), recent.fieldAt(at, ENCODED_BYTES_MAX));
       count(state, recent, at);
     }
     this.#countedThrough = Math.max(this.#countedThrough, position);
@@ -190,7 +193,7 @@ export class TopicTable {
 
   /** Adds messages found on disk to a topic's counts. None of them may be trimmed. */
   countBlock(
-    state: TopicState,
+    state: StoredTopicState,
     block: { readonly messages: number; readonly bytes: number; readonly firstPosition: number },
     timestampMs: number,
   ): void {
@@ -239,7 +242,7 @@ export class TopicTable {
    * Raises the position up to which a topic is trimmed. Set `sparesBacklogs` if no persistent session needs
    * any of the trimmed messages, so that those sessions see no gap.
    */
-  setFloor(state: TopicState, floor: number, sparesBacklogs = false): void {
+  setFloor(state: StoredTopicState, floor: number, sparesBacklogs = false): void {
     if (floor <= state.floor) return;
     state.floor = floor;
     if (!sparesBacklogs) state.backlogFloor = floor;
@@ -288,8 +291,8 @@ export class TopicTable {
     return highest > after ? highest : 0;
   }
 
-  #create(ref: TopicRef): TopicState {
-    const state: TopicState = {
+  #create(ref: TopicRef): StoredTopicState {
+    const state: StoredTopicState = {
       ref,
       messages: 0,
       bytes: 0,
@@ -309,18 +312,18 @@ export class TopicTable {
   }
 }
 
-function hasAbove({ messages, lastPosition }: TopicState, after: number): boolean {
+function hasAbove({ messages, lastPosition }: StoredTopicState, after: number): boolean {
   return messages > 0 && lastPosition > after;
 }
 
-function count(state: TopicState, recent: RecentMessages, position: number): void {
+function count(state: StoredTopicState, recent: RecentMessages, position: number): void {
   state.lastPosition = position;
   // A message replayed after a restart may already be trimmed.
   if (position <= state.floor) return;
   if (state.messages === 0) {
     state.firstPosition = position;
-    state.firstTimestampMs = recent.figureAt(position, TIMESTAMP);
+    state.firstTimestampMs = recent.fieldAt(position, TIMESTAMP);
   }
   state.messages += 1;
-  state.bytes += recent.figureAt(position, PAYLOAD_BYTES);
+  state.bytes += recent.fieldAt(position, PAYLOAD_BYTES);
 }

@@ -17,7 +17,7 @@
 import { crc32 } from "node:zlib";
 import { lowerBound } from "../../../common/search.js";
 import type { Hole } from "../repairs.js";
-import { corrupt } from "./segment-format.js";
+import { storeCorrupt } from "./segment-format.js";
 
 const HEADER_BYTES = 32;
 const HOLE_BYTES = 32;
@@ -124,7 +124,7 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
     (version !== 1 && version !== 2 && version !== 3) ||
     crc32(bytes.subarray(12)) !== bytes.readUInt32LE(8)
   ) {
-    throw corrupt(path, "the list of trimmed topics does not check");
+    throw storeCorrupt(path, "the list of trimmed topics does not check");
   }
   const topics = bytes.readUInt32LE(12);
   const drops = bytes.readUInt32LE(16);
@@ -132,13 +132,14 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
   const holes = version === 3 ? bytes.readUInt32LE(20) : 0;
   const holesAt = HEADER_BYTES + topics * 16 + drops * dropBytes;
   if (bytes.length !== holesAt + holes * HOLE_BYTES || (version === 3 && holes === 0)) {
-    throw corrupt(path, "the list of trimmed topics is not as long as it says");
+    throw storeCorrupt(path, "the list of trimmed topics is not as long as it says");
   }
   const floors = new Float64Array(topics * 2);
   for (let i = 0; i < floors.length; i += 1) floors[i] = bytes.readDoubleLE(HEADER_BYTES + i * 8);
   const numberAt = (at: number): number => {
     const number = bytes.readDoubleLE(at);
-    if (!Number.isSafeInteger(number) || number < 0) throw corrupt(path, `${number} is no segment's number`);
+    if (!Number.isSafeInteger(number) || number < 0)
+      throw storeCorrupt(path, `${number} is no segment's number`);
     return number;
   };
   const dropped: Range[] = [];

@@ -12,12 +12,12 @@ import {
   decodeBlock,
   decodeBlockEntry,
   encodeBlock,
-  isSoundBlock,
-  roomOf,
+  encodedBytesMaxOf,
+  isIntactBlock,
   scratch,
 } from "../messages/block.js";
 import { isLive } from "../messages/holes.js";
-import { isPiece, MESSAGE_PIECE, openPiece, PieceCursor, unpack } from "../messages/piece.js";
+import { decodePieceRecord, isPiece, MESSAGE_PIECE, openPiece, PieceCursor } from "../messages/piece.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import type { Extent } from "../messages/salvage.js";
 import type { TopicTable } from "../messages/topic-table.js";
@@ -60,7 +60,7 @@ export class Refill {
    * The peers whose request has failed. They are not asked again, because each request would wait for its
    * timeout.
    */
-  readonly #silent = new Set<BlockSource>();
+  readonly #unresponsive = new Set<BlockSource>();
 
   constructor(
     scheduler: Scheduler,
@@ -77,16 +77,16 @@ export class Refill {
   async *groups(extent: Extent): AsyncGenerator<Refilled> {
     const holes = extent.missing.map(holeOf).filter((hole) => isLive(this.#table, hole));
     const isListed = holes.every(({ topicId }) => topicId !== UNKNOWN_TOPIC);
-    const isPacked =
-      extent.missing.some(({ packed }) => packed !== undefined) ||
+    const isCompressed =
+      extent.missing.some(({ compressed }) => compressed !== undefined) ||
       extent.blocks.some(({ entry }) => isPiece(entry.topicId));
-    if (isPacked && isListed) {
-      yield await this.#packedGroup(extent, holes);
+    if (isCompressed && isListed) {
+      yield await this.#compressedGroup(extent, holes);
       return;
     }
     let width = isListed ? Number.POSITIVE_INFINITY : MESSAGES_AT_ONCE;
     for (let { after } = extent; after < extent.through; ) {
-      const found = new Found(after, Math.min(extent.through, after + width), holes);
+      const found = new RecoveredMessages(after, Math.min(extent.through, after + width), holes);
       for (const { bytes } of extent.blocks) await found.addBlocks(bytes, this.#scheduler);
       yield await this.#complete(found);
       after = found.through;
@@ -100,7 +100,7 @@ export class Refill {
    * Reconstructs a compressed group. Its intact pieces are kept unchanged, and the missing blocks are fetched
    * a few topics at a time.
    */
-  async #packedGroup({ after, through, blocks }: Extent, holes: readonly Hole[]): Promise<Refilled> {
+  async #compressedGroup({ after, through, blocks }: Extent, holes: readonly Hole[]): Promise<Refilled> {
     const parts: Refilled[] = [];
     let first = 0;
     let messages = 0;
@@ -111,7 +111,7 @@ export class Refill {
       lowest = Math.min(lowest, hole.after);
       highest = Math.max(highest, hole.through);
       if (messages < MESSAGES_AT_ONCE && i + 1 < holes.length) continue;
-      parts.push(await this.#complete(new Found(lowest, highest, holes.slice(first, i + 1))));
+      parts.push(await this.#complete(new RecoveredMessages(lowest, highest, holes.slice(first, i + 1))));
       first = i + 1;
       messages = 0;
       lowest = through;
@@ -127,7 +127,7 @@ export class Refill {
     };
   }
 
-  async #complete(found: Found): Promise<Refilled> {
+  async #complete(found: RecoveredMessages): Promise<Refilled> {
     found.addRecent(this.#recent);
     const shortfall = await this.#ask(found);
     const holes = found.holes().filter((hole) => this.#isNeeded(hole));
@@ -142,12 +142,12 @@ export class Refill {
     return isLive(this.#table, hole) && hole.through >= (this.#table.get(hole.topicId)?.firstPosition ?? 0);
   }
 
-  async #ask(found: Found): Promise<Shortfall> {
+  async #ask(found: RecoveredMessages): Promise<Shortfall> {
     let isDamaged = this.#sources.length === 0;
     for (const source of this.#sources) {
       if (found.holes().length === 0) break;
       try {
-        for (let { after } = found; after < found.through && !this.#silent.has(source); ) {
+        for (let { after } = found; after < found.through && !this.#unresponsive.has(source); ) {
           const page = await source({ after, through: found.through, topicIds: found.topicIds });
           if (!(page.next > after)) throw new Error("the page does not go on");
           await found.addBlocks(page.bytes, this.#scheduler);
@@ -158,16 +158,16 @@ export class Refill {
           if (found.topicIds === null) found.through = Math.min(found.through, after);
         }
       } catch {
-        this.#silent.add(source);
+        this.#unresponsive.add(source);
       }
     }
-    if (this.#silent.size > 0) return "unanswered";
+    if (this.#unresponsive.size > 0) return "unanswered";
     return isDamaged ? "damaged" : "removed";
   }
 }
 
 /** Collects the messages of a damaged range that have been recovered so far. */
-class Found {
+class RecoveredMessages {
   readonly after: number;
   through: number;
   /**
@@ -195,7 +195,7 @@ class Found {
   async addBlocks({ buffer, byteOffset, length }: Uint8Array, scheduler: Scheduler): Promise<void> {
     const from = scratch(Buffer.from(buffer, byteOffset, length));
     for (let at = 0; at < length; ) {
-      if (!isSoundBlock(from, at, length)) throw new Error("a block does not check");
+      if (!isIntactBlock(from, at, length)) throw new Error("a block does not check");
       const entry = decodeBlockEntry(from, at, at);
       if (!isPiece(entry.topicId)) {
         decodeBlock(from, at, { id: entry.topicId, name: "" }, this.after, this.through, (message) =>
@@ -213,7 +213,7 @@ class Found {
     while (cursor.next()) {
       const { position, topicId } = cursor;
       if (position > this.after && position <= this.through && this.#topics?.has(topicId) !== false)
-        this.#messages.set(position, unpack(cursor, { id: topicId, name: "" }));
+        this.#messages.set(position, decodePieceRecord(cursor, { id: topicId, name: "" }));
     }
   }
 
@@ -283,8 +283,8 @@ class Found {
 }
 
 function blockOf(messages: readonly StoredMessage[]): Buffer {
-  const room = messages.reduce((sum, message) => sum + roomOf(message), BLOCK_HEADER_BYTES);
-  const to = scratch(Buffer.alloc(room));
+  const capacity = messages.reduce((sum, message) => sum + encodedBytesMaxOf(message), BLOCK_HEADER_BYTES);
+  const to = scratch(Buffer.alloc(capacity));
   const next = Int32Array.from(messages, (_, i) => (i + 1 < messages.length ? i + 1 : -1));
   return to.bytes.subarray(
     0,

@@ -10,18 +10,18 @@ import { SealedIndex } from "../messages/sealed-index.js";
 import type { StorePorts } from "../messages/segment-catalog.js";
 import { storeFileName } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
-import type { SealedFacts } from "../messages/sidecar.js";
+import type { SegmentMetadata } from "../messages/sidecar.js";
 
-export interface SegmentFiles extends SealedFacts {
+export interface SegmentFiles extends SegmentMetadata {
   readonly directory: string;
   /** The in-memory index. Set only for the active segment, which has no index file yet. */
   readonly index?: SegmentIndex;
 }
 
-export async function salvaging<T>(
+export async function withSalvage<T>(
   { disk, scheduler }: StorePorts,
   segment: SegmentFiles,
-  work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>,
+  work: (salvage: Salvage, hasIntactEnds: boolean) => Promise<T>,
   pace?: Pace,
 ): Promise<T> {
   const pathOf = (kind: "seg" | "idx"): string =>
@@ -34,7 +34,7 @@ export async function salvaging<T>(
     try {
       const salvage = new Salvage(scheduler, file, segment, index);
       const isTooLong = isSealed && ((await file?.size()) ?? 0) > segment.bytes;
-      return await work(salvage, index !== null && !isTooLong && (await salvage.hasSoundEnds()));
+      return await work(salvage, index !== null && !isTooLong && (await salvage.hasIntactEnds()));
     } finally {
       await file?.close();
     }
@@ -43,14 +43,18 @@ export async function salvaging<T>(
   }
 }
 
-export function isSoundSegment(ports: StorePorts, segment: SegmentFiles, pace: Pace): Promise<boolean> {
-  const check = async (salvage: Salvage, hasSoundEnds: boolean): Promise<boolean> => {
-    if (!hasSoundEnds) return false;
-    for await (const { isSound, offset, end } of salvage.extents()) {
-      if (!isSound) return false;
+export function isIntactMessageSegment(
+  ports: StorePorts,
+  segment: SegmentFiles,
+  pace: Pace,
+): Promise<boolean> {
+  const check = async (salvage: Salvage, hasIntactEnds: boolean): Promise<boolean> => {
+    if (!hasIntactEnds) return false;
+    for await (const { isIntact, offset, end } of salvage.extents()) {
+      if (!isIntact) return false;
       await pace(end - offset);
     }
     return true;
   };
-  return salvaging(ports, segment, check, pace);
+  return withSalvage(ports, segment, check, pace);
 }

@@ -14,7 +14,7 @@ import { HoleList, isLive } from "../messages/holes.js";
 import { topicRangeOf } from "../messages/piece.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import { countMessages } from "../messages/recovery.js";
-import { type Place, Salvage } from "../messages/salvage.js";
+import { type GroupLocation, Salvage } from "../messages/salvage.js";
 import {
   diskBytes,
   type SealedSegment,
@@ -39,10 +39,10 @@ import {
   UNKNOWN_TOPIC,
 } from "../repairs.js";
 import { type Copy, removeCopy, writeCopy } from "../retention/copy.js";
-import { Packer, type PackSizes } from "../retention/packer.js";
+import { type CompressionSizes, SegmentCompressor } from "../retention/packer.js";
 import type { Reclaimer } from "../retention/reclaimer.js";
 import { holeOf, Refill } from "./refill.js";
-import { isSoundSegment, type SegmentFiles, salvaging } from "./segment-check.js";
+import { isIntactMessageSegment, type SegmentFiles, withSalvage } from "./segment-check.js";
 
 /**
  * The approximate number of segment bytes covered by one response to a peer that requests blocks for a
@@ -56,9 +56,9 @@ export interface RepairParts {
   readonly recent: RecentMessages;
   readonly writer: SegmentWriter;
   readonly reclaimer: Reclaimer;
-  readonly packSizes: PackSizes;
+  readonly compressionSizes: CompressionSizes;
   /**
-   * Runs `isSoundSegment` as a maintenance task. It works only for sealed segments, because a task cannot
+   * Runs `isIntactMessageSegment` as a maintenance task. It works only for sealed segments, because a task cannot
    * access an in-memory index.
    */
   readonly scrubSealed: (files: SegmentFiles, pace: Pace) => Promise<boolean>;
@@ -69,7 +69,7 @@ export interface RepairParts {
 
 interface Damage extends DamagedFile {
   /** The damaged parts of the segment by file offset, each with its number of missing messages. */
-  readonly extents: ReadonlyMap<number, Place & { readonly messages: number }>;
+  readonly extents: ReadonlyMap<number, GroupLocation & { readonly messages: number }>;
 }
 
 /** Thrown to abort the repaired copy of a segment when it cannot be completed. */
@@ -100,7 +100,7 @@ export class SegmentRepairs implements Repairs {
     }));
   }
 
-  get isSound(): boolean {
+  get isIntact(): boolean {
     const { numbers, miscounted } = this.#parts.catalog.suspects;
     return this.#damage.size + numbers.size + miscounted.size === 0;
   }
@@ -113,16 +113,16 @@ export class SegmentRepairs implements Repairs {
       if (segment === undefined || this.#damage.has(number)) continue;
       const files = this.#filesOf(segment);
       const check =
-        segment.kind === "sealed" ? scrubSealed(files, pace) : isSoundSegment(catalog, files, pace);
+        segment.kind === "sealed" ? scrubSealed(files, pace) : isIntactMessageSegment(catalog, files, pace);
       if (!(await check)) catalog.suspects.add(number);
     }
     if (writer.isClosed) return;
-    if (!(await this.#hasSoundTrims())) catalog.suspects.add(TRIMS);
-    await pace(reclaimer.kept.bytes);
+    if (!(await this.#hasIntactTrims())) catalog.suspects.add(TRIMS);
+    await pace(reclaimer.trimsFile.bytes);
   }
 
   async examine(): Promise<void> {
-    if (this.isSound) return;
+    if (this.isIntact) return;
     const { catalog, alone } = this.#parts;
     const { numbers } = catalog.suspects;
     await alone(async () => {
@@ -153,17 +153,17 @@ export class SegmentRepairs implements Repairs {
     const refill = new Refill(this.#parts.catalog.scheduler, table, recent, policy.sources);
     const shortfall = await this.#shortfall(segment, damage, refill, policy);
     if (shortfall !== null) return { kind: shortfall };
-    if (diskBytes(segment) > policy.roomBytes) return { kind: "no-room" };
+    if (diskBytes(segment) > policy.freeSpaceBytes) return { kind: "no-room" };
     return alone(async () => {
       if (this.#segment(number) !== segment || isHeld()) return { kind: "busy" };
       const lost = new HoleList();
       // A file that was lost together with its index may have been compressed, so compress the copy.
       // Uncompressed, it could exceed the disk budget and evict the member's other messages.
       const isUnknown = damage.holes.some(({ topicId }) => topicId === UNKNOWN_TOPIC);
-      const isPacked = segment.isPacked || (isUnknown && policy.mayPack === true);
+      const isCompressed = segment.isCompressed || (isUnknown && policy.mayCompress === true);
       try {
-        const copy = await this.#verifiedCopy(segment, isPacked, (salvage, to) =>
-          this.#fill(salvage, to, { damage, refill, policy, lost, isPacked }),
+        const copy = await this.#verifiedCopy(segment, isCompressed, (salvage, to) =>
+          this.#fill(salvage, to, { damage, refill, policy, lost, isCompressed }),
         );
         if (!(await this.#swap(segment, copy, lost.holes, policy))) return { kind: "busy" };
         this.#damage.delete(number);
@@ -201,7 +201,7 @@ export class SegmentRepairs implements Repairs {
         from,
       )) {
         for (const { bytes } of extent.blocks) if (isWanted(bytes)) found.push(bytes);
-        isDamaged ||= !extent.isSound;
+        isDamaged ||= !extent.isIntact;
         next = Math.min(through, extent.through);
         if (next === through || extent.end - from.offset >= PAGE_BYTES) break;
       }
@@ -222,17 +222,21 @@ export class SegmentRepairs implements Repairs {
 
   #filesOf(segment: Segment): SegmentFiles {
     const { number, bytes, basePosition, lastPosition } = segment;
-    const rest = segment.kind === "active" ? { index: segment.index } : { isPacked: segment.isPacked };
+    const rest =
+      segment.kind === "active" ? { index: segment.index } : { isCompressed: segment.isCompressed };
     return { directory: this.#parts.catalog.directory, number, bytes, basePosition, lastPosition, ...rest };
   }
 
-  #salvaging<T>(segment: Segment, work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>): Promise<T> {
-    return salvaging(this.#parts.catalog, this.#filesOf(segment), work);
+  #salvaging<T>(
+    segment: Segment,
+    work: (salvage: Salvage, hasIntactEnds: boolean) => Promise<T>,
+  ): Promise<T> {
+    return withSalvage(this.#parts.catalog, this.#filesOf(segment), work);
   }
 
-  async #hasSoundTrims(): Promise<boolean> {
+  async #hasIntactTrims(): Promise<boolean> {
     const { catalog, reclaimer } = this.#parts;
-    const { number, bytes } = reclaimer.kept;
+    const { number, bytes } = reclaimer.trimsFile;
     return (await unlessDamaged(this.#check(number, "trims", catalog.path(number, "trims"), bytes))) !== null;
   }
 
@@ -248,8 +252,8 @@ export class SegmentRepairs implements Repairs {
   async #examine(number: number): Promise<void> {
     const { catalog, writer, reclaimer } = this.#parts;
     if (number === TRIMS) {
-      const name = storeFileName(reclaimer.kept.number, "trims");
-      if (!(await this.#hasSoundTrims())) this.#damage.set(TRIMS, { name, holes: [], extents: new Map() });
+      const name = storeFileName(reclaimer.trimsFile.number, "trims");
+      if (!(await this.#hasIntactTrims())) this.#damage.set(TRIMS, { name, holes: [], extents: new Map() });
       return;
     }
     const suspect = this.#segment(number);
@@ -276,9 +280,9 @@ export class SegmentRepairs implements Repairs {
   #damageOf(segment: Segment): Promise<Damage | null> {
     const { catalog } = this.#parts;
     const { number } = segment;
-    return this.#salvaging(segment, async (salvage, hasSoundEnds) => {
+    return this.#salvaging(segment, async (salvage, hasIntactEnds) => {
       const list = new HoleList();
-      const extents = new Map<number, Place & { readonly messages: number }>();
+      const extents = new Map<number, GroupLocation & { readonly messages: number }>();
       const index = await salvage.index(({ offset, after, through, missing }) => {
         extents.set(offset, { offset, after, messages: messagesIn(missing) });
         list.add({ after, through }, missing.map(holeOf));
@@ -297,7 +301,7 @@ export class SegmentRepairs implements Repairs {
           return damage("idx");
       }
       const isListed = segment.kind === "sealed" || !catalog.suspects.miscounted.has(number);
-      return hasSoundEnds && isListed ? null : damage("seg");
+      return hasIntactEnds && isListed ? null : damage("seg");
     });
   }
 
@@ -322,13 +326,13 @@ export class SegmentRepairs implements Repairs {
 
   #verifiedCopy(
     segment: SealedSegment,
-    isPacked: boolean,
+    isCompressed: boolean,
     fill: (salvage: Salvage, copy: Copy) => Promise<void>,
   ): Promise<SealedSegment | null> {
     const { catalog, writer } = this.#parts;
     const { number } = segment;
     return writer.beside(async () => {
-      const copy = await writeCopy(catalog, { ...segment, isPacked }, (to) =>
+      const copy = await writeCopy(catalog, { ...segment, isCompressed }, (to) =>
         this.#salvaging(segment, (from) => fill(from, to)),
       );
       if (copy === null) return null;
@@ -346,23 +350,25 @@ export class SegmentRepairs implements Repairs {
       refill,
       policy,
       lost,
-      isPacked,
-    }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isPacked: boolean },
+      isCompressed,
+    }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList; isCompressed: boolean },
   ): Promise<void> {
-    const { writer, catalog, packSizes } = this.#parts;
+    const { writer, catalog, compressionSizes } = this.#parts;
     // Copy trimmed and deleted messages too: while a segment is damaged, the topic table may not know all of
     // its topics.
-    const packer = isPacked ? new Packer(copy, packSizes, catalog.scheduler, () => 0) : null;
+    const compressor = isCompressed
+      ? new SegmentCompressor(copy, compressionSizes, catalog.scheduler, () => 0)
+      : null;
     const add = (after: number, bodies: readonly Buffer[], isWhole = false): Promise<void> => {
       if (writer.isClosed) throw storeClosed();
-      if (packer === null) return copy.addGroup(after + 1, bodies);
+      if (compressor === null) return copy.addGroup(after + 1, bodies);
       const from = scratch(Buffer.concat(bodies));
       const blocks: number[] = [];
       for (let at = 0; at < from.bytes.length; at += from.view.getUint32(at, true)) blocks.push(at);
-      return packer.add({ firstPosition: after + 1, from, blocks, isWhole });
+      return compressor.add({ firstPosition: after + 1, from, blocks, isWhole });
     };
     for await (const extent of salvage.extents()) {
-      if (extent.isSound) {
+      if (extent.isIntact) {
         const bodies = extent.blocks.map(({ bytes }) => bytes);
         await add(extent.after, bodies, true);
         continue;
@@ -378,7 +384,7 @@ export class SegmentRepairs implements Repairs {
         await add(group.after, group.blocks);
       }
     }
-    await packer?.finish();
+    await compressor?.finish();
   }
 
   /**

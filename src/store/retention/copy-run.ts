@@ -7,20 +7,20 @@ import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
-import { type DeletedNames, unlessErased } from "../erased-letters.js";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "../erased-letters.js";
 import { decodeBlockEntry } from "../messages/block.js";
-import { openGroup, readBytes } from "../messages/block-reader.js";
+import { openGroup, readSegmentBytes } from "../messages/block-reader.js";
 import {
   type SealedSegment,
   SegmentCatalog,
   type SegmentHandle,
   type StorePorts,
 } from "../messages/segment-catalog.js";
-import type { SegmentHeader } from "../messages/segment-format.js";
+import type { MessageSegmentHeader } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
-import { Suspects } from "../messages/suspects.js";
+import { SuspectSegments } from "../messages/suspects.js";
 import { type Copy, writeCopy } from "./copy.js";
-import { type Edit, Packer, type PackSizes, type SourceGroup } from "./packer.js";
+import { type CompressionSizes, type Edit, SegmentCompressor, type SourceGroup } from "./packer.js";
 import { visitTopics } from "./segment-usage.js";
 
 /** Bytes read at a time. */
@@ -32,7 +32,7 @@ type FloorOf = (topicId: number) => number;
 
 type Source = Pick<SealedSegment, "kind" | "number" | "bytes">;
 
-export interface CopyJob extends SegmentHeader {
+export interface CopyJob extends MessageSegmentHeader {
   readonly directory: string;
   readonly lastPosition: number;
   readonly segments: readonly Source[];
@@ -41,7 +41,7 @@ export interface CopyJob extends SegmentHeader {
    * not listed are not copied.
    */
   readonly floors: Float64Array;
-  readonly packSizes: PackSizes;
+  readonly compressionSizes: CompressionSizes;
   /**
    * The dead letters to erase. `topics` has the names of the dead-letter topics by id, and `deleted` the
    * source topics whose letters lose their content. Requires a compressed copy.
@@ -76,7 +76,7 @@ export interface Copied {
  * fails, the error's `segment` property has its number.
  */
 export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pace: Pace): Promise<Copied> {
-  const catalog = new SegmentCatalog(job.directory, disk, new Suspects(null), scheduler, 0);
+  const catalog = new SegmentCatalog(job.directory, disk, new SuspectSegments(null), scheduler, 0);
   const floors = new Map<number, number>();
   for (let at = 0; at < job.floors.length; at += 2) floors.set(job.floors[at] ?? 0, job.floors[at + 1] ?? 0);
   const floorOf: FloorOf = (id) => floors.get(id) ?? Number.POSITIVE_INFINITY;
@@ -84,15 +84,17 @@ export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pac
   const removed = new Map<number, Removed>();
   const edit = editOf(job, removed);
   const copied = await writeCopy(catalog, job, async (copy) => {
-    const packer = job.isPacked ? new Packer(copy, job.packSizes, scheduler, floorOf, edit) : null;
+    const compressor = job.isCompressed
+      ? new SegmentCompressor(copy, job.compressionSizes, scheduler, floorOf, edit)
+      : null;
     // When compressing, reuse one buffer for all reads, because the compressor keeps no reference to its
     // input.
-    const room = packer === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);
+    const reusableBuffer = compressor === null ? undefined : Buffer.allocUnsafeSlow(STEP_BYTES);
     for (const segment of job.segments) {
       await catalog
         .use(segment, async (handle) => {
-          for await (const group of liveGroups(scheduler, handle, segment, floorOf, room)) {
-            await (packer?.add(group) ?? copyLiveBlocks(group, copy, floorOf));
+          for await (const group of liveGroups(scheduler, handle, segment, floorOf, reusableBuffer)) {
+            await (compressor?.add(group) ?? copyLiveBlocks(group, copy, floorOf));
             await pace(group.blocks.reduce((bytes, at) => bytes + group.from.view.getUint32(at, true), 0));
           }
         })
@@ -100,7 +102,7 @@ export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pac
           throw Object.assign(asError(error), { segment: segment.number });
         });
     }
-    await packer?.finish();
+    await compressor?.finish();
     topicIds = Uint32Array.from(copy.index.topicIds());
   }).finally(() => catalog.close());
   return { segment: copied, topicIds, removed };
@@ -123,7 +125,7 @@ function editOf({ letters, qos0Through }: CopyJob, removed: Map<number, Removed>
     return {
       topics: letters.topics,
       of(letter) {
-        const left = unlessErased(letter, letters.deleted);
+        const left = eraseDeadLetterIfDeleted(letter, letters.deleted);
         if (left !== letter) note(letter, 0);
         return left;
       },
@@ -153,7 +155,7 @@ function copyLiveBlocks(
 }
 
 /**
- * Yields the groups of a segment that contain a live message according to the index. If the buffer `room` is
+ * Yields the groups of a segment that contain a live message according to the index. If the buffer `reusableBuffer` is
  * given, reading the next group may overwrite the previous group.
  */
 export async function* liveGroups(
@@ -161,7 +163,7 @@ export async function* liveGroups(
   handle: SegmentHandle,
   segment: Pick<Source, "bytes">,
   floorOf: FloorOf,
-  room: Buffer | undefined,
+  reusableBuffer: Buffer | undefined,
 ): AsyncGenerator<SourceGroup> {
   const { index } = handle;
   const kinds = await groupKinds(scheduler, index, floorOf);
@@ -174,7 +176,7 @@ export async function* liveGroups(
     for (let next = end; next < wanted.length && offsetOf(next + 1) - start <= STEP_BYTES; next += 1) {
       if (wanted[next] === HAS_LIVE) end = next + 1;
     }
-    const from = await readBytes(handle, start, offsetOf(end), room);
+    const from = await readSegmentBytes(handle, start, offsetOf(end), reusableBuffer);
     for (; group < end; group += 1) {
       if (wanted[group] !== HAS_LIVE) continue;
       const { head, blocks } = openGroup(handle, from, offsetOf(group) - start, start);
@@ -201,7 +203,7 @@ async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: Fl
     index,
     // In an uncompressed segment, skip topics without live messages. `HAS_DEAD` matters only for compressed
     // groups, which may be copied whole.
-    (id) => index.isPacked || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),
+    (id) => index.isCompressed || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),
     (id, blocks) => {
       const floor = floorOf(id);
       for (const { firstPosition, lastPosition } of blocks) {

@@ -4,7 +4,11 @@ import { encodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "../messages/bloc
 import { writeIndex } from "../messages/index-file.js";
 import type { OpenPiece } from "../messages/piece.js";
 import { type SealedSegment, type SegmentCatalog, sealedSegment } from "../messages/segment-catalog.js";
-import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, type SegmentHeader } from "../messages/segment-format.js";
+import {
+  encodeSegmentHeader,
+  type MessageSegmentHeader,
+  SEGMENT_HEADER_BYTES,
+} from "../messages/segment-format.js";
 import { GrowingIndex } from "../messages/segment-index.js";
 import { indexBlock } from "../messages/segment-walk.js";
 
@@ -14,7 +18,7 @@ const WRITE_BYTES = 1024 * 1024;
 /** Durably writes a segment and its index under temporary names. Returns `null` if `fill` adds no block. */
 export async function writeCopy(
   catalog: SegmentCatalog,
-  header: SegmentHeader & { readonly lastPosition: number },
+  header: MessageSegmentHeader & { readonly lastPosition: number },
   fill: (copy: Copy) => Promise<void>,
 ): Promise<SealedSegment | null> {
   const { number, basePosition, lastPosition } = header;
@@ -58,7 +62,7 @@ export class Copy {
   #blocks: Buffer[] = [];
   #groupBytes = GROUP_HEADER_BYTES;
 
-  constructor(file: DiskFile, header: SegmentHeader) {
+  constructor(file: DiskFile, header: MessageSegmentHeader) {
     this.#file = file;
     this.basePosition = header.basePosition;
     this.#through = header.basePosition;

@@ -10,7 +10,7 @@ import type { StoredMessage } from "../../state-machine/effects.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import { messagesAbove } from "../messages/block-reader.js";
 import type { Segment, SegmentCatalog, SegmentHandle } from "../messages/segment-catalog.js";
-import { sizeOf, type TopicState } from "../messages/topic-table.js";
+import { type StoredTopicState, uncompressedSizeOf } from "../messages/topic-table.js";
 import { diskBytesOfPart, visitTopics } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
@@ -19,7 +19,7 @@ import type { TrimPlan } from "./trim-plan.js";
  * even.
  */
 const SPARE_FACTOR = 1.25;
-const SHARE_MIN = 1 / 1024;
+const SEARCH_RATIO_MIN = 1 / 1024;
 const WIDEN_FACTOR = 4;
 
 interface CutQuery {
@@ -28,7 +28,7 @@ interface CutQuery {
    * The topics to evict from, each while its size is above `threshold`. They have no messages in older
    * segments.
    */
-  readonly topics: readonly TopicState[];
+  readonly topics: readonly StoredTopicState[];
   readonly threshold: number;
   readonly excessBytes: number;
   /** The disk usage in this segment of all topics that share the byte limit. */
@@ -58,7 +58,7 @@ async function collect(
   handle: SegmentHandle,
   searches: Iterable<CutSearch>,
 ): Promise<void> {
-  const wanted = new Map<number, { readonly search: CutSearch; readonly state: TopicState }>();
+  const wanted = new Map<number, { readonly search: CutSearch; readonly state: StoredTopicState }>();
   for (const search of searches) await search.begin((state) => wanted.set(state.ref.id, { search, state }));
   await visitTopics(
     scheduler,
@@ -86,7 +86,7 @@ export class CutSearch {
    * The fraction of the segment's positions, from the oldest message on, that the current search pass covers.
    * The pass ends at `#through`.
    */
-  #share: number;
+  #searchRatio: number;
   #through = 0;
   #positions: number[] = [];
   #bytes: number[] = [];
@@ -96,17 +96,17 @@ export class CutSearch {
     this.#plan = plan;
     this.query = query;
     this.cut = query.segment.basePosition;
-    this.#share = Math.max(SHARE_MIN, (SPARE_FACTOR * query.excessBytes) / query.bytes);
+    this.#searchRatio = Math.max(SEARCH_RATIO_MIN, (SPARE_FACTOR * query.excessBytes) / query.bytes);
   }
 
   /** Starts a search pass, and calls `want` for each topic whose blocks must be passed to `add`. */
-  async begin(want: (state: TopicState) => void): Promise<void> {
+  async begin(want: (state: StoredTopicState) => void): Promise<void> {
     const { segment, topics } = this.query;
     let first = segment.lastPosition;
     await this.#scheduler.each(topics, (state) => {
       first = Math.min(first, Math.max(this.#plan.firstOf(state), segment.basePosition));
     });
-    this.#through = first + Math.ceil(Math.min(1, this.#share) * (segment.lastPosition - first));
+    this.#through = first + Math.ceil(Math.min(1, this.#searchRatio) * (segment.lastPosition - first));
     this.#positions = [];
     this.#bytes = [];
     await this.#scheduler.each(topics, (state) => {
@@ -119,7 +119,7 @@ export class CutSearch {
    * counts as one message.
    */
   async add(
-    state: TopicState,
+    state: StoredTopicState,
     blocks: readonly BlockEntry[],
     read: (block: BlockEntry, floor: number) => Promise<readonly StoredMessage[] | null>,
   ): Promise<void> {
@@ -135,10 +135,10 @@ export class CutSearch {
       if (block.firstPosition > this.#through || surplus <= 0) break;
       if (block.lastPosition <= floor) continue;
       const messages = block.messages === 1 ? null : await read(block, floor);
-      if (messages === null) note(block.lastPosition, sizeOf(block), diskBytesOf(block, floor));
+      if (messages === null) note(block.lastPosition, uncompressedSizeOf(block), diskBytesOf(block, floor));
       for (const { position, payload } of messages ?? []) {
         const part = { messages: 1, bytes: payload.length };
-        note(position, sizeOf(part), diskBytesOfPart(block, part));
+        note(position, uncompressedSizeOf(part), diskBytesOfPart(block, part));
       }
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
     }
@@ -151,8 +151,8 @@ export class CutSearch {
   async finishOrWiden(): Promise<boolean> {
     const { excessBytes } = this.query;
     let high = this.#through;
-    if (this.#share < 1 && this.#bytesThrough(high) <= excessBytes) {
-      this.#share *= WIDEN_FACTOR;
+    if (this.#searchRatio < 1 && this.#bytesThrough(high) <= excessBytes) {
+      this.#searchRatio *= WIDEN_FACTOR;
       return false;
     }
     while (this.cut < high) {

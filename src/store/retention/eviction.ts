@@ -7,22 +7,22 @@
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
-import { sizeOf, type TopicState } from "../messages/topic-table.js";
+import { type StoredTopicState, uncompressedSizeOf } from "../messages/topic-table.js";
 import { CutSearch, findCuts } from "./cut-search.js";
-import type { Usage } from "./segment-usage.js";
+import type { SegmentDiskUsage } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
 /**
  * The newest segments are exempt from eviction up to this fraction of the capacity, so that slow subscribers
  * can catch up.
  */
-const EXEMPT_SHARE = 1 / 8;
+const EXEMPT_RATIO = 1 / 8;
 
 /** Topics that compete for the same bytes on disk. */
-export interface Pool {
+export interface EvictionPool {
   readonly capacity: number;
   /** Returns the bytes of a segment that count against the pool's capacity. */
-  readonly bytesIn: (usage: Usage) => number;
+  readonly bytesIn: (usage: SegmentDiskUsage) => number;
   /**
    * The granularity of eviction: it stops at the message at which the pool reaches its capacity, or continues
    * to the end of the segment.
@@ -31,7 +31,7 @@ export interface Pool {
 }
 
 /** The disk usage of each segment, oldest segment first. */
-type Usages = ReadonlyMap<Segment, Usage>;
+type Usages = ReadonlyMap<Segment, SegmentDiskUsage>;
 
 /**
  * Adds evictions to the trim plan until each pool of topics fits its capacity. The pools are processed
@@ -40,7 +40,7 @@ type Usages = ReadonlyMap<Segment, Usage>;
 export async function evict(
   catalog: SegmentCatalog,
   plan: TrimPlan,
-  pools: ReadonlyMap<Pool, readonly TopicState[]>,
+  pools: ReadonlyMap<EvictionPool, readonly StoredTopicState[]>,
 ): Promise<void> {
   const { scheduler } = catalog;
   let usages = await plan.usages();
@@ -65,7 +65,7 @@ export async function evict(
  * One eviction step, which trims topics up to a position, each for as long as its size is above `threshold`.
  */
 interface Step {
-  readonly topics: readonly TopicState[];
+  readonly topics: readonly StoredTopicState[];
   readonly threshold: number;
   /**
    * The position up to which the step trims, which is the end of a segment. `search` may choose a lower
@@ -80,7 +80,7 @@ function cutOf({ search, end }: Step): number {
 }
 
 async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<Step>): Promise<void> {
-  const byTopic = new Map<TopicState, Step>();
+  const byTopic = new Map<StoredTopicState, Step>();
   for (const step of steps) {
     await scheduler.each(step.topics, (state) => {
       if (plan.firstOf(state) <= cutOf(step)) byTopic.set(state, step);
@@ -90,7 +90,7 @@ async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<S
     const step = byTopic.get(state);
     if (step === undefined || portion.lastPosition > cutOf(step)) return false;
     const surplus = plan.sizeOf(state) - step.threshold;
-    return portion.isIndivisible ? surplus > 0 : surplus >= sizeOf(portion);
+    return portion.isIndivisible ? surplus > 0 : surplus >= uncompressedSizeOf(portion);
   });
 }
 
@@ -98,24 +98,24 @@ async function takeSteps(scheduler: Scheduler, plan: TrimPlan, steps: Iterable<S
 class Eviction {
   readonly #scheduler: Scheduler;
   readonly #plan: TrimPlan;
-  readonly #pool: Pool;
-  readonly #topics: readonly TopicState[];
+  readonly #pool: EvictionPool;
+  readonly #topics: readonly StoredTopicState[];
   readonly #exemptAbove: number;
   /** The topics that cannot be trimmed further until a file is repaired. */
-  readonly #blocked = new Set<TopicState>();
+  readonly #blocked = new Set<StoredTopicState>();
   #threshold = 0;
   /**
    * The topics whose size is above the eviction threshold. `#trimmedThrough` is the position up to which the
    * previous step trimmed them.
    */
-  #largest: readonly TopicState[] = [];
+  #largest: readonly StoredTopicState[] = [];
   #trimmedThrough = 0;
 
   constructor(
     scheduler: Scheduler,
     plan: TrimPlan,
-    pool: Pool,
-    topics: readonly TopicState[],
+    pool: EvictionPool,
+    topics: readonly StoredTopicState[],
     usages: Usages,
   ) {
     this.#scheduler = scheduler;
@@ -139,7 +139,7 @@ class Eviction {
       await this.#lowerThreshold();
       oldest = await this.#selectLargest(this.#topics);
     }
-    let excessBytes = usedBytes * (1 - (await this.#blockedShare())) - capacity;
+    let excessBytes = usedBytes * (1 - (await this.#blockedRatio())) - capacity;
     const targets = { topics: this.#largest, threshold: this.#threshold };
     let step: Step | null = null;
     for (const [segment, usage] of usages) {
@@ -163,8 +163,8 @@ class Eviction {
    * Stores in `#largest` the topics that are above the size threshold and can still be trimmed. Returns the
    * position of their oldest message.
    */
-  async #selectLargest(topics: readonly TopicState[]): Promise<number> {
-    const largest: TopicState[] = [];
+  async #selectLargest(topics: readonly StoredTopicState[]): Promise<number> {
+    const largest: StoredTopicState[] = [];
     let oldest = Number.POSITIVE_INFINITY;
     await this.#scheduler.each(topics, (state) => {
       if (this.#plan.sizeOf(state) <= this.#threshold || !this.#canLose(state)) return;
@@ -188,7 +188,7 @@ class Eviction {
     this.#trimmedThrough = 0;
   }
 
-  #canLose(state: TopicState): boolean {
+  #canLose(state: StoredTopicState): boolean {
     const first = this.#plan.firstOf(state);
     return first > 0 && first <= this.#exemptAbove && !this.#blocked.has(state);
   }
@@ -197,7 +197,7 @@ class Eviction {
    * Returns the fraction of the pool that would be evicted if no file were damaged. It counts as freed, so
    * that other topics are not evicted in its place.
    */
-  async #blockedShare(): Promise<number> {
+  async #blockedRatio(): Promise<number> {
     if (this.#blocked.size === 0) return 0;
     let total = 0;
     let blocked = 0;
@@ -211,11 +211,11 @@ class Eviction {
 }
 
 /** Returns the position above which the pool's messages are exempt from eviction. */
-function exemptAbove({ capacity, bytesIn }: Pool, usages: Usages): number {
+function exemptAbove({ capacity, bytesIn }: EvictionPool, usages: Usages): number {
   let bytes = 0;
   for (const [segment, usage] of [...usages].reverse()) {
     bytes += bytesIn(usage);
-    if (bytes > capacity * EXEMPT_SHARE) return segment.lastPosition;
+    if (bytes > capacity * EXEMPT_RATIO) return segment.lastPosition;
   }
   return 0;
 }

@@ -5,7 +5,7 @@
 import type { HeldTable, RetentionPolicy } from "../message-store.js";
 import { type BlockEntry, diskBytesOf } from "../messages/block.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
-import type { TopicState, TopicTable } from "../messages/topic-table.js";
+import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
 import type { Qos0Scans, ScanRange } from "./qos0-scan.js";
 import { visitTopics } from "./segment-usage.js";
 
@@ -30,7 +30,7 @@ interface HeldParts {
  * needs it.
  */
 export interface HeldRange {
-  readonly state: TopicState;
+  readonly state: StoredTopicState;
   readonly above: number;
   readonly through: number;
   /** A rewrite may remove the QoS 0 messages up to this position. */

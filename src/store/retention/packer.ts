@@ -11,10 +11,11 @@ import {
   VARINT_BYTES_MAX,
   writeVarint,
 } from "../messages/block.js";
-import { readBytes } from "../messages/block-reader.js";
+import { readSegmentBytes } from "../messages/block-reader.js";
 import {
   contentBytesOf,
-  DEFLATED_SHARE_MAX,
+  DEFLATED_RATIO_MAX,
+  decodePieceRecord,
   deflate,
   encodePiece,
   HEADS_AT,
@@ -24,7 +25,6 @@ import {
   PieceCursor,
   SAMPLE_BYTES,
   TIME_PIECE,
-  unpack,
 } from "../messages/piece.js";
 import { RecordTable, TABLE_ROW_BYTES } from "../messages/record-table.js";
 import { diskBytes, type SealedSegment, type SegmentHandle } from "../messages/segment-catalog.js";
@@ -32,7 +32,7 @@ import type { Copy } from "./copy.js";
 
 const KIB = 1024;
 
-export interface PackSizes {
+export interface CompressionSizes {
   /**
    * The limit on the decompressed size of a group. It is a trade-off: a reader of one topic decompresses a
    * piece per group and benefits from few groups, while a reader of all topics decompresses a whole group at
@@ -46,12 +46,12 @@ export interface PackSizes {
   readonly pieceBytes: number;
 }
 
-export const PACK_SIZES: PackSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
+export const COMPRESSION_SIZES: CompressionSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
 /**
  * The minimum size of a compressed group, as a fraction of `groupBytesMax`. Above it, the group ends once its
  * topics average a third of a piece each.
  */
-const GROUP_SHARE_MIN = 1 / 16;
+const GROUP_RATIO_MIN = 1 / 16;
 const TOPICS_PER_PIECE = 3;
 /**
  * The maximum size of a piece, as a multiple of `pieceBytes`. At this size, a piece ends even in the middle
@@ -99,23 +99,23 @@ export interface Edit {
  * Estimates from samples whether compressing a segment saves space. Returns false for large incompressible
  * payloads such as images, which would be rewritten for no gain.
  */
-export async function isWorthPacking(segment: SealedSegment, handle: SegmentHandle): Promise<boolean> {
+export async function isWorthCompressing(segment: SealedSegment, handle: SegmentHandle): Promise<boolean> {
   const bodyBytes = diskBytes(segment) - handle.index.blockCount * (BLOCK_HEADER_BYTES + ROW_BYTES);
-  if (bodyBytes < diskBytes(segment) * DEFLATED_SHARE_MAX) return true;
+  if (bodyBytes < diskBytes(segment) * DEFLATED_RATIO_MAX) return true;
   const step = Math.max(SAMPLE_BYTES, Math.ceil(segment.bytes / SAMPLES));
   let sampled = 0;
   let deflated = 0;
   for (let at = 0; at < segment.bytes; at += step) {
-    const { bytes } = await readBytes(handle, at, Math.min(at + SAMPLE_BYTES, segment.bytes));
+    const { bytes } = await readSegmentBytes(handle, at, Math.min(at + SAMPLE_BYTES, segment.bytes));
     sampled += bytes.length;
     deflated += deflate(bytes).length;
   }
-  return deflated < sampled * DEFLATED_SHARE_MAX;
+  return deflated < sampled * DEFLATED_RATIO_MAX;
 }
 
-export class Packer {
+export class SegmentCompressor {
   readonly #copy: Copy;
-  readonly #sizes: PackSizes;
+  readonly #sizes: CompressionSizes;
   readonly #scheduler: Scheduler;
   readonly #floorOf: (topicId: number) => number;
   readonly #edit: Edit | undefined;
@@ -129,7 +129,7 @@ export class Packer {
    */
   constructor(
     copy: Copy,
-    sizes: PackSizes,
+    sizes: CompressionSizes,
     scheduler: Scheduler,
     floorOf: (topicId: number) => number,
     edit?: Edit,
@@ -149,10 +149,10 @@ export class Packer {
   async add(group: SourceGroup): Promise<void> {
     const { from, blocks } = group;
     const { groupBytesMax, pieceBytes } = this.#sizes;
-    const bytesMin = groupBytesMax * GROUP_SHARE_MIN;
-    const packedBytes = blocks.reduce((sum, at) => sum + packedBytesOf(from, at), 0);
-    if (group.isWhole && this.#edit === undefined && packedBytes >= bytesMin) return this.#keep(group);
-    if (this.#gatheredBytes + packedBytes > groupBytesMax) await this.finish();
+    const bytesMin = groupBytesMax * GROUP_RATIO_MIN;
+    const decompressedBytes = blocks.reduce((sum, at) => sum + decompressedBytesOf(from, at), 0);
+    if (group.isWhole && this.#edit === undefined && decompressedBytes >= bytesMin) return this.#keep(group);
+    if (this.#gatheredBytes + decompressedBytes > groupBytesMax) await this.finish();
     for (const at of blocks) {
       this.#gather(from, at);
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
@@ -208,8 +208,8 @@ export class Packer {
     for (const cursor = new PieceCursor(openPiece(from, at)); cursor.next(); ) {
       if (cursor.position <= this.#floorOf(cursor.topicId)) continue;
       const name = this.#edit?.topics.get(cursor.topicId);
-      if (name === undefined) this.#records.addPacked(cursor);
-      else this.#take(unpack(cursor, { id: cursor.topicId, name }));
+      if (name === undefined) this.#records.addEncoded(cursor);
+      else this.#take(decodePieceRecord(cursor, { id: cursor.topicId, name }));
       this.#topicIds.add(cursor.topicId);
     }
   }
@@ -228,7 +228,7 @@ export class Packer {
   #addTimes(rows: Uint32Array, start: number): number {
     const records = this.#records;
     const { pieceBytes } = this.#sizes;
-    const content = this.#room(pieceBytes + 2 * VARINT_BYTES_MAX);
+    const content = this.#contentBuffer(pieceBytes + 2 * VARINT_BYTES_MAX);
     const { position: firstPosition, timestampMs: firstTimestampMs } = records.at(rows[start] ?? 0);
     let lastPosition = firstPosition;
     let newestTimestampMs = firstTimestampMs;
@@ -276,15 +276,15 @@ export class Packer {
     let firstTimestampMs = Number.POSITIVE_INFINITY;
     let lastPosition = 0;
     let newestTimestampMs = 0;
-    let roomBytes = HEADS_AT;
+    let contentBytesMax = HEADS_AT;
     for (const row of rows) {
       firstPosition = Math.min(firstPosition, records.position(row));
       lastPosition = Math.max(lastPosition, records.position(row));
       firstTimestampMs = Math.min(firstTimestampMs, records.timestampMs(row));
       newestTimestampMs = Math.max(newestTimestampMs, records.timestampMs(row));
-      roomBytes += records.length(row) + 6 * VARINT_BYTES_MAX;
+      contentBytesMax += records.length(row) + 6 * VARINT_BYTES_MAX;
     }
-    const bytes = this.#room(roomBytes);
+    const bytes = this.#contentBuffer(contentBytesMax);
     let at = HEADS_AT;
     let topicId = 0;
     for (let i = 0; i < rows.length; ) {
@@ -337,7 +337,7 @@ export class Packer {
     return rows.length;
   }
 
-  #room(bytes: number): Buffer {
+  #contentBuffer(bytes: number): Buffer {
     if (bytes > this.#content.length) this.#content = Buffer.allocUnsafeSlow(2 * bytes);
     return this.#content;
   }
@@ -347,7 +347,7 @@ export class Packer {
  * Returns the memory that a compressed piece's messages need in a `RecordTable`, or 0 for a `TIME_PIECE` or
  * an uncompressed block.
  */
-function packedBytesOf(from: Scratch, at: number): number {
+function decompressedBytesOf(from: Scratch, at: number): number {
   if (from.view.getUint32(at + 8, true) !== MESSAGE_PIECE) return 0;
   return contentBytesOf(from, at) + from.view.getUint32(at + 12, true) * TABLE_ROW_BYTES;
 }

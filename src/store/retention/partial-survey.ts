@@ -2,15 +2,18 @@
  * Does a retention dry run for a few topics as if the store had no others, so that the cost depends only on
  * those topics.
  */
-import type { RetentionLimits, Survey } from "../message-store.js";
+import type { RetentionLimits, RetentionSurvey } from "../message-store.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import type { Segment } from "../messages/segment-catalog.js";
-import { type TopicState, TopicTable } from "../messages/topic-table.js";
+import { type StoredTopicState, TopicTable } from "../messages/topic-table.js";
 import { RetentionRound, type Segments } from "./retention.js";
-import { SegmentUsage, type Usage } from "./segment-usage.js";
+import { type SegmentDiskUsage, SegmentUsage } from "./segment-usage.js";
 
 class PartialUsage extends SegmentUsage {
-  override measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
+  override measure(
+    segment: Segment,
+    floorOf: (state: StoredTopicState) => number,
+  ): Promise<SegmentDiskUsage> {
     return this.measureByTopic(segment, floorOf);
   }
 }
@@ -23,7 +26,7 @@ export async function surveyTopics(
   { catalog, table: whole, recent, qos0Scans }: Segments & { readonly recent: RecentMessages },
   topicIds: readonly number[],
   all: readonly RetentionLimits[],
-): Promise<Survey[]> {
+): Promise<RetentionSurvey[]> {
   // Work on copies of the topic states. A round changes their `account`, which would invalidate the store's
   // cached disk usage.
   const table = new TopicTable((id) => whole.get(id)?.ref, 0);
@@ -32,7 +35,7 @@ export async function surveyTopics(
     if (copy !== undefined) Object.assign(copy, whole.get(id));
   });
   const segments = { catalog, table, qos0Scans, usage: new PartialUsage(catalog, table, recent) };
-  const surveys: Survey[] = [];
+  const surveys: RetentionSurvey[] = [];
   for (const limits of all) {
     const round = new RetentionRound(segments, { ...limits, bytesMax: Number.POSITIVE_INFINITY });
     await round.propose((id) => table.forget(id));

@@ -6,9 +6,9 @@
 import type { Scheduler } from "../../../common/scheduler.js";
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
 import { decodeBlock, decodeBlockEntry } from "../messages/block.js";
-import { isPiece, MESSAGE_PIECE, openPiece, PieceCursor, peek } from "../messages/piece.js";
+import { isPiece, MESSAGE_PIECE, openPiece, PieceCursor, peekPieceRecord } from "../messages/piece.js";
 import type { Segment, SegmentHandle } from "../messages/segment-catalog.js";
-import { sizeOf } from "../messages/topic-table.js";
+import { uncompressedSizeOf } from "../messages/topic-table.js";
 import { liveGroups } from "./copy-run.js";
 
 /**
@@ -86,7 +86,7 @@ export class Qos0Scans {
     this.isUnfinished ||= this.#readBytes >= this.#roundBytes;
     if (this.isUnfinished) return null;
     this.#readBytes +=
-      segment.kind === "sealed" ? Math.max(segment.bytes, segment.unpackedBytes) : segment.bytes;
+      segment.kind === "sealed" ? Math.max(segment.bytes, segment.decompressedBytes) : segment.bytes;
     const ratioOf = ratiosOf(await this.#scan(segment, handle, ranges));
     this.#results.set(segment, { diskBytes, ratioOf });
     return ratioOf;
@@ -103,7 +103,7 @@ export class Qos0Scans {
       const range = ranges.get(topic.id);
       if (range === undefined || position <= range.above || position > range.through) return;
       const sizes = byTopic.get(topic.id) ?? { all: 0, qos0: 0 };
-      const size = sizeOf({ messages: 1, bytes: bodyBytes(message) });
+      const size = uncompressedSizeOf({ messages: 1, bytes: bodyBytes(message) });
       sizes.all += size;
       if (qos === 0) sizes.qos0 += size;
       byTopic.set(topic.id, sizes);
@@ -115,7 +115,7 @@ export class Qos0Scans {
         if (!isPiece(id)) decodeBlock(from, at, { id, name: "" }, floorOf(id), segment.lastPosition, count);
         if (id !== MESSAGE_PIECE) return;
         const cursor = new PieceCursor(openPiece(from, at));
-        while (cursor.next()) count(peek(cursor, { id: cursor.topicId, name: "" }));
+        while (cursor.next()) count(peekPieceRecord(cursor, { id: cursor.topicId, name: "" }));
       });
     }
     return byTopic;

@@ -1,6 +1,6 @@
 /** Carries out retention, deletions and rewrites on an open store, and keeps its trims file. */
 
-import { writeAside } from "../../../common/disk.js";
+import { writeAtomically } from "../../../common/disk.js";
 import type {
   Erasure,
   ErasureStep,
@@ -8,12 +8,12 @@ import type {
   RetentionLimits,
   RetentionOutcome,
   RetentionPolicy,
+  RetentionSurvey,
   RewriteOutcome,
   RewritePolicy,
-  Survey,
 } from "../message-store.js";
 import { isLive, withoutCovered } from "../messages/holes.js";
-import type { KeptTrims } from "../messages/recovery.js";
+import type { TrimsFile } from "../messages/recovery.js";
 import { diskError, storeFileName } from "../messages/segment-format.js";
 import { encodeTrims, type Trims, wantsRanges, withDropped } from "../messages/trims.js";
 import type { Hole } from "../repairs.js";
@@ -24,7 +24,7 @@ import { type RewriteParts, RewriteRound } from "./rewrite.js";
 import { SegmentUsage, type Spared } from "./segment-usage.js";
 import type { TopicTrim } from "./trim-plan.js";
 
-export const NO_BYTES: HeldBytes = { retention: 0, topic: 0, rule: 0, sessions: 0, dead: 0 };
+export const NO_HELD_BYTES: HeldBytes = { retention: 0, topic: 0, rule: 0, sessions: 0, dead: 0 };
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
 export interface ReclaimerParts
@@ -34,8 +34,8 @@ export interface ReclaimerParts
 }
 
 export class Reclaimer {
-  kept: KeptTrims;
-  held = NO_BYTES;
+  trimsFile: TrimsFile;
+  held = NO_HELD_BYTES;
   /** Whether there is disk space to reclaim, so that the next retention round should run early. */
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
@@ -45,7 +45,7 @@ export class Reclaimer {
   #unneededQos0: UnneededQos0 | null = null;
   #spared: Spared = { ordinary: 0, protected: 0, budgeted: 0 };
 
-  constructor(parts: ReclaimerParts, kept: KeptTrims) {
+  constructor(parts: ReclaimerParts, trimsFile: TrimsFile) {
     const usage = new SegmentUsage(parts.catalog, parts.table, parts.recent);
     const drop = async (numbers: ReadonlySet<number>): Promise<void> =>
       parts.remove(await this.#persist(new Map(), numbers));
@@ -57,7 +57,7 @@ export class Reclaimer {
       record: (holes, dropped) => this.record(holes, dropped),
       isSparseKnown: () => this.#isSparseKnown,
     };
-    this.kept = kept;
+    this.trimsFile = trimsFile;
   }
 
   forget(topicId: number): void {
@@ -81,7 +81,7 @@ export class Reclaimer {
     const round = new RetentionRound(this.#parts, policy);
     // Check `isClosed` after every await, because installing a snapshot may reopen the store at any time.
     if (writer.isClosed) return NOTHING_LOST;
-    const wouldGo = await this.#unlessDamaged(null, async () => {
+    const proposedFloors = await this.#unlessDamaged(null, async () => {
       if (writer.isClosed) return null;
       this.#counted();
       await round.propose((topicId) => this.forget(topicId));
@@ -90,7 +90,7 @@ export class Reclaimer {
       await this.#carryOut(round, policy);
       return null;
     });
-    const holdAbove = wouldGo === null ? undefined : await policy.holds?.(wouldGo);
+    const holdAbove = proposedFloors === null ? undefined : await policy.holds?.(proposedFloors);
     if (holdAbove === undefined || writer.isClosed) return NOTHING_LOST;
     return this.#unlessDamaged(NOTHING_LOST, async () => {
       if (writer.isClosed) return NOTHING_LOST;
@@ -103,7 +103,7 @@ export class Reclaimer {
   async survey(
     all: readonly RetentionLimits[],
     holds?: RetentionPolicy["holds"],
-  ): Promise<readonly Survey[]> {
+  ): Promise<readonly RetentionSurvey[]> {
     const { writer } = this.#parts;
     if (writer.isClosed) return [];
     const topicIds = all[0]?.topicIds;
@@ -124,10 +124,11 @@ export class Reclaimer {
     });
     if (!isProposed) return [];
     if (holds !== undefined) {
-      const wouldGo = new Map<number, number>();
+      const proposedFloors = new Map<number, number>();
       for (const { plan } of rounds)
-        for (const [id, floor] of plan.moved()) wouldGo.set(id, Math.max(floor, wouldGo.get(id) ?? 0));
-      const holdAbove = await holds(wouldGo);
+        for (const [id, floor] of plan.moved())
+          proposedFloors.set(id, Math.max(floor, proposedFloors.get(id) ?? 0));
+      const holdAbove = await holds(proposedFloors);
       if (!(await forEach((round) => round.spare(holdAbove)))) return [];
     }
     return rounds.map(({ rules, plan }) => ({ rules, trims: plan.trims }));
@@ -230,7 +231,7 @@ export class Reclaimer {
     holes: readonly Hole[] = [],
   ): Promise<string[]> {
     const { catalog, table, isSparseKnown } = this.#parts;
-    const before = this.kept;
+    const before = this.trimsFile;
     const drops = withDropped(before.trims, dropped);
     const version = wantsRanges(drops) && isSparseKnown() ? 2 : 1;
     const lost = withoutCovered(holes.concat(before.trims.lost ?? [])).filter((hole) => isLive(table, hole));
@@ -243,8 +244,8 @@ export class Reclaimer {
     };
     const bytes = encodeTrims(trims);
     const number = before.number + 1;
-    await writeAside(catalog.disk, catalog.directory, storeFileName(number, "trims"), bytes);
-    this.kept = { trims, number, bytes: bytes.length };
+    await writeAtomically(catalog.disk, catalog.directory, storeFileName(number, "trims"), bytes);
+    this.trimsFile = { trims, number, bytes: bytes.length };
     const segments = [...dropped].flatMap((n) => [catalog.path(n, "idx"), catalog.path(n, "seg")]);
     return before.number > 0 ? [catalog.path(before.number, "trims"), ...segments] : segments;
   }

@@ -11,25 +11,25 @@ import type {
   HoldAbove,
   RetentionOutcome,
   RetentionPolicy,
-  RuleFigures,
+  RetentionRuleStats,
 } from "../message-store.js";
 import {
-  type Account,
   accountOf,
   isBudgeted,
-  ordinaryRoom,
+  ordinaryCapacity,
+  type RetentionAccount,
   TIERS,
   type Tier,
   tierOf,
 } from "../messages/account.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
-import type { TopicState, TopicTable } from "../messages/topic-table.js";
-import { evict, type Pool } from "./eviction.js";
+import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
+import { type EvictionPool, evict } from "./eviction.js";
 import { cutsOfHeld, type HeldExcess, type HeldRange } from "./held-cuts.js";
 import type { Qos0Scans } from "./qos0-scan.js";
 import { isWasteful } from "./rewrite-choice.js";
-import { bytesByAccount, liveBytes, type SegmentUsage, type Usage } from "./segment-usage.js";
-import { type Goes, TrimPlan } from "./trim-plan.js";
+import { bytesByAccount, liveBytes, type SegmentDiskUsage, type SegmentUsage } from "./segment-usage.js";
+import { TrimPlan, type TrimPredicate } from "./trim-plan.js";
 
 export interface Segments {
   readonly catalog: SegmentCatalog;
@@ -64,7 +64,7 @@ export class RetentionRound implements RetentionOutcome {
   /** The disk bytes kept only for sessions and shared subscriptions, by retention tier. */
   readonly held = { ordinary: 0, protected: 0, budgeted: 0 };
   /** The statistics of each retention rule, by topic filter. See `Survey.rules`. */
-  readonly rules = new Map<string, RuleFigures>();
+  readonly rules = new Map<string, RetentionRuleStats>();
   readonly #segments: Segments;
   readonly #policy: RetentionPolicy;
   readonly #scheduler: Scheduler;
@@ -113,7 +113,7 @@ export class RetentionRound implements RetentionOutcome {
   async spare(holdAbove: HoldAbove): Promise<void> {
     const { catalog, usage } = this.#segments;
     const proposal = this.plan;
-    const heldTopics = new Set<TopicState>();
+    const heldTopics = new Set<StoredTopicState>();
     this.plan = new TrimPlan(catalog, usage);
     const states = [...proposal.trims.values()].map(({ state }) => state);
     await this.plan.advance(states, ({ lastPosition }, { state }) => {
@@ -132,7 +132,7 @@ export class RetentionRound implements RetentionOutcome {
     await this.#scheduler.each(heldTopics, (state) => {
       const above = this.plan.floorOf(state);
       const through = proposal.floorOf(state);
-      const qos0Through = this.#policy.mayPack ? Math.min(through, holdAbove(state.ref.id, 0)) : 0;
+      const qos0Through = this.#policy.mayCompress ? Math.min(through, holdAbove(state.ref.id, 0)) : 0;
       if (qos0Through > above) this.#qos0Through.set(state.ref.id, qos0Through);
       const isQos0 = this.#endOfQos0(state, holdAbove(state.ref.id, 1)) >= through;
       ranges.push({ state, above, through, qos0Through, isQos0 });
@@ -153,7 +153,7 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /** Returns the position up to which the topic's stored messages above `after` are known to have QoS 0. */
-  #endOfQos0(state: TopicState, after: number): number {
+  #endOfQos0(state: StoredTopicState, after: number): number {
     const { catalog, table } = this.#segments;
     // Do not trust `firstPosition` while a damaged file has no index, because that file may contain older
     // messages of the topic.
@@ -201,7 +201,7 @@ export class RetentionRound implements RetentionOutcome {
    */
   async #applyTopicLimits(forget: (topicId: number) => void): Promise<boolean> {
     const { table, usage } = this.#segments;
-    const [old, large]: [TopicState[], TopicState[]] = [[], []];
+    const [old, large]: [StoredTopicState[], StoredTopicState[]] = [[], []];
     let hasRules = false;
     let changedFrom = Number.POSITIVE_INFINITY;
     for (const state of [...table.states()]) {
@@ -221,7 +221,7 @@ export class RetentionRound implements RetentionOutcome {
       else if (state.messages > 0 && state.firstTimestampMs < this.#policy.cutoffOf(ageMs)) old.push(state);
     }
     usage.outdateFrom(changedFrom);
-    const goes: Goes = (portion, { state, bytes, messages }) => {
+    const shouldTrim: TrimPredicate = (portion, { state, bytes, messages }) => {
       // Look the limits up again instead of caching them: a round may cover every topic, and must fit into
       // the heap.
       const limits = this.#policy.topic(state.ref.id);
@@ -234,7 +234,7 @@ export class RetentionRound implements RetentionOutcome {
     };
     // Process old and oversized topics separately. Oversized topics usually begin in the newest segments, and
     // need not be looked up in the many older segments.
-    for (const states of [old, large]) await this.plan.advance(states, goes);
+    for (const states of [old, large]) await this.plan.advance(states, shouldTrim);
     // A shallow copy suffices, because a later `advance` replaces a topic's trim object instead of modifying
     // it.
     this.#due = new Map(this.plan.trims);
@@ -247,13 +247,13 @@ export class RetentionRound implements RetentionOutcome {
    */
   async #applyBudgets(): Promise<void> {
     const used = bytesByAccount((await this.plan.usages()).values());
-    const pools = new Map<Account, Pool>();
+    const pools = new Map<RetentionAccount, EvictionPool>();
     for (const [account, usedBytes] of used) {
       if (!isBudgeted(account) || account.rule.whenFull === "refuse") continue;
       const { rule, isProtected } = account;
       const protectedBytes = used.get(accountOf({ rule, isProtected: true })) ?? 0;
-      const capacity = isProtected ? rule.bytes : ordinaryRoom(rule.bytes, protectedBytes);
-      const bytesIn = ({ accounts }: Usage): number => accounts.get(account) ?? 0;
+      const capacity = isProtected ? rule.bytes : ordinaryCapacity(rule.bytes, protectedBytes);
+      const bytesIn = ({ accounts }: SegmentDiskUsage): number => accounts.get(account) ?? 0;
       if (usedBytes > capacity) pools.set(account, { capacity, bytesIn, stopsAt: "message" });
     }
     if (pools.size > 0) await this.#evict((account) => pools.get(account));
@@ -267,7 +267,7 @@ export class RetentionRound implements RetentionOutcome {
       bytesIn: (usage) => usage.protected,
       stopsAt: "message",
     });
-    const capacity = ordinaryRoom(bytesMax, protectedBytes);
+    const capacity = ordinaryCapacity(bytesMax, protectedBytes);
     await this.#applyToTier("ordinary", { capacity, bytesIn: ordinaryCost, stopsAt: "segment" });
   }
 
@@ -275,15 +275,15 @@ export class RetentionRound implements RetentionOutcome {
    * Plans eviction from a tier of topics if it exceeds its capacity. Returns the tier's disk usage before
    * eviction.
    */
-  async #applyToTier(tier: Tier, pool: Pool): Promise<number> {
+  async #applyToTier(tier: Tier, pool: EvictionPool): Promise<number> {
     const usedBytes = sum([...(await this.plan.usages()).values()].map(pool.bytesIn));
     if (usedBytes > pool.capacity)
       await this.#evict((account) => (tierOf(account) === tier ? pool : undefined));
     return usedBytes;
   }
 
-  async #evict(poolOf: (account: Account) => Pool | undefined): Promise<void> {
-    const pools = new Map<Pool, TopicState[]>();
+  async #evict(poolOf: (account: RetentionAccount) => EvictionPool | undefined): Promise<void> {
+    const pools = new Map<EvictionPool, StoredTopicState[]>();
     await this.#scheduler.each(this.#segments.table.states(), (state) => {
       const pool = poolOf(state.account);
       if (pool === undefined || state.messages === 0) return;
@@ -295,28 +295,28 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   async #measureRules(): Promise<void> {
-    const figuresOf = ({ filter }: RetentionRule): RuleFigures => {
-      let figures = this.rules.get(filter);
-      if (figures === undefined) {
-        figures = { topics: 0, messages: 0, diskBytes: 0, oldestMs: Number.POSITIVE_INFINITY, isCut: false };
-        this.rules.set(filter, figures);
+    const statsOf = ({ filter }: RetentionRule): RetentionRuleStats => {
+      let stats = this.rules.get(filter);
+      if (stats === undefined) {
+        stats = { topics: 0, messages: 0, diskBytes: 0, oldestMs: Number.POSITIVE_INFINITY, isCut: false };
+        this.rules.set(filter, stats);
       }
-      return figures;
+      return stats;
     };
     for (const [{ rule }, bytes] of bytesByAccount((await this.plan.usages()).values()))
-      if (rule !== undefined) figuresOf(rule).diskBytes += Math.round(bytes);
+      if (rule !== undefined) statsOf(rule).diskBytes += Math.round(bytes);
     for (const state of this.#segments.table.states()) {
       if (this.#scheduler.isDue()) await this.#scheduler.nextTurn();
       if (state.account.rule === undefined) continue;
-      const figures = figuresOf(state.account.rule);
+      const stats = statsOf(state.account.rule);
       const trim = this.plan.trims.get(state.ref.id);
       const trimmed = trim?.messages ?? 0;
-      figures.isCut ||= trimmed > (this.#due.get(state.ref.id)?.messages ?? 0);
+      stats.isCut ||= trimmed > (this.#due.get(state.ref.id)?.messages ?? 0);
       if (state.messages === trimmed) continue;
-      figures.topics += 1;
-      figures.messages += state.messages - trimmed;
+      stats.topics += 1;
+      stats.messages += state.messages - trimmed;
       const { firstPosition, firstTimestampMs } = trim ?? state;
-      if (firstPosition > 0) figures.oldestMs = Math.min(figures.oldestMs, firstTimestampMs);
+      if (firstPosition > 0) stats.oldestMs = Math.min(stats.oldestMs, firstTimestampMs);
     }
   }
 
@@ -371,7 +371,7 @@ export class RetentionRound implements RetentionOutcome {
  * Returns the bytes of a segment that will remain on disk. Removed messages that are too few to justify a
  * rewrite remain, so they count against the limit too.
  */
-function stayingBytes(usage: Usage): number {
+function stayingBytes(usage: SegmentDiskUsage): number {
   return isWasteful(usage, true) ? liveBytes(usage) : usage.total;
 }
 
@@ -379,11 +379,11 @@ function stayingBytes(usage: Usage): number {
  * Returns the bytes of a segment that count against the node's limit. This excludes topics with their own
  * disk budget, and their proportion of the space not yet reclaimed.
  */
-function nodeCost(usage: Usage): number {
+function nodeCost(usage: SegmentDiskUsage): number {
   return stayingBytes(usage) * (1 - usage.budgeted / Math.max(1, liveBytes(usage)));
 }
 
-function ordinaryCost(usage: Usage): number {
+function ordinaryCost(usage: SegmentDiskUsage): number {
   return usage.ordinary === 0 ? 0 : nodeCost(usage) - usage.protected;
 }
 

@@ -1,13 +1,13 @@
 /** Chooses the runs of neighbouring segments that are each rewritten into one file. */
 import type { SealedSegment } from "../messages/segment-catalog.js";
-import { liveBytes, type Usage } from "./segment-usage.js";
+import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
 
 /**
  * The fraction of a segment that must be removed messages before it is rewritten, normally and under disk
  * pressure. Freeing one byte then costs at most one written byte, or seven under pressure.
  */
-const DEAD_SHARE = 1 / 2;
-const DEAD_SHARE_PRESSED = 1 / 8;
+const DEAD_RATIO = 1 / 2;
+const DEAD_RATIO_PRESSED = 1 / 8;
 /**
  * An older run of segments is merged with a newer run only if it is at most this many times as large. Each
  * byte is therefore copied a logarithmic number of times.
@@ -20,31 +20,31 @@ const RUN_SEGMENTS_MAX = 32;
  * compressed segment can contain a lot of data.
  */
 const RUN_BLOCKS_MAX = 450_000;
-const RUN_UNPACKED_BYTES_MAX = 256 * 1024 * 1024;
+const RUN_DECOMPRESSED_BYTES_MAX = 256 * 1024 * 1024;
 
-export interface Run {
+export interface SegmentRun {
   readonly segments: readonly SealedSegment[];
   readonly basePosition: number;
   readonly lastPosition: number;
   readonly totalBytes: number;
   readonly liveBytes: number;
   /**
-   * The estimated number of blocks, and in `unpackedBytes` the decompressed size, of the live messages in
+   * The estimated number of blocks, and in `decompressedBytes` the decompressed size, of the live messages in
    * these segments.
    */
   readonly blocks: number;
-  readonly unpackedBytes: number;
+  readonly decompressedBytes: number;
   readonly isDue: boolean;
   /** Whether the segments need a rewrite because removed messages take up too much of their space. */
   readonly isWasteful: boolean;
   /** Whether the rewritten file will be compressed. */
-  readonly isPacked: boolean;
+  readonly isCompressed: boolean;
 }
 
 export interface RunLimits {
   /** Whether there is disk pressure: free space is low, or the files exceed the node's byte limit. */
   readonly isPressed: boolean;
-  readonly mayPack: boolean;
+  readonly mayCompress: boolean;
   /**
    * The maximum live bytes, and in `spanMax` the maximum span of positions, of the segments merged into one
    * file.
@@ -53,31 +53,31 @@ export interface RunLimits {
   readonly spanMax: number;
 }
 
-export function isWasteful(usage: Usage, isPressed: boolean): boolean {
+export function isWasteful(usage: SegmentDiskUsage, isPressed: boolean): boolean {
   const { total, deleted } = usage;
   const dead = total - liveBytes(usage);
-  return dead >= total * DEAD_SHARE || (isPressed ? dead : deleted) >= total * DEAD_SHARE_PRESSED;
+  return dead >= total * DEAD_RATIO || (isPressed ? dead : deleted) >= total * DEAD_RATIO_PRESSED;
 }
 
 export function runOf(
   segment: SealedSegment,
-  usage: Usage,
-  { hasWaste, isToPack }: { readonly hasWaste: boolean; readonly isToPack: boolean },
-): Run {
-  const liveShare = liveBytes(usage) / usage.total;
+  usage: SegmentDiskUsage,
+  { hasWaste, shouldCompress }: { readonly hasWaste: boolean; readonly shouldCompress: boolean },
+): SegmentRun {
+  const liveRatio = liveBytes(usage) / usage.total;
   return {
     segments: [segment],
     basePosition: segment.basePosition,
     lastPosition: segment.lastPosition,
     totalBytes: usage.total,
     liveBytes: liveBytes(usage),
-    blocks: segment.blocks * liveShare,
+    blocks: segment.blocks * liveRatio,
     // Do not scale down the estimate for a compressed segment. Its removed messages may be the ones that did
     // not compress, and so only a small part of the decompressed size.
-    unpackedBytes: segment.unpackedBytes * (segment.isPacked ? 1 : liveShare),
-    isDue: hasWaste || isToPack,
+    decompressedBytes: segment.decompressedBytes * (segment.isCompressed ? 1 : liveRatio),
+    isDue: hasWaste || shouldCompress,
     isWasteful: hasWaste,
-    isPacked: segment.isPacked || isToPack,
+    isCompressed: segment.isCompressed || shouldCompress,
   };
 }
 
@@ -85,11 +85,14 @@ export function runOf(
  * Returns the runs of adjacent segments to rewrite, starting with those that free the most space per byte
  * written. `usages` must contain all sealed segments, oldest first.
  */
-export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: RunLimits): Run[] {
-  const runs: Run[] = [];
+export function chooseRuns(
+  usages: ReadonlyMap<SealedSegment, SegmentDiskUsage>,
+  limits: RunLimits,
+): SegmentRun[] {
+  const runs: SegmentRun[] = [];
   for (const [segment, usage] of usages) {
-    const isToPack = limits.mayPack && segment.isWorthPacking === true;
-    let run = runOf(segment, usage, { hasWaste: isWasteful(usage, limits.isPressed), isToPack });
+    const shouldCompress = limits.mayCompress && segment.isWorthCompressing === true;
+    let run = runOf(segment, usage, { hasWaste: isWasteful(usage, limits.isPressed), shouldCompress });
     for (let older = runs.at(-1); older !== undefined && mayJoin(older, run, limits); older = runs.at(-1)) {
       runs.pop();
       run = {
@@ -99,15 +102,15 @@ export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: Ru
         totalBytes: older.totalBytes + run.totalBytes,
         liveBytes: older.liveBytes + run.liveBytes,
         blocks: older.blocks + run.blocks,
-        unpackedBytes: older.unpackedBytes + run.unpackedBytes,
+        decompressedBytes: older.decompressedBytes + run.decompressedBytes,
         isDue: true,
         isWasteful: older.isWasteful || run.isWasteful,
-        isPacked: older.isPacked || run.isPacked,
+        isCompressed: older.isCompressed || run.isCompressed,
       };
     }
     runs.push(run);
   }
-  return runs.filter((run) => run.isDue && isSound(run)).sort((a, b) => costOf(a) - costOf(b));
+  return runs.filter((run) => run.isDue && isIntactRun(run)).sort((a, b) => costOf(a) - costOf(b));
 }
 
 /**
@@ -115,24 +118,24 @@ export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: Ru
  * the disk may need the space. Compression comes next. Merging compressed segments frees the least, and comes
  * last.
  */
-function costOf(run: Run): number {
-  const share = run.liveBytes / run.totalBytes;
-  if (run.isWasteful) return share;
-  return share + (run.segments.every(({ isPacked }) => isPacked) ? 2 : 1);
+function costOf(run: SegmentRun): number {
+  const liveRatio = run.liveBytes / run.totalBytes;
+  if (run.isWasteful) return liveRatio;
+  return liveRatio + (run.segments.every(({ isCompressed }) => isCompressed) ? 2 : 1);
 }
 
-export function isSound({ segments }: Run): boolean {
+export function isIntactRun({ segments }: SegmentRun): boolean {
   return !segments.some(({ isDamaged }) => isDamaged);
 }
 
-function mayJoin(older: Run, newer: Run, { bytesMax, spanMax }: RunLimits): boolean {
+function mayJoin(older: SegmentRun, newer: SegmentRun, { bytesMax, spanMax }: RunLimits): boolean {
   const isSmallEnough =
     older.blocks + newer.blocks <= RUN_BLOCKS_MAX &&
-    older.unpackedBytes + newer.unpackedBytes <= RUN_UNPACKED_BYTES_MAX;
+    older.decompressedBytes + newer.decompressedBytes <= RUN_DECOMPRESSED_BYTES_MAX;
   return (
-    (isSmallEnough || !(older.isPacked || newer.isPacked)) &&
-    isSound(older) &&
-    isSound(newer) &&
+    (isSmallEnough || !(older.isCompressed || newer.isCompressed)) &&
+    isIntactRun(older) &&
+    isIntactRun(newer) &&
     (older.isDue || older.liveBytes <= newer.liveBytes * MERGE_RATIO) &&
     older.liveBytes + newer.liveBytes <= bytesMax &&
     older.segments.length + newer.segments.length <= RUN_SEGMENTS_MAX &&

@@ -17,30 +17,30 @@ import {
   type SealedSegment,
   type Segment,
   storeClosed,
-  TopicMarks,
+  TopicBitmap,
 } from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import type { Hole } from "../repairs.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
-import { isWorthPacking, type PackSizes } from "./packer.js";
+import { type CompressionSizes, isWorthCompressing } from "./packer.js";
 import type { Segments, UnneededQos0 } from "./retention.js";
-import { chooseRuns, isSound, isWasteful, type Run, runOf } from "./rewrite-choice.js";
-import { liveBytes, type Usage } from "./segment-usage.js";
+import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./rewrite-choice.js";
+import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
 
 /**
  * The active segment is sealed early for a rewrite only if that frees at least this fraction of a full
  * segment.
  */
-const SEAL_SHARE_MIN = 1 / 16;
+const SEAL_RATIO_MIN = 1 / 16;
 /** A segment is rewritten to remove unneeded QoS 0 messages once they make up this fraction of its size. */
-const QOS0_SHARE_MIN = 1 / 8;
+const QOS0_RATIO_MIN = 1 / 8;
 /**
- * A round ends after `RUNS_MAX` rewrites or after compressing `PACKED_BYTES_MAX` bytes, so that retention can
+ * A round ends after `RUNS_MAX` rewrites or after compressing `COMPRESSION_INPUT_BYTES_MAX` bytes, so that retention can
  * run again.
  */
 const RUNS_MAX = 16;
-const PACKED_BYTES_MAX = 128 * 1024 * 1024;
+const COMPRESSION_INPUT_BYTES_MAX = 128 * 1024 * 1024;
 /**
  * Compression is suspended while more than this many bytes are appended between rounds, because it could not
  * keep up.
@@ -58,7 +58,7 @@ export interface RewriteParts extends Segments {
   readonly writer: SegmentWriter;
   readonly recent: RecentMessages;
   readonly segmentBytes: number;
-  readonly packSizes: PackSizes;
+  readonly compressionSizes: CompressionSizes;
   /** Runs `copyRun` as a maintenance task. */
   readonly copy: (job: CopyJob, pace: Pace) => Promise<Copied>;
   readonly isSparseKnown: () => boolean;
@@ -78,7 +78,7 @@ export interface RewriteParts extends Segments {
 type Edits = Pick<CopyJob, "letters" | "qos0Through">;
 
 /** Thrown to cancel a segment copy that is no longer wanted. */
-class GivenUp extends Error {}
+class CopyCancelled extends Error {}
 
 export class RewriteRound implements RewriteOutcome {
   freedBytes = 0;
@@ -118,7 +118,7 @@ export class RewriteRound implements RewriteOutcome {
 
   async run(unneededQos0: UnneededQos0 | null): Promise<void> {
     const { catalog, usage, segmentBytes, isHeld, isSparseKnown } = this.#parts;
-    const { roomBytes, bytesMax } = this.#policy;
+    const { freeSpaceBytes, bytesMax } = this.#policy;
     // Exclude miscounted segments from rewrites, because messages that the topic table lacks would be
     // discarded as deleted.
     for (const segment of catalog.sealed)
@@ -126,37 +126,37 @@ export class RewriteRound implements RewriteOutcome {
     if (unneededQos0 !== null) await this.#removeQos0(unneededQos0);
     const isPressed = catalog.bytes() > bytesMax;
     await this.#sealIfWasteful(isPressed);
-    const usages = new Map<SealedSegment, Usage>();
+    const usages = new Map<SealedSegment, SegmentDiskUsage>();
     for (const segment of [...catalog.sealed]) usages.set(segment, await usage.of(segment));
     const spanMax = isSparseKnown() ? SPAN_MAX : OLD_SPAN_MAX;
-    const mayPack = this.#policy.mayPack === true && !this.#isFlooded;
-    if (mayPack) await this.#sample();
+    const mayCompress = this.#policy.mayCompress === true && !this.#isFlooded;
+    if (mayCompress) await this.#sample();
     const runs = chooseRuns(usages, {
       isPressed,
-      mayPack,
-      bytesMax: Math.min(segmentBytes / 2, roomBytes),
+      mayCompress,
+      bytesMax: Math.min(segmentBytes / 2, freeSpaceBytes),
       spanMax,
     });
     let done = 0;
-    let packedBytes = 0;
+    let compressionInputBytes = 0;
     for (const run of runs) {
-      if (this.#isFlooded && run.isPacked && !run.isWasteful) continue;
+      if (this.#isFlooded && run.isCompressed && !run.isWasteful) continue;
       // If a topic deletion has just emptied these segments, request another retention round, which drops
       // them.
       this.isUnfinished ||= run.liveBytes === 0;
       // If the copy does not fit on disk, request another round, which can use the space that this round
       // frees.
-      this.isUnfinished ||= done > 0 && this.writtenBytes + run.liveBytes > roomBytes;
-      if (run.liveBytes === 0 || this.writtenBytes + run.liveBytes > roomBytes) continue;
+      this.isUnfinished ||= done > 0 && this.writtenBytes + run.liveBytes > freeSpaceBytes;
+      if (run.liveBytes === 0 || this.writtenBytes + run.liveBytes > freeSpaceBytes) continue;
       const mustWait =
         done === RUNS_MAX ||
-        packedBytes >= PACKED_BYTES_MAX ||
-        (packedBytes > 0 && this.isOutrun) ||
+        compressionInputBytes >= COMPRESSION_INPUT_BYTES_MAX ||
+        (compressionInputBytes > 0 && this.isOutrun) ||
         isHeld();
       this.isUnfinished ||= mustWait;
       if (mustWait || !(await this.#rewrite(run))) return;
       done += 1;
-      if (run.isPacked) packedBytes += run.unpackedBytes;
+      if (run.isCompressed) compressionInputBytes += run.decompressedBytes;
     }
   }
 
@@ -176,8 +176,8 @@ export class RewriteRound implements RewriteOutcome {
       if (segment.isDamaged || catalog.suspects.miscounted.has(segment.number))
         return { erasedThrough, obstacle: "damage" };
       // Erasing dead letters requires a compressed copy, because only compression re-encodes each message.
-      const run = runOf(segment, await usage.of(segment), { hasWaste: true, isToPack: hasLetters });
-      if (run.liveBytes > this.#policy.roomBytes) return { erasedThrough, obstacle: "room" };
+      const run = runOf(segment, await usage.of(segment), { hasWaste: true, shouldCompress: hasLetters });
+      if (run.liveBytes > this.#policy.freeSpaceBytes) return { erasedThrough, obstacle: "room" };
       const letters = hasLetters ? { topics: letterTopics, deleted } : undefined;
       // A file without live messages is not rewritten, because the next retention round drops it.
       if (run.liveBytes === 0 || isHeld() || !(await this.#rewrite(run, { letters })))
@@ -193,18 +193,18 @@ export class RewriteRound implements RewriteOutcome {
   async #removeQos0({ through, bytes }: UnneededQos0): Promise<void> {
     const { catalog, usage, writer, segmentBytes, isHeld } = this.#parts;
     const isDue = (segment: Segment): boolean =>
-      (bytes.get(segment.number) ?? 0) >= diskBytes(segment) * QOS0_SHARE_MIN;
+      (bytes.get(segment.number) ?? 0) >= diskBytes(segment) * QOS0_RATIO_MIN;
     const { active } = catalog;
-    if (active !== null && isDue(active) && (bytes.get(active.number) ?? 0) >= segmentBytes * SEAL_SHARE_MIN)
+    if (active !== null && isDue(active) && (bytes.get(active.number) ?? 0) >= segmentBytes * SEAL_RATIO_MIN)
       await writer.exclusive(() => writer.roll());
     for (const segment of catalog.sealed.filter((it) => isDue(it) && !it.isDamaged)) {
-      const run = runOf(segment, await usage.of(segment), { hasWaste: true, isToPack: true });
+      const run = runOf(segment, await usage.of(segment), { hasWaste: true, shouldCompress: true });
       const copyBytes = run.liveBytes - (bytes.get(segment.number) ?? 0);
-      if (this.writtenBytes + copyBytes > this.#policy.roomBytes) continue;
+      if (this.writtenBytes + copyBytes > this.#policy.freeSpaceBytes) continue;
       if (isHeld() || !(await this.#rewrite(run, { qos0Through: through }))) return;
       // Request another retention round, which measures the bytes kept for sessions again.
       this.isUnfinished = true;
-      if (this.writtenBytes >= PACKED_BYTES_MAX) return;
+      if (this.writtenBytes >= COMPRESSION_INPUT_BYTES_MAX) return;
     }
   }
 
@@ -223,15 +223,15 @@ export class RewriteRound implements RewriteOutcome {
 
   async #sample(): Promise<void> {
     const { catalog } = this.#parts;
-    for (const segment of catalog.sealed.filter((it) => !it.isPacked && !it.isDamaged)) {
-      segment.isWorthPacking ??=
-        (await unlessDamaged(catalog.use(segment, (handle) => isWorthPacking(segment, handle)))) ?? true;
+    for (const segment of catalog.sealed.filter((it) => !it.isCompressed && !it.isDamaged)) {
+      segment.isWorthCompressing ??=
+        (await unlessDamaged(catalog.use(segment, (handle) => isWorthCompressing(segment, handle)))) ?? true;
     }
   }
 
-  async #copy(run: Run, number: number, edits: Edits): Promise<Copied> {
-    const { catalog, writer, table, packSizes, copy } = this.#parts;
-    const { basePosition, lastPosition, isPacked } = run;
+  async #copy(run: SegmentRun, number: number, edits: Edits): Promise<Copied> {
+    const { catalog, writer, table, compressionSizes, copy } = this.#parts;
+    const { basePosition, lastPosition, isCompressed } = run;
     const segments = run.segments.map(({ kind, number, bytes }) => ({ kind, number, bytes }));
     const floors = table.allFloors();
     // Cancel a rewrite that only compresses or merges if publishers append too much meanwhile, because
@@ -241,10 +241,10 @@ export class RewriteRound implements RewriteOutcome {
       : writer.appendedBytes + Math.max(FLOOD_BYTES, 2 * run.totalBytes);
     const pace = async (): Promise<void> => {
       if (this.isOvertaken || this.#policy.isWanted?.() === false || writer.appendedBytes > outrunAt)
-        throw new GivenUp();
+        throw new CopyCancelled();
     };
-    const header = { number, basePosition, lastPosition, isPacked };
-    const job = { ...header, directory: catalog.directory, segments, floors, packSizes, ...edits };
+    const header = { number, basePosition, lastPosition, isCompressed };
+    const job = { ...header, directory: catalog.directory, segments, floors, compressionSizes, ...edits };
     return copy(job, pace).catch((error: Error & { segment?: number }) => {
       const source = run.segments.find(({ number }) => number === error.segment);
       if (source !== undefined) catalog.suspects.note(source.number, error);
@@ -259,8 +259,8 @@ export class RewriteRound implements RewriteOutcome {
     if (active?.kind !== "active") return;
     const used = await usage.of(active);
     const live = liveBytes(used);
-    const isWorthIt = used.total - live >= segmentBytes * SEAL_SHARE_MIN && isWasteful(used, isPressed);
-    if (!isWorthIt || live > this.#policy.roomBytes) return;
+    const isWorthIt = used.total - live >= segmentBytes * SEAL_RATIO_MIN && isWasteful(used, isPressed);
+    if (!isWorthIt || live > this.#policy.freeSpaceBytes) return;
     await writer.exclusive(async () => {
       if (catalog.active === active) await writer.roll();
     });
@@ -270,15 +270,15 @@ export class RewriteRound implements RewriteOutcome {
    * Copies a run of segments and replaces them with the copy. Returns false if the segments were left
    * unchanged.
    */
-  async #rewrite(run: Run, edits: Edits = {}): Promise<boolean> {
+  async #rewrite(run: SegmentRun, edits: Edits = {}): Promise<boolean> {
     const { catalog, table, writer } = this.#parts;
     const floors = new Map(Array.from(edits.qos0Through?.keys() ?? [], (id) => [id, table.get(id)?.floor]));
     const number = run.segments.at(-1)?.number ?? 0;
     const copy = await writer
       .beside(() => this.#copy(run, number, edits))
       .catch((error: unknown) => {
-        if (error instanceof GivenUp || isDiskFull(error) || this.isOvertaken) return null;
-        if (isSound(run)) throw error;
+        if (error instanceof CopyCancelled || isDiskFull(error) || this.isOvertaken) return null;
+        if (isIntactRun(run)) throw error;
         // Report the damage instead of throwing. A node that stopped here would stop again after every
         // restart.
         this.#policy.onDamaged?.(asError(error));
@@ -296,7 +296,7 @@ export class RewriteRound implements RewriteOutcome {
    * topic deletions that the copy relies on. The copy is discarded if a topic in `floors` was trimmed
    * meanwhile, because the omitted messages would be subtracted twice.
    */
-  #swap(run: Run, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
+  #swap(run: SegmentRun, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;
     if (writer.isClosed) throw storeClosed();
     return this.#policy.atCheckpoint(async (mark) => {
@@ -314,9 +314,9 @@ export class RewriteRound implements RewriteOutcome {
     });
   }
 
-  async #replace(run: Run, { segment, topicIds, removed }: Copied): Promise<void> {
+  async #replace(run: SegmentRun, { segment, topicIds, removed }: Copied): Promise<void> {
     const { catalog, table, usage, recent, drop, record } = this.#parts;
-    const copy = segment && { ...segment, marks: new TopicMarks(topicIds, topicIds.length) };
+    const copy = segment && { ...segment, marks: new TopicBitmap(topicIds, topicIds.length) };
     const numbers = run.segments.map(({ number }) => number);
     const holes = [...removed].flatMap(([id, it]) => (it.messages > 0 ? qos0Hole(id, it.lastPosition) : []));
     if (holes.length > 0) {

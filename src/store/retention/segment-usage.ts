@@ -5,7 +5,14 @@
 
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { HeldBytes } from "../message-store.js";
-import { type Account, isBudgeted, ORDINARY, TIERS, type Tier, tierOf } from "../messages/account.js";
+import {
+  isBudgeted,
+  ORDINARY,
+  type RetentionAccount,
+  TIERS,
+  type Tier,
+  tierOf,
+} from "../messages/account.js";
 import { type BlockEntry, diskBytesOf, GROUP_HEADER_BYTES, ROW_BYTES } from "../messages/block.js";
 import { partAbove } from "../messages/block-reader.js";
 import { PAYLOAD_BYTES } from "../messages/message-page.js";
@@ -19,7 +26,7 @@ import {
 import { SEGMENT_HEADER_BYTES } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
 import { GROUP_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/sidecar.js";
-import type { TopicState, TopicTable } from "../messages/topic-table.js";
+import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
 
 /**
  * The number of topics to visit from which all of a segment's index rows are loaded at once, instead of topic
@@ -33,32 +40,32 @@ const RECORD_WEIGHT = 8;
  * The disk usage of a segment and its index, in bytes. The field of each tier has its live bytes, including
  * an upper bound on the headers that a rewritten copy would need.
  */
-export interface Usage extends Readonly<Record<Tier, number>> {
+export interface SegmentDiskUsage extends Readonly<Record<Tier, number>> {
   readonly total: number;
   /**
    * The bytes of live messages and their index rows, by retention account. Unlike the tier totals, they
    * exclude the headers that all topics share.
    */
-  readonly accounts: ReadonlyMap<Account, number>;
+  readonly accounts: ReadonlyMap<RetentionAccount, number>;
   /** The reclaimable bytes that belong to deleted topics. */
   readonly deleted: number;
 }
 
 type Part = Pick<BlockEntry, "messages" | "bytes">;
 
-export type Spared = Pick<Usage, Tier>;
+export type Spared = Pick<SegmentDiskUsage, Tier>;
 
 export function liveBytes(usage: Spared): number {
   return usage.ordinary + usage.protected + usage.budgeted;
 }
 
-export function bytesByAccount(usages: Iterable<Usage>): Map<Account, number> {
-  const sums = new Map<Account, number>();
+export function bytesByAccount(usages: Iterable<SegmentDiskUsage>): Map<RetentionAccount, number> {
+  const sums = new Map<RetentionAccount, number>();
   for (const { accounts } of usages) for (const [account, bytes] of accounts) addTo(sums, account, bytes);
   return sums;
 }
 
-function addTo(sums: Map<Account, number>, account: Account, more: number): void {
+function addTo(sums: Map<RetentionAccount, number>, account: RetentionAccount, more: number): void {
   if (more > 0) sums.set(account, (sums.get(account) ?? 0) + more);
 }
 
@@ -68,7 +75,7 @@ export function diskBytesOfPart(block: BlockEntry, part: Part): number {
   return (diskBytesOf(block) * weightOf(part)) / weightOf(block);
 }
 
-function totalOf(accounts: ReadonlyMap<Account, number>): number {
+function totalOf(accounts: ReadonlyMap<RetentionAccount, number>): number {
   return [...accounts.values()].reduce((sum, bytes) => sum + bytes, 0);
 }
 
@@ -76,7 +83,7 @@ function totalOf(accounts: ReadonlyMap<Account, number>): number {
  * Divides a segment's `live` bytes among the retention tiers, in proportion to the bytes of each tier's
  * accounts.
  */
-function tiersOf(accounts: ReadonlyMap<Account, number>, live: number): Spared {
+function tiersOf(accounts: ReadonlyMap<RetentionAccount, number>, live: number): Spared {
   const tiers = { ordinary: 0, protected: 0, budgeted: 0 };
   const total = totalOf(accounts);
   for (const [account, bytes] of accounts) tiers[tierOf(account)] += live * (bytes / total);
@@ -118,7 +125,7 @@ const UNREADABLE = {
   ordinary: 0,
   protected: 0,
   budgeted: 0,
-  accounts: new Map<Account, number>(),
+  accounts: new Map<RetentionAccount, number>(),
   deleted: 0,
 };
 
@@ -126,12 +133,12 @@ export class SegmentUsage {
   readonly #catalog: SegmentCatalog;
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
-  #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<Usage> }>();
+  #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<SegmentDiskUsage> }>();
   /**
    * Caches the untrimmed messages and bytes of each topic's oldest block, if the topic has a disk budget or
    * the block is damaged.
    */
-  #parts = new WeakMap<TopicState, Part & { readonly floor: number; readonly lastPosition: number }>();
+  #parts = new WeakMap<StoredTopicState, Part & { readonly floor: number; readonly lastPosition: number }>();
 
   constructor(catalog: SegmentCatalog, table: TopicTable, recent: RecentMessages) {
     this.#recent = recent;
@@ -140,7 +147,7 @@ export class SegmentUsage {
   }
 
   /** Returns a segment's disk usage at the topics' current trim positions. The result is cached. */
-  of(segment: Segment): Promise<Usage> {
+  of(segment: Segment): Promise<SegmentDiskUsage> {
     const known = this.#known.get(segment);
     const total = diskBytes(segment);
     if (known?.total === total) return known.usage;
@@ -181,7 +188,7 @@ export class SegmentUsage {
    * Invalidates the cached usage of the segments with a topic's messages up to `through`. Call it before
    * those messages are trimmed or deleted.
    */
-  outdate({ ref, messages, firstPosition }: TopicState, through: number): void {
+  outdate({ ref, messages, firstPosition }: StoredTopicState, through: number): void {
     if (messages === 0) return;
     for (const segment of this.#catalog.between(firstPosition - 1, through)) {
       if (segment.kind === "active" || segment.marks.mayHave(ref.id)) this.#known.delete(segment);
@@ -206,7 +213,7 @@ export class SegmentUsage {
    * Returns the cached number of messages and bytes of a block above the trim position `floor`, or
    * `undefined` if the block has to be read.
    */
-  knownPart(state: TopicState, block: BlockEntry, floor: number): Part | undefined {
+  knownPart(state: StoredTopicState, block: BlockEntry, floor: number): Part | undefined {
     const part = this.#parts.get(state);
     if (part?.floor !== floor || part.lastPosition !== block.lastPosition) return undefined;
     return { messages: part.messages, bytes: part.bytes };
@@ -216,7 +223,7 @@ export class SegmentUsage {
    * Computes the untrimmed messages and bytes of a topic's oldest block when it cannot be read, by
    * subtracting all later messages from the topic's totals. No message may be written meanwhile.
    */
-  async inferPart(state: TopicState, { lastPosition }: BlockEntry): Promise<Part> {
+  async inferPart(state: StoredTopicState, { lastPosition }: BlockEntry): Promise<Part> {
     const { id } = state.ref;
     let messages = 0;
     let bytes = 0;
@@ -234,13 +241,13 @@ export class SegmentUsage {
     }
     for (let at = writtenThrough + 1; at <= state.lastPosition; at += 1)
       if (this.#recent.topicAt(at).id === id)
-        [messages, bytes] = [messages + 1, bytes + this.#recent.figureAt(at, PAYLOAD_BYTES)];
+        [messages, bytes] = [messages + 1, bytes + this.#recent.fieldAt(at, PAYLOAD_BYTES)];
     const part = { messages: state.messages - messages, bytes: state.bytes - bytes };
     this.#parts.set(state, { ...part, floor: state.floor, lastPosition });
     return part;
   }
 
-  async measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
+  async measure(segment: Segment, floorOf: (state: StoredTopicState) => number): Promise<SegmentDiskUsage> {
     const usage = await this.#catalog.suspects.unlessDamaged(this.#measure(segment, floorOf));
     return usage ?? { ...UNREADABLE, total: diskBytes(segment) };
   }
@@ -249,9 +256,12 @@ export class SegmentUsage {
    * Measures a segment's usage for the topics in the topic table only, without iterating over all topics of
    * the segment. Shared headers are excluded.
    */
-  protected async measureByTopic(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
+  protected async measureByTopic(
+    segment: Segment,
+    floorOf: (state: StoredTopicState) => number,
+  ): Promise<SegmentDiskUsage> {
     const { scheduler, suspects } = this.#catalog;
-    const accounts = new Map<Account, number>();
+    const accounts = new Map<RetentionAccount, number>();
     const reading = this.#catalog.use(segment, async (handle) => {
       const { index } = handle;
       let visited = 0;
@@ -261,7 +271,7 @@ export class SegmentUsage {
           const floor = floorOf(state);
           const summary = index.summary(state.ref.id);
           if (summary === undefined || summary.lastPosition <= floor) continue;
-          let bytes = index.isPacked && floor < summary.firstPosition ? summary.diskBytes : undefined;
+          let bytes = index.isCompressed && floor < summary.firstPosition ? summary.diskBytes : undefined;
           if (bytes === undefined) {
             visited += 1;
             if (visited === PRELOAD_TOPICS_MIN) await index.preload();
@@ -282,12 +292,12 @@ export class SegmentUsage {
    * Measures a segment's disk usage. To save reads, it skips the index rows of untrimmed topics in the most
    * common retention account, and computes their bytes as the remainder.
    */
-  #measure(segment: Segment, floorOf: (state: TopicState) => number): Promise<Usage> {
+  #measure(segment: Segment, floorOf: (state: StoredTopicState) => number): Promise<SegmentDiskUsage> {
     return this.#catalog.use(segment, async (handle) => {
       const { index } = handle;
       const { lastPosition, kind } = segment;
       const total = diskBytes(segment);
-      if (index.isPacked) return this.#measurePacked(segment, handle, floorOf);
+      if (index.isCompressed) return this.#measureCompressed(segment, handle, floorOf);
       const indexed = kind === "sealed" ? 1 : 0;
       const headerBytes = (groups: number): number =>
         SEGMENT_HEADER_BYTES +
@@ -299,7 +309,7 @@ export class SegmentUsage {
       // The sum of `diskBytesOf` over the blocks that are not visited.
       let remainder = ofBlocks + (indexed ? -topicCount * TOPIC_BYTES : blockCount * ROW_BYTES);
       const sums = { trimmed: 0, deleted: 0 };
-      const accounts = new Map<Account, number>();
+      const accounts = new Map<RetentionAccount, number>();
       const common = await this.#mostCommon(index);
       const wants = (id: number): boolean => {
         const state = this.#table.get(id);
@@ -338,7 +348,7 @@ export class SegmentUsage {
     { number }: Segment,
     handle: SegmentHandle,
     blocks: readonly BlockEntry[],
-    state: TopicState,
+    state: StoredTopicState,
     floor: number,
   ): Promise<number> {
     let sum = 0;
@@ -358,8 +368,8 @@ export class SegmentUsage {
     return sum;
   }
 
-  async #mostCommon(index: SegmentIndex): Promise<Account> {
-    const topics = new Map<Account, number>();
+  async #mostCommon(index: SegmentIndex): Promise<RetentionAccount> {
+    const topics = new Map<RetentionAccount, number>();
     await this.#catalog.scheduler.each(index.topicIds(), (id) =>
       addTo(topics, this.#table.get(id)?.account ?? ORDINARY, 1),
     );
@@ -370,16 +380,16 @@ export class SegmentUsage {
    * Measures the disk usage of a compressed segment. Index rows are read only for the topics that are partly
    * trimmed in it.
    */
-  async #measurePacked(
+  async #measureCompressed(
     segment: Segment,
     handle: SegmentHandle,
-    floorOf: (state: TopicState) => number,
-  ): Promise<Usage> {
+    floorOf: (state: StoredTopicState) => number,
+  ): Promise<SegmentDiskUsage> {
     const total = diskBytes(segment);
-    const accounts = new Map<Account, number>();
+    const accounts = new Map<RetentionAccount, number>();
     let deleted = 0;
     const { index } = handle;
-    const add = ({ account }: TopicState, bytes: number): void => addTo(accounts, account, bytes);
+    const add = ({ account }: StoredTopicState, bytes: number): void => addTo(accounts, account, bytes);
     const isCut = (id: number): boolean => {
       const state = this.#table.get(id);
       const { diskBytes = 0, firstPosition = 0, lastPosition = 0 } = index.summary(id) ?? {};

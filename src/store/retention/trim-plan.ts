@@ -12,12 +12,12 @@ import {
   type SegmentCatalog,
   type SegmentHandle,
 } from "../messages/segment-catalog.js";
-import { sizeOf, type TopicState } from "../messages/topic-table.js";
-import { PRELOAD_TOPICS_MIN, type SegmentUsage, type Usage } from "./segment-usage.js";
+import { type StoredTopicState, uncompressedSizeOf } from "../messages/topic-table.js";
+import { PRELOAD_TOPICS_MIN, type SegmentDiskUsage, type SegmentUsage } from "./segment-usage.js";
 
 /** The planned trim of one topic. */
 export interface TopicTrim {
-  readonly state: TopicState;
+  readonly state: StoredTopicState;
   floor: number;
   /** The messages and payload bytes to remove. */
   messages: number;
@@ -44,7 +44,7 @@ export interface Portion {
  * Returns whether to trim a topic's oldest portion of messages. If it returns false for all of a segment's
  * blocks together, it is called again for each block.
  */
-export type Goes = (portion: Portion, trim: TopicTrim) => boolean;
+export type TrimPredicate = (portion: Portion, trim: TopicTrim) => boolean;
 
 /**
  * The maximum number of damaged blocks whose size one plan infers. Each requires an index lookup in every
@@ -64,7 +64,7 @@ export class TrimPlan {
    * The segments that the plan trims, by number. The value is the usage after the trim, or `null` if it has
    * to be measured again.
    */
-  readonly #touched = new Map<number, Usage | null>();
+  readonly #touched = new Map<number, SegmentDiskUsage | null>();
   #inferred = 0;
 
   constructor(catalog: SegmentCatalog, usage: SegmentUsage) {
@@ -72,21 +72,21 @@ export class TrimPlan {
     this.#usage = usage;
   }
 
-  floorOf(state: TopicState): number {
+  floorOf(state: StoredTopicState): number {
     return this.trims.get(state.ref.id)?.floor ?? state.floor;
   }
 
   /**
    * Returns the position of the topic's oldest message that the plan keeps. See `TopicTrim.firstPosition`.
    */
-  firstOf(state: TopicState): number {
+  firstOf(state: StoredTopicState): number {
     return (this.trims.get(state.ref.id) ?? state).firstPosition;
   }
 
   /** Returns the uncompressed size of the messages that the plan leaves in a topic. */
-  sizeOf(state: TopicState): number {
+  sizeOf(state: StoredTopicState): number {
     const trim = this.trims.get(state.ref.id);
-    return sizeOf(state) - (trim === undefined ? 0 : sizeOf(trim));
+    return uncompressedSizeOf(state) - (trim === undefined ? 0 : uncompressedSizeOf(trim));
   }
 
   /** Returns the new trim position of each topic that the plan trims further, by topic id. */
@@ -97,8 +97,8 @@ export class TrimPlan {
   }
 
   /** Returns the disk usage that each segment will have once the plan is applied, oldest first. */
-  async usages(): Promise<Map<Segment, Usage>> {
-    const usages = new Map<Segment, Usage>();
+  async usages(): Promise<Map<Segment, SegmentDiskUsage>> {
+    const usages = new Map<Segment, SegmentDiskUsage>();
     for (const segment of this.#catalog.filled()) {
       const known = this.#touched.get(segment.number);
       // Also measure again if the size has changed. The active segment grows while a round waits to learn
@@ -111,13 +111,13 @@ export class TrimPlan {
   }
 
   /**
-   * Plans to trim each topic's oldest messages for as long as `goes` returns true. Opens only the segments
+   * Plans to trim each topic's oldest messages for as long as `shouldTrim` returns true. Opens only the segments
    * that contain those messages.
    *
    * Trimming normally stops at a block boundary. In a compressed segment, or under a rule with `last` or a
-   * disk budget, the first remaining block is read and `goes` is called for each message.
+   * disk budget, the first remaining block is read and `shouldTrim` is called for each message.
    */
-  async advance(states: Iterable<TopicState>, goes: Goes): Promise<void> {
+  async advance(states: Iterable<StoredTopicState>, shouldTrim: TrimPredicate): Promise<void> {
     const { scheduler } = this.#catalog;
     const pending = new Set<TopicTrim>();
     let oldest = Number.POSITIVE_INFINITY;
@@ -147,7 +147,7 @@ export class TrimPlan {
         for (const trim of here) {
           if (scheduler.isDue()) await scheduler.nextTurn();
           const { floor } = trim;
-          if (await this.#takeBlocks(segment, handle, trim, goes)) pending.delete(trim);
+          if (await this.#takeBlocks(segment, handle, trim, shouldTrim)) pending.delete(trim);
           if (trim.floor > floor) this.#touched.set(segment.number, null);
           done += 1;
         }
@@ -162,18 +162,23 @@ export class TrimPlan {
   }
 
   /**
-   * Adds a topic's oldest blocks in a segment to `trim` while `goes` returns true. Returns true if a block
+   * Adds a topic's oldest blocks in a segment to `trim` while `shouldTrim` returns true. Returns true if a block
    * remains, and records it as the topic's oldest.
    */
-  async #takeBlocks(segment: Segment, handle: SegmentHandle, trim: TopicTrim, goes: Goes): Promise<boolean> {
+  async #takeBlocks(
+    segment: Segment,
+    handle: SegmentHandle,
+    trim: TopicTrim,
+    shouldTrim: TrimPredicate,
+  ): Promise<boolean> {
     const { id } = trim.state.ref;
     const { rule } = trim.state.account;
-    const isExact = handle.index.isPacked || (rule?.last ?? rule?.bytes) !== undefined;
+    const isExact = handle.index.isCompressed || (rule?.last ?? rule?.bytes) !== undefined;
     const summary = handle.index.summary(id);
     if (summary === undefined || summary.lastPosition <= trim.floor) return false;
     // Skip reading the index rows if none of the topic's blocks in this segment is trimmed yet and all of
     // them will be.
-    if (summary.firstPosition > trim.floor && goes(summary, trim)) {
+    if (summary.firstPosition > trim.floor && shouldTrim(summary, trim)) {
       take(trim, summary);
       return false;
     }
@@ -187,14 +192,14 @@ export class TrimPlan {
         return true;
       }
       const whole = { ...part, isIndivisible: !isExact || part.messages <= 1 };
-      if (goes(whole, trim)) {
+      if (shouldTrim(whole, trim)) {
         take(trim, whole);
         continue;
       }
       const messages = whole.isIndivisible
         ? null
         : await suspects.unlessDamaged(messagesAbove(handle, block, trim.floor), segment.number);
-      const oldest = messages === null ? whole : takeMessages(messages, trim, goes);
+      const oldest = messages === null ? whole : takeMessages(messages, trim, shouldTrim);
       if (oldest === null) continue;
       trim.firstPosition = oldest.firstPosition;
       trim.firstTimestampMs = oldest.newestTimestampMs;
@@ -232,13 +237,13 @@ function waitForRepair(trim: TopicTrim): void {
 }
 
 /**
- * Adds messages to `trim` while `goes` returns true. Returns the position and timestamp of the first message
+ * Adds messages to `trim` while `shouldTrim` returns true. Returns the position and timestamp of the first message
  * that remains, or `null` if none does.
  */
 function takeMessages(
   messages: readonly StoredMessage[],
   trim: TopicTrim,
-  goes: Goes,
+  shouldTrim: TrimPredicate,
 ): Pick<BlockEntry, "firstPosition" | "newestTimestampMs"> | null {
   for (const { position, payload, timestampMs } of messages) {
     const one: Portion = {
@@ -248,7 +253,7 @@ function takeMessages(
       newestTimestampMs: timestampMs,
       isIndivisible: true,
     };
-    if (!goes(one, trim)) return { firstPosition: position, newestTimestampMs: timestampMs };
+    if (!shouldTrim(one, trim)) return { firstPosition: position, newestTimestampMs: timestampMs };
     take(trim, one);
   }
   return null;

@@ -1,16 +1,20 @@
 /** Formats a time series as rows of text, for the HTTP route and the command line. The functions are pure. */
 import type { LocalTime } from "./local-time.js";
-import type { Kind, Point } from "./points.js";
+import type { AggregatedPoint, SeriesKind } from "./points.js";
 
-export type Figure = Exclude<keyof Point, "time">;
+export type SeriesColumn = Exclude<keyof AggregatedPoint, "time">;
 
-export function figuresOf(kind: Kind, hasSum: boolean): readonly Figure[] {
+export function seriesColumnsOf(kind: SeriesKind, hasSum: boolean): readonly SeriesColumn[] {
   const more = { counter: ["increase"], state: ["integral"], reading: hasSum ? ["sum"] : [] } as const;
-  return ["count", "min", "max", "mean", "last", ...(more[kind] as readonly Figure[])];
+  return ["count", "min", "max", "mean", "last", ...(more[kind] as readonly SeriesColumn[])];
 }
 
-export function cellsOf(point: Point, figures: readonly Figure[], local: LocalTime): string[] {
-  return [local.text(point.time), ...figures.map((figure) => String(point[figure]))];
+export function cellsOf(
+  point: AggregatedPoint,
+  columns: readonly SeriesColumn[],
+  local: LocalTime,
+): string[] {
+  return [local.text(point.time), ...columns.map((column) => String(point[column]))];
 }
 
 /**

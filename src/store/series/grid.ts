@@ -28,13 +28,13 @@ const DEFAULT_STEPS_MS: readonly number[] = [
 ];
 const LONGEST_STEP_MS = 364 * DAY_MS;
 
-export interface Step {
+export interface SeriesStep {
   /** The length of the step in milliseconds. For a step in months, it is a nominal length. */
   readonly ms: number;
   readonly months?: number;
 }
 
-export function monthsStep(months: number): Step {
+export function monthsStep(months: number): SeriesStep {
   return { months, ms: (365 * Math.floor(months / 12) + 30 * (months % 12)) * DAY_MS };
 }
 
@@ -58,10 +58,10 @@ export function assertFewSteps(firstMs: number, lastMs: number, stepMs: number):
 }
 
 export class Grid {
-  readonly step: Step;
+  readonly step: SeriesStep;
   readonly #local: LocalTime;
 
-  constructor(step: Step, local: LocalTime) {
+  constructor(step: SeriesStep, local: LocalTime) {
     this.step = step;
     this.#local = local;
   }
@@ -79,9 +79,9 @@ export class Grid {
     const earlier = this.#local.offsetAt(start - 1);
     // When the clocks go back, the repeated hour is a separate step if steps last an hour or less. A longer
     // step, such as a day, includes it.
-    const goesOn =
+    const continuesStep =
       earlier !== offset && this.step.ms > HOUR_MS && this.#floor(start - 1 + earlier) === localStart;
-    return goesOn ? this.startOf(start - 1) : start;
+    return continuesStep ? this.startOf(start - 1) : start;
   }
 
   /** Returns the start of the step after the step that begins at `start`. */

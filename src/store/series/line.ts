@@ -8,20 +8,20 @@
 import { firstIndex } from "../../../common/search.js";
 import { JangadaError } from "../../base/errors.js";
 import { POINTS_MAX } from "./grid.js";
-import { type Point, pointsOf, type Shape } from "./points.js";
+import { type AggregatedPoint, pointsOf, type Shape } from "./points.js";
 import {
   addTo,
   CAUSES,
   later,
-  type Range,
+  type ReadingContext,
+  type ReadingSelection,
   readingsOf,
-  type Selection,
-  type Surroundings,
+  type SeriesTimeRange,
   type Tally,
 } from "./readings.js";
-import { PARTS_MAX, type Part, type Run, type RunCache } from "./run-cache.js";
-import { type Page, type ScanPlan, type Summed, sumUp } from "./scan.js";
-import { byTime, type Reading, Steps, type StepsOptions } from "./sums.js";
+import { type CachedAggregates, type CachedRun, PARTS_MAX, type RunCache } from "./run-cache.js";
+import { type AggregatedPage, aggregatePage, type ScanPlan, type SeriesPage } from "./scan.js";
+import { byTime, type SeriesReading, Steps, type StepsOptions } from "./sums.js";
 
 /** Provides one topic's messages, including expired ones, to a time series query. */
 export interface LineSource {
@@ -30,20 +30,20 @@ export interface LineSource {
    * Reads one page of messages and passes it to `use`. The page counts against the node's memory limit until
    * `use` has finished.
    */
-  page<Result>(after: number, through: number, use: (page: Page) => Promise<Result>): Promise<Result>;
+  page<Result>(after: number, through: number, use: (page: SeriesPage) => Promise<Result>): Promise<Result>;
   /**
    * Returns the aggregates of the next pages if the store has enough data to scan in another thread, and
    * otherwise an empty array.
    */
-  scan(after: number, through: number, plan: Omit<ScanPlan, "dates">): Promise<readonly Summed[]>;
+  scan(after: number, through: number, plan: Omit<ScanPlan, "dates">): Promise<readonly AggregatedPage[]>;
   /** Returns the position just before the last `count` messages up to `through`. */
   startOfLast(count: number, through: number): Promise<number>;
   /** Whether a message above `after` and up to `through` has been removed. */
   hasLost(after: number, through: number): boolean;
 }
 
-export interface LinePlan extends Range, StepsOptions, Omit<Shape, "endMs"> {
-  readonly selection: Selection;
+export interface LinePlan extends SeriesTimeRange, StepsOptions, Omit<Shape, "endMs"> {
+  readonly selection: ReadingSelection;
   /**
    * The range of positions to read is above `after` and up to `through`. With `looksBack`, earlier messages
    * are read too while they can affect the result.
@@ -58,9 +58,9 @@ export interface LinePlan extends Range, StepsOptions, Omit<Shape, "endMs"> {
   readonly nowMs: number;
 }
 
-export interface Line {
+export interface AggregatedLine {
   readonly stepMs: number;
-  readonly points: readonly Point[];
+  readonly points: readonly AggregatedPoint[];
   readonly tally: Tally;
 }
 
@@ -91,7 +91,7 @@ const WAITING_MAX = 100_000;
 export class LineReader {
   readonly #source: LineSource;
   readonly #plan: LinePlan;
-  readonly #around: Surroundings;
+  readonly #around: ReadingContext;
   readonly #cache: RunCache;
   readonly #key: string;
   readonly #partKey: string;
@@ -102,10 +102,10 @@ export class LineReader {
    * Cached aggregates whose step is longer than the line's current step. They become usable if the line's
    * step grows to theirs.
    */
-  readonly #coarse: { readonly run: Run; readonly part: Part }[] = [];
-  #prior: Reading | null = null;
+  readonly #coarse: { readonly run: CachedRun; readonly part: CachedAggregates }[] = [];
+  #prior: SeriesReading | null = null;
 
-  constructor(source: LineSource, plan: LinePlan, around: Surroundings, cache: RunCache) {
+  constructor(source: LineSource, plan: LinePlan, around: ReadingContext, cache: RunCache) {
     this.#source = source;
     this.#plan = plan;
     this.#around = around;
@@ -116,7 +116,7 @@ export class LineReader {
   }
 
   /** Reads and aggregates the line's messages. Throws `invalid_request` if the result has too many points. */
-  async read(): Promise<Line> {
+  async read(): Promise<AggregatedLine> {
     const plan = this.#plan;
     const steps = this.#steps;
     this.#cache.touch(this.#key);
@@ -129,7 +129,7 @@ export class LineReader {
       else await this.#readAll(run.after, run.through, "all");
     }
     if (plan.kind !== "reading") await this.#unmix();
-    const points: Point[] = [];
+    const points: AggregatedPoint[] = [];
     for (const point of pointsOf(steps.inOrder(), this.#prior, steps.grid, { ...plan, endMs })) {
       if (points.push(point) > POINTS_MAX) steps.assertFew();
       await this.#pause();
@@ -175,16 +175,16 @@ export class LineReader {
   }
 
   /** Aggregates the messages above `from` and up to `through`, using cached results where possible. */
-  async #cover(from: number, through: number): Promise<Run[]> {
-    const runs: Run[] = [];
+  async #cover(from: number, through: number): Promise<CachedRun[]> {
+    const runs: CachedRun[] = [];
     for (let after = from; after < through; await this.#pause()) {
-      const kept = this.#kept(after);
-      const isAhead = kept !== undefined && after < kept.after;
-      const end = Math.min(through, (isAhead ? kept.after : kept?.through) ?? through);
-      const isWhole = !isAhead && kept !== undefined && after < kept.first && end === kept.through;
-      const isPart = kept !== undefined && !isAhead && !isWhole;
+      const cached = this.#cachedRun(after);
+      const isAhead = cached !== undefined && after < cached.after;
+      const end = Math.min(through, (isAhead ? cached.after : cached?.through) ?? through);
+      const isWhole = !isAhead && cached !== undefined && after < cached.first && end === cached.through;
+      const isPart = cached !== undefined && !isAhead && !isWhole;
       const keeps = isPart ? "none" : isWhole || end < through ? "all" : "long";
-      if (isWhole && this.#takeKept(kept)) runs.push(kept);
+      if (isWhole && this.#addCached(cached)) runs.push(cached);
       else runs.push(...(await this.#readAll(after, end, keeps)));
       after = end;
     }
@@ -195,7 +195,7 @@ export class LineReader {
    * Returns the first cached run above `after` that is still valid. Evicts the runs whose messages have
    * expired, been removed or changed their date.
    */
-  #kept(after: number): Run | undefined {
+  #cachedRun(after: number): CachedRun | undefined {
     const { dates, nowMs } = this.#around;
     for (;;) {
       const run = this.#cache.above(this.#key, after);
@@ -207,7 +207,7 @@ export class LineReader {
   }
 
   /** Adds the aggregates of a cached run to the line. Returns false if its messages have to be read again. */
-  #takeKept(run: Run): boolean {
+  #addCached(run: CachedRun): boolean {
     const { sinceMs, beforeMs } = this.#plan;
     if (run.toMs < sinceMs) this.#prior = later(this.#prior, run.latest);
     if (run.toMs < sinceMs || run.fromMs >= beforeMs) return true;
@@ -221,7 +221,7 @@ export class LineReader {
     return true;
   }
 
-  #isInside({ fromMs, toMs }: Pick<Run, "fromMs" | "toMs">): boolean {
+  #isInside({ fromMs, toMs }: Pick<CachedRun, "fromMs" | "toMs">): boolean {
     return fromMs >= this.#plan.sinceMs && toMs < this.#plan.beforeMs;
   }
 
@@ -229,8 +229,8 @@ export class LineReader {
    * Reads and aggregates a range of positions from the store. `keeps` selects the pages to cache; "long"
    * excludes a short last page.
    */
-  async #readAll(from: number, through: number, keeps: "all" | "long" | "none"): Promise<Run[]> {
-    const runs: Run[] = [];
+  async #readAll(from: number, through: number, keeps: "all" | "long" | "none"): Promise<CachedRun[]> {
+    const runs: CachedRun[] = [];
     for (let after = from; after < through; ) {
       const { pages, next } = await this.#nextPages(after, through);
       for (const page of pages) {
@@ -246,7 +246,10 @@ export class LineReader {
     return runs;
   }
 
-  async #nextPages(after: number, through: number): Promise<{ pages: readonly Summed[]; next: number }> {
+  async #nextPages(
+    after: number,
+    through: number,
+  ): Promise<{ pages: readonly AggregatedPage[]; next: number }> {
     const { selection, sinceMs, beforeMs, step, holdMs, lastMs, local } = this.#plan;
     const scanned = await this.#source.scan(after, through, {
       ...{ selection, sinceMs, beforeMs, step, holdMs, lastMs },
@@ -254,7 +257,7 @@ export class LineReader {
     });
     if (scanned.length > 0) return { pages: scanned, next: scanned.at(-1)?.through ?? after };
     return this.#source.page(after, through, async (read) => {
-      const page = await sumUp(read, this.#plan, this.#steps, this.#around);
+      const page = await aggregatePage(read, this.#plan, this.#steps, this.#around);
       return { pages: page === null ? [] : [page], next: read.next };
     });
   }
@@ -263,12 +266,15 @@ export class LineReader {
    * Adds the aggregates of the page that follows the position `after` to the line, and returns them as a
    * cache entry.
    */
-  #take({ sums, stepMs, tally, prior, logTimes, messages: _, ...facts }: Summed, after: number): Run {
+  #take(
+    { sums, stepMs, tally, prior, logTimes, messages: _, ...facts }: AggregatedPage,
+    after: number,
+  ): CachedRun {
     if (sums[0] !== undefined) this.#steps.widen(sums[0].first.timeMs, sums.at(-1)?.last.timeMs ?? 0);
     const part = { key: this.#partKey, stepMs, sums, tally };
-    const known = this.#kept(after);
+    const known = this.#cachedRun(after);
     const parts = known?.first === facts.first && known.through === facts.through ? known.parts : [];
-    const run: Run = {
+    const run: CachedRun = {
       ...{ ...facts, after },
       times: logTimes.map((logMs) => [logMs, this.#around.dates.dateOf(logMs)]),
       parts: this.#isInside(facts)
@@ -280,7 +286,7 @@ export class LineReader {
     return run;
   }
 
-  #add({ first, through }: Run, { sums, tally }: Part): void {
+  #add({ first, through }: CachedRun, { sums, tally }: CachedAggregates): void {
     this.#steps.add(sums);
     for (const cause of CAUSES) {
       const some = tally[cause];
@@ -304,7 +310,7 @@ export class LineReader {
     const stretches = this.#stretches.filter(({ firstMs, lastMs }) => touches(firstMs, lastMs));
     stretches.sort((a, b) => a.firstMs - b.firstMs);
     for (const { start } of mixed) steps.byStart.delete(start);
-    let waiting: Reading[] = [];
+    let waiting: SeriesReading[] = [];
     for (const [at, { after, through }] of stretches.entries()) {
       for (let from = after; from < through; await this.#pause())
         from = await this.#source.page(from, through, async ({ messages, next }) => {

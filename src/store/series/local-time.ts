@@ -5,7 +5,7 @@
 import { DAY_MS } from "../../config/units.js";
 import { offsetMs, type Zone } from "../../config/zone.js";
 
-const DAYS_KEPT_MAX = 20_000;
+const CACHED_DAYS_MAX = 20_000;
 /**
  * The earliest accepted timestamp, in 1973. An earlier value is a device's uptime, or comes from a clock that
  * was never set.
@@ -94,7 +94,7 @@ export class LocalTime {
   #offsetOn(zone: Zone, day: number): number {
     const known = this.#offsets.get(day);
     if (known !== undefined) return known;
-    if (this.#offsets.size === DAYS_KEPT_MAX) this.#offsets.clear();
+    if (this.#offsets.size === CACHED_DAYS_MAX) this.#offsets.clear();
     const offset = offsetMs(zone, day * DAY_MS);
     this.#offsets.set(day, offset);
     return offset;

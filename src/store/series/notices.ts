@@ -4,12 +4,12 @@
 import { ANALYSED_CHARACTERS_MAX, JSON_TOKEN, numericFieldsOf, WHOLE } from "../../../common/fields.js";
 import { textAt } from "../../base/fields/scanner.js";
 import { type FieldPath, PATH_LENGTH_MAX } from "../../base/fields/syntax.js";
-import { formatBytes } from "../../config/units.js";
+import { formatExactBytes } from "../../config/units.js";
 
 const HINTED_FIELDS_MAX = 10;
 const SHOWN_LENGTH_MAX = 40;
 
-export function shown(text: string): string {
+export function quoteTruncated(text: string): string {
   return JSON.stringify(text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}...` : text);
 }
 
@@ -19,7 +19,9 @@ export function shown(text: string): string {
  */
 export function unreadText(payload: Uint8Array, path: FieldPath): string | null {
   const text = textAt(payload, path);
-  return text === null || /^(?:|null|none|-?nan|unknown|unavailable)$/i.test(text) ? null : shown(text);
+  return text === null || /^(?:|null|none|-?nan|unknown|unavailable)$/i.test(text)
+    ? null
+    : quoteTruncated(text);
 }
 
 /**
@@ -28,7 +30,7 @@ export function unreadText(payload: Uint8Array, path: FieldPath): string | null 
  */
 export function hintOf(payload: Uint8Array, path: FieldPath): string {
   if (payload.length > ANALYSED_CHARACTERS_MAX)
-    return `the newest payload is larger than the ${formatBytes(ANALYSED_CHARACTERS_MAX)} that a series reads`;
+    return `the newest payload is larger than the ${formatExactBytes(ANALYSED_CHARACTERS_MAX)} that a series reads`;
   const fields = numericFieldsOf(jsonOf(payload));
   if (fields.has(WHOLE)) return "the newest payload is a plain number: leave the field out";
   const paths = [...fields.keys()].filter(({ length }) => length <= PATH_LENGTH_MAX);

@@ -1,15 +1,15 @@
 /** Computes the points of a time series from the aggregates of its steps. The functions are pure. */
 import type { Grid } from "./grid.js";
-import { type Reading, riseOf, SCALE, type Sums } from "./sums.js";
+import { riseOf, SCALE, type SeriesReading, type Sums } from "./sums.js";
 
 export const KINDS = ["reading", "counter", "state"] as const;
-export type Kind = (typeof KINDS)[number];
+export type SeriesKind = (typeof KINDS)[number];
 
-export type Point = Readonly<Record<"time" | "count" | "min" | "max" | "mean" | "last", number>> &
+export type AggregatedPoint = Readonly<Record<"time" | "count" | "min" | "max" | "mean" | "last", number>> &
   Readonly<Partial<Record<"sum" | "increase" | "integral", number>>>;
 
 export interface Shape {
-  readonly kind: Kind;
+  readonly kind: SeriesKind;
   readonly hasSum: boolean;
   readonly holdMs: number;
   /** The start of the period that a series of kind "state" covers. `endMs` is its end. */
@@ -30,10 +30,10 @@ const DIGITS = 14;
  */
 export function* pointsOf(
   all: readonly Sums[],
-  prior: Reading | null,
+  prior: SeriesReading | null,
   grid: Grid,
   shape: Shape,
-): Generator<Point> {
+): Generator<AggregatedPoint> {
   if (shape.kind === "state") return yield* statePoints(all, prior, grid, shape);
   let before = prior;
   for (const sums of all) {
@@ -47,11 +47,11 @@ export function* pointsOf(
 
 function* statePoints(
   all: readonly Sums[],
-  prior: Reading | null,
+  prior: SeriesReading | null,
   grid: Grid,
   { holdMs, sinceMs, endMs }: Shape,
-): Generator<Point> {
-  const heldMs = (reading: Reading | null, fromMs: number, toMs: number): number =>
+): Generator<AggregatedPoint> {
+  const heldMs = (reading: SeriesReading | null, fromMs: number, toMs: number): number =>
     reading === null ? 0 : Math.max(0, Math.min(toMs, reading.timeMs + holdMs) - fromMs);
   let held = prior;
   let at = 0;
@@ -80,7 +80,7 @@ function* statePoints(
  * Returns a counter's increase in one step. It includes the rise since the previous step's last reading, so
  * that nothing is lost between steps.
  */
-function increaseOf({ increase, first, min, max }: Sums, before: Reading | null): number {
+function increaseOf({ increase, first, min, max }: Sums, before: SeriesReading | null): number {
   const gained = unscaled(increase + (before === null ? 0 : riseOf(before, first)));
   const size = Math.max(Math.abs(min), Math.abs(max), Math.abs(before?.value ?? 0));
   // Round off floating-point noise, so that 103.1 - 103 gives 0.1 and not 0.09999999999999432.

@@ -1,18 +1,18 @@
 /** Extracts readings (timestamped numbers) from a page of a topic's messages. */
 import type { Scheduler, WorkOwner } from "../../../common/scheduler.js";
 import { meets } from "../../base/fields/field-value.js";
-import { FieldScanner, type Fields, textAt } from "../../base/fields/scanner.js";
-import type { Condition, FieldPath } from "../../base/fields/syntax.js";
+import { type FieldLookup, FieldScanner, textAt } from "../../base/fields/scanner.js";
+import type { FieldCondition, FieldPath } from "../../base/fields/syntax.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { readMessageProperties, TIME_PROPERTY } from "../../state-machine/message-properties.js";
 import type { Dates } from "../../state-machine/stream/calendar.js";
 import type { LocalTime } from "./local-time.js";
-import { byTime, type Reading } from "./sums.js";
+import { byTime, type SeriesReading } from "./sums.js";
 
 /** The query options that determine which value and time are extracted from a message. */
-export interface Selection {
+export interface ReadingSelection {
   readonly path: FieldPath;
-  readonly conditions: readonly Condition[];
+  readonly conditions: readonly FieldCondition[];
   /**
    * The source of a reading's time: a payload field, or the time of storage. With `null`, the `jangada-time`
    * user property is used if the message has it.
@@ -35,12 +35,12 @@ export function addTo(tally: Tally, cause: Cause, count: number, position: numbe
   tally[cause] = { count: count + (known?.count ?? 0), position: Math.max(position, known?.position ?? 0) };
 }
 
-export interface Range {
+export interface SeriesTimeRange {
   readonly sinceMs: number;
   readonly beforeMs: number;
 }
 
-export interface Surroundings {
+export interface ReadingContext {
   readonly local: LocalTime;
   readonly dates: Dates;
   /** The current log time, against which message expiry is checked. */
@@ -49,17 +49,17 @@ export interface Surroundings {
   readonly owner?: WorkOwner;
 }
 
-export interface Found {
+export interface PageReadings {
   /** The readings within the queried time range, sorted with `byTime`. */
-  readonly readings: readonly Reading[];
+  readonly readings: readonly SeriesReading[];
   readonly tally: Tally;
   /** The last reading before the range. */
-  readonly prior: Reading | null;
+  readonly prior: SeriesReading | null;
   /**
    * The page's latest reading, even if it is outside the queried range. `fromMs` and `toMs` likewise span the
    * times of all of the page's messages.
    */
-  readonly latest: Reading | null;
+  readonly latest: SeriesReading | null;
   readonly fromMs: number;
   readonly toMs: number;
   /** The log time at which the next of the page's messages expires, or Infinity if none will. */
@@ -72,7 +72,7 @@ export interface Found {
  */
 const BYTES_PER_STEP = 2_048;
 
-export function later(one: Reading | null, other: Reading | null): Reading | null {
+export function later(one: SeriesReading | null, other: SeriesReading | null): SeriesReading | null {
   return one === null || (other !== null && byTime(other, one) > 0) ? other : one;
 }
 
@@ -82,8 +82,8 @@ export function later(one: Reading | null, other: Reading | null): Reading | nul
  */
 export function ownTimeOf(
   { payload, properties }: StoredMessage,
-  time: Selection["time"],
-  fields?: Fields,
+  time: ReadingSelection["time"],
+  fields?: FieldLookup,
 ): string | null {
   if (time === "stored") return null;
   const text = time && (fields === undefined ? textAt(payload, time) : (fields(time)?.text ?? null));
@@ -95,14 +95,14 @@ export function ownTimeOf(
 
 export async function readingsOf(
   messages: readonly StoredMessage[],
-  selection: Selection,
-  { sinceMs, beforeMs }: Range,
-  { local, dates, nowMs, scheduler, owner }: Surroundings,
-): Promise<Found> {
-  const readings = [] as Reading[];
+  selection: ReadingSelection,
+  { sinceMs, beforeMs }: SeriesTimeRange,
+  { local, dates, nowMs, scheduler, owner }: ReadingContext,
+): Promise<PageReadings> {
+  const readings = [] as SeriesReading[];
   const tally = {} as Tally;
-  let prior: Reading | null = null;
-  let latest: Reading | null = null;
+  let prior: SeriesReading | null = null;
+  let latest: SeriesReading | null = null;
   let fromMs = Number.POSITIVE_INFINITY;
   let toMs = 0;
   let expiresAtMs = Number.POSITIVE_INFINITY;
@@ -136,12 +136,12 @@ export async function readingsOf(
   return { readings: readings.sort(byTime), tally, prior, latest, fromMs, toMs, expiresAtMs };
 }
 
-function scannerOf({ path, conditions, time }: Selection): FieldScanner {
+function scannerOf({ path, conditions, time }: ReadingSelection): FieldScanner {
   const paths = [path, ...conditions.map((condition) => condition.path)];
   return new FieldScanner(time === null || time === "stored" ? paths : [...paths, time]);
 }
 
-function numberOrCause(fields: Fields, selection: Selection, hasTime: boolean): number | Cause {
+function numberOrCause(fields: FieldLookup, selection: ReadingSelection, hasTime: boolean): number | Cause {
   for (const condition of selection.conditions)
     if (meets(fields(condition.path), condition) !== true) return "unselected";
   const value = fields(selection.path)?.number ?? null;

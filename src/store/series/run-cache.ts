@@ -3,11 +3,11 @@
  * only the ends of its range.
  */
 import { firstIndex } from "../../../common/search.js";
-import type { Found, Tally } from "./readings.js";
+import type { PageReadings, Tally } from "./readings.js";
 import type { Sums } from "./sums.js";
 
 /** The aggregates of a cached range of messages, for one step size. */
-export interface Part {
+export interface CachedAggregates {
   /** The cache key, made of the requested step and `holdMs`. */
   readonly key: string;
   readonly stepMs: number;
@@ -16,7 +16,7 @@ export interface Part {
 }
 
 /** A cache entry that summarises all messages of a topic above `after` and up to `through`. */
-export interface Run extends Pick<Found, "latest" | "fromMs" | "toMs" | "expiresAtMs"> {
+export interface CachedRun extends Pick<PageReadings, "latest" | "fromMs" | "toMs" | "expiresAtMs"> {
   readonly after: number;
   readonly first: number;
   readonly through: number;
@@ -26,7 +26,7 @@ export interface Run extends Pick<Found, "latest" | "fromMs" | "toMs" | "expires
    */
   readonly times: readonly (readonly [logMs: number, dateMs: number])[];
   /** The cached aggregates for different step sizes, most recently computed first. */
-  readonly parts: readonly Part[];
+  readonly parts: readonly CachedAggregates[];
 }
 
 /**
@@ -35,13 +35,13 @@ export interface Run extends Pick<Found, "latest" | "fromMs" | "toMs" | "expires
  */
 export const PARTS_MAX = 3;
 /**
- * The estimated heap sizes of a cached line, a `Run` and a `Sums`, including the objects that each refers to.
+ * The estimated heap sizes of a cached line, a `CachedRun` and a `Sums`, including the objects that each refers to.
  */
 const LINE_BYTES = 300;
 const RUN_BYTES = 700;
 const SUMS_BYTES = 450;
 
-const bytesOf = ({ parts }: Run): number =>
+const bytesOf = ({ parts }: CachedRun): number =>
   parts.reduce((bytes, { sums }) => bytes + SUMS_BYTES * (1 + sums.length), RUN_BYTES);
 const bytesOfLine = (key: string): number => LINE_BYTES + 2 * key.length;
 
@@ -52,14 +52,14 @@ export class RunCache {
    * The cached runs by topic and selection, least recently used first. The runs under one key are in position
    * order and do not overlap.
    */
-  readonly #lines = new Map<string, Run[]>();
+  readonly #lines = new Map<string, CachedRun[]>();
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
 
   /** Returns the first cached run under `key` that ends above the position `after`. */
-  above(key: string, after: number): Run | undefined {
+  above(key: string, after: number): CachedRun | undefined {
     const runs = this.#lines.get(key) ?? [];
     return runs[firstIndex(runs, ({ through }) => through > after)];
   }
@@ -82,7 +82,7 @@ export class RunCache {
    * Caches a run, replacing the runs that it overlaps. Only other keys are evicted for it: if this key alone
    * fills the cache, the new run is not stored.
    */
-  keep(key: string, run: Run): void {
+  keep(key: string, run: CachedRun): void {
     this.forget(key, run.first - 1, run.through);
     const bytes = bytesOf(run) + (this.#lines.has(key) ? 0 : bytesOfLine(key));
     for (const other of this.#lines.keys()) {

@@ -7,17 +7,23 @@ import { zoneNamed } from "../../config/zone.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import { type CalendarView, dateIn } from "../../state-machine/stream/calendar.js";
 import { LocalTime } from "./local-time.js";
-import { type Found, type Range, readingsOf, type Selection, type Surroundings } from "./readings.js";
+import {
+  type PageReadings,
+  type ReadingContext,
+  type ReadingSelection,
+  readingsOf,
+  type SeriesTimeRange,
+} from "./readings.js";
 import { Steps, type StepsOptions, type Sums } from "./sums.js";
 
-export interface Page {
+export interface SeriesPage {
   readonly messages: readonly StoredMessage[];
   /** The position up to which the page contains every message of the topic. */
   readonly next: number;
 }
 
 /** The aggregates of one non-empty page of messages. */
-export interface Summed extends Omit<Found, "readings"> {
+export interface AggregatedPage extends Omit<PageReadings, "readings"> {
   readonly messages: number;
   readonly first: number;
   readonly through: number;
@@ -27,9 +33,9 @@ export interface Summed extends Omit<Found, "readings"> {
   readonly sums: readonly Sums[];
 }
 
-type Question = Range & { readonly selection: Selection };
+type ReadingQuery = SeriesTimeRange & { readonly selection: ReadingSelection };
 
-export interface ScanPlan extends Question, Omit<StepsOptions, "local"> {
+export interface ScanPlan extends ReadingQuery, Omit<StepsOptions, "local"> {
   readonly zone: string | undefined;
   readonly dates: CalendarView["placed"];
   /** The current log time, against which message expiry is checked. */
@@ -46,12 +52,12 @@ const SUMS_MAX = 1_000;
  * Aggregates one page, or returns `null` if it is empty. Extends the time span of `steps` to cover the page's
  * readings, but does not add them to `steps`.
  */
-export async function sumUp(
-  { messages, next }: Page,
-  question: Question,
+export async function aggregatePage(
+  { messages, next }: SeriesPage,
+  question: ReadingQuery,
   steps: Steps,
-  around: Surroundings,
-): Promise<Summed | null> {
+  around: ReadingContext,
+): Promise<AggregatedPage | null> {
   const first = messages[0];
   const last = messages.at(-1);
   if (first === undefined || last === undefined) return null;
@@ -66,19 +72,19 @@ export async function sumUp(
 }
 
 /** Aggregates the pages in order, and stops early once there are `SUMS_MAX` aggregates. */
-export async function sumUpPages(
+export async function aggregatePages(
   pages: AsyncIterable<readonly StoredMessage[]>,
   plan: ScanPlan,
   scheduler: Scheduler,
-): Promise<Summed[]> {
+): Promise<AggregatedPage[]> {
   const local = new LocalTime(plan.zone === undefined ? null : zoneNamed(plan.zone));
   const dates = { dateOf: (timeMs: number) => dateIn(plan.dates, timeMs) };
   const around = { local, dates, nowMs: plan.nowMs, scheduler };
   const steps = new Steps({ ...plan, local });
-  const all: Summed[] = [];
+  const all: AggregatedPage[] = [];
   let sums = 0;
   for await (const messages of pages) {
-    const page = await sumUp({ messages, next: messages.at(-1)?.position ?? 0 }, plan, steps, around);
+    const page = await aggregatePage({ messages, next: messages.at(-1)?.position ?? 0 }, plan, steps, around);
     if (page !== null) all.push(page);
     sums += page?.sums.length ?? 0;
     if (sums >= SUMS_MAX) break;

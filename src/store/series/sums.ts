@@ -2,10 +2,10 @@
  * The aggregates of the readings in each step of a time series. The aggregates of two ranges of readings can
  * be merged, so those of older messages can be cached. This module does no I/O.
  */
-import { assertFewSteps, finestStepMs, Grid, POINTS_MAX, type Step } from "./grid.js";
+import { assertFewSteps, finestStepMs, Grid, POINTS_MAX, type SeriesStep } from "./grid.js";
 import type { LocalTime } from "./local-time.js";
 
-export interface Reading {
+export interface SeriesReading {
   readonly timeMs: number;
   readonly position: number;
   readonly value: number;
@@ -20,15 +20,15 @@ export const SCALE = 2 ** -48;
  * The fraction by which a counter must fall to count as reset. A smaller drop is a correction or jitter, and
  * treating it as a reset would add the meter's whole reading.
  */
-const RESET_SHARE = 0.1;
+const RESET_RATIO = 0.1;
 
 export interface Sums {
   readonly start: number;
   count: number;
   min: number;
   max: number;
-  first: Reading;
-  last: Reading;
+  first: SeriesReading;
+  last: SeriesReading;
   /**
    * `sum`, `increase` and `area` are multiplied by `SCALE`. `increase`, `area` and `heldMs` cover the time
    * from the step's first reading to its last.
@@ -44,7 +44,7 @@ export interface Sums {
 }
 
 /** Compares readings by time, and by stream position if their times are equal. */
-export function byTime(one: Reading, other: Reading): number {
+export function byTime(one: SeriesReading, other: SeriesReading): number {
   return one.timeMs - other.timeMs || one.position - other.position;
 }
 
@@ -52,12 +52,12 @@ export function byTime(one: Reading, other: Reading): number {
  * Returns a counter's increase between two readings, multiplied by `SCALE`. After a reset, it counts from
  * zero.
  */
-export function riseOf({ value: before }: Reading, { value }: Reading): number {
-  const isReset = value < before - RESET_SHARE * Math.abs(before);
+export function riseOf({ value: before }: SeriesReading, { value }: SeriesReading): number {
+  const isReset = value < before - RESET_RATIO * Math.abs(before);
   return value * SCALE - (isReset ? 0 : before * SCALE);
 }
 
-function sumsOf(start: number, reading: Reading): Sums {
+function sumsOf(start: number, reading: SeriesReading): Sums {
   const { value } = reading;
   return {
     ...{ start, count: 1, min: value, max: value, first: reading, last: reading },
@@ -66,7 +66,7 @@ function sumsOf(start: number, reading: Reading): Sums {
 }
 
 /** Adds the interval between two consecutive readings to `increase`, `area` and `heldMs`. */
-function bridge(sums: Sums, before: Reading, after: Reading, holdMs: number): void {
+function bridge(sums: Sums, before: SeriesReading, after: SeriesReading, holdMs: number): void {
   const heldMs = Math.min(holdMs, after.timeMs - before.timeMs);
   sums.increase += riseOf(before, after);
   sums.area += before.value * SCALE * heldMs;
@@ -94,7 +94,7 @@ export interface StepsOptions {
    * The requested step size. If it is `null`, the step starts at `leastStepMs` and grows with the time span
    * of the values.
    */
-  readonly step: Step | null;
+  readonly step: SeriesStep | null;
   readonly leastStepMs: number;
   readonly local: LocalTime;
   readonly holdMs: number;
@@ -131,7 +131,7 @@ export class Steps {
   }
 
   /** Aggregates readings into one `Sums` per step. The readings must be sorted with `byTime`. */
-  fold(readings: readonly Reading[]): Sums[] {
+  fold(readings: readonly SeriesReading[]): Sums[] {
     const all: Sums[] = [];
     let sums: Sums | undefined;
     let endMs = 0;

@@ -15,7 +15,7 @@
 import { readSync } from "node:fs";
 import { access, constants, open } from "node:fs/promises";
 import { FatalError } from "../../base/errors.js";
-import { corrupt } from "../messages/segment-format.js";
+import { storeCorrupt } from "../messages/segment-format.js";
 
 /** LMDB stores the numbers of pages and transactions as `size_t`, so its layout depends on the system. */
 const WORD_BYTES = process.arch === "arm" ? 4 : 8;
@@ -98,17 +98,19 @@ export async function checkLmdbFile(path: string): Promise<void> {
     const first = bytes;
     const second = bytes.subarray(pageBytes);
     if (!isPageSize || !isMeta(first, 0) || !isMeta(second, 1))
-      throw corrupt(path, "its first pages are damaged, or this is no LMDB file");
-    if (second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes) throw corrupt(path, "its first pages do not agree");
+      throw storeCorrupt(path, "its first pages are damaged, or this is no LMDB file");
+    if (second.readUInt32LE(PAGE_BYTES_AT) !== pageBytes)
+      throw storeCorrupt(path, "its first pages do not agree");
     const newest = wordAt(first, TRANSACTION_AT) >= wordAt(second, TRANSACTION_AT) ? first : second;
     const count = Number(wordAt(newest, LAST_PAGE_AT)) + 1;
     const present = Math.floor(size / pageBytes);
     const cutShort = `the file has ${size} bytes where ${count * pageBytes} were committed`;
-    if (count - present > UNWRITTEN_PAGES_MAX) throw corrupt(path, cutShort);
+    if (count - present > UNWRITTEN_PAGES_MAX) throw storeCorrupt(path, cutShort);
     const pages = new LmdbPages(count, present);
     const damage = damageOfTrees(file.fd, newest, pageBytes, pages);
-    if (!pages.lacksOnlyFree) throw corrupt(path, damage === null ? cutShort : `${cutShort}, and ${damage}`);
-    if (damage !== null) throw corrupt(path, damage);
+    if (!pages.lacksOnlyFree)
+      throw storeCorrupt(path, damage === null ? cutShort : `${cutShort}, and ${damage}`);
+    if (damage !== null) throw storeCorrupt(path, damage);
   } finally {
     await file.close();
   }
@@ -211,13 +213,13 @@ function damageOf(tree: LmdbTree): string | null {
  * The depth of a page in its tree, and the bounds on its keys: at least `low` and below `high`. `null` means
  * unbounded.
  */
-interface Place {
+interface PageBounds {
   readonly depth: number;
   readonly low: Buffer | null;
   readonly high: Buffer | null;
 }
 
-function damageAt(tree: LmdbTree, number: number, place: Place): string | null {
+function damageAt(tree: LmdbTree, number: number, place: PageBounds): string | null {
   const { file, pageBytes, pages, childrenMin } = tree;
   if (!pages.take(number, 1) || place.depth > DEPTH_MAX)
     return `there is no page ${number}, or it is used twice`;
@@ -292,7 +294,7 @@ function keysOf(
   return keys;
 }
 
-function areOrdered({ compareKeys }: LmdbTree, keys: readonly (Buffer | null)[], place: Place): boolean {
+function areOrdered({ compareKeys }: LmdbTree, keys: readonly (Buffer | null)[], place: PageBounds): boolean {
   let { low } = place;
   let isFirst = true;
   for (const key of keys) {
@@ -315,7 +317,7 @@ function damaged(page: Buffer): string {
   return `page ${wordAt(page, 0)} is damaged`;
 }
 
-function damageBelow(tree: LmdbTree, page: Buffer, node: number, place: Place): string | null {
+function damageBelow(tree: LmdbTree, page: Buffer, node: number, place: PageBounds): string | null {
   const high = WORD_BYTES === 8 ? page.readUInt16LE(node + 4) : 0;
   return damageAt(tree, sizeOf(page, node) + high * 0x1_0000_0000, place);
 }
@@ -348,8 +350,8 @@ function damageOfBig(tree: LmdbTree, reference: Buffer, size: number): string | 
   readSync(file, head, 0, HEADER_BYTES, number * pageBytes);
   const count = head.readUInt32LE(LOWER_AT);
   const isSaid = Number(wordAt(reference, REFERENCE_PAGES_AT)) === count;
-  const isRight = isSaid && isPage(tree, head, number) && head.readUInt16LE(KIND_AT) === OVERFLOW;
-  if (!isRight || count * pageBytes < HEADER_BYTES + size || !pages.take(number, count)) return damage;
+  const isValid = isSaid && isPage(tree, head, number) && head.readUInt16LE(KIND_AT) === OVERFLOW;
+  if (!isValid || count * pageBytes < HEADER_BYTES + size || !pages.take(number, count)) return damage;
   if (onValue === null) return null;
   const value = Buffer.allocUnsafe(size);
   readSync(file, value, 0, size, number * pageBytes + HEADER_BYTES);

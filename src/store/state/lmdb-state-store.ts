@@ -37,9 +37,15 @@ import { nodeDisk } from "../../../common/node-disk.js";
 import { systemScheduler } from "../../../common/scheduler.js";
 import { assertInvariant, FatalError, JangadaError } from "../../base/errors.js";
 import { isFull } from "../file-system.js";
-import { corrupt } from "../messages/segment-format.js";
+import { storeCorrupt } from "../messages/segment-format.js";
 import { checkLmdbFile } from "./lmdb-file.js";
-import { checkKey, firstChunk, type StateChange, type StateStore, type StateView } from "./state-store.js";
+import {
+  assertStateKey,
+  firstChunk,
+  type StateStore,
+  type StateStoreChange,
+  type StateView,
+} from "./state-store.js";
 import { StateSum } from "./state-sum.js";
 
 interface Entry {
@@ -118,7 +124,7 @@ export class LmdbStateStore implements StateStore {
       await checkLmdbFile(`${this.#path}/data.mdb`);
       this.#environment = openEnvironment(this.#path);
       this.#isMarked = await isThere(`${this.#path}/${SUMMED}`);
-      this.#sum = this.#keptSum(this.#environment, {});
+      this.#sum = this.#storedSum(this.#environment, {});
     } catch (error) {
       throw await failure(error, `cannot open`, this.#path);
     }
@@ -128,7 +134,7 @@ export class LmdbStateStore implements StateStore {
     return this.#summed(this.#env, this.#sum);
   }
 
-  async commit(changes: Iterable<StateChange>): Promise<void> {
+  async commit(changes: Iterable<StateStoreChange>): Promise<void> {
     const environment = this.#env;
     await this.#transaction(async (transaction) => {
       const sum = this.#sum?.copy() ?? this.#counted(environment, transaction);
@@ -162,7 +168,7 @@ export class LmdbStateStore implements StateStore {
    * Copies the entries to a new data file and renames it over the old file. Both have the same entries, so a
    * crash may safely leave either.
    */
-  async renew(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
+  async renew(freeSpaceBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null> {
     const dir = `${this.#path}/${RENEWED}`;
     const removeCopy = (): Promise<void> =>
       rm(dir, { recursive: true, force: true }).catch(async (error: unknown) => {
@@ -170,14 +176,14 @@ export class LmdbStateStore implements StateStore {
       });
     await removeCopy();
     if (this.#views > 0) return "busy";
-    if (usedBytesOf(this.#env) > roomBytes) return "room";
+    if (usedBytesOf(this.#env) > freeSpaceBytes) return "room";
     try {
       if (!(await this.#copyTo(new LmdbStateStore({ dir }), isWanted))) return "busy";
       await this.close();
       await rename(`${dir}/state/data.mdb`, `${this.#path}/data.mdb`);
       await nodeDisk.syncDirectory(this.#path);
       this.#environment = openEnvironment(this.#path);
-      this.#sum = this.#keptSum(this.#environment, {});
+      this.#sum = this.#storedSum(this.#environment, {});
       return null;
     } catch (error) {
       const fault = await failure(error, "cannot renew", this.#path);
@@ -265,7 +271,7 @@ export class LmdbStateStore implements StateStore {
       const chunk: readonly Checked[] = firstChunk(this.#entries(environment, range));
       const last = chunk.at(-1);
       for (const { crc } of chunk) sum.add(crc);
-      if (last === undefined) this.#compare(sum, this.#keptSum(environment, { transaction }));
+      if (last === undefined) this.#compare(sum, this.#storedSum(environment, { transaction }));
       range = last === undefined ? null : { start: Buffer.from(last.key), exclusiveStart: true, transaction };
       if (chunk.length > 0) yield chunk;
       await systemScheduler.nextTurn();
@@ -277,19 +283,19 @@ export class LmdbStateStore implements StateStore {
     try {
       for (const { key, value } of environment.getRange({ ...range, end: SUM_KEY })) {
         // Check the key order, because swapped pages leave the digest unchanged but break lookups by key.
-        if (Buffer.compare(key, last) <= 0) throw corrupt(this.#path, "entries are out of order");
+        if (Buffer.compare(key, last) <= 0) throw storeCorrupt(this.#path, "entries are out of order");
         last = key;
         const content = value.subarray(0, Math.max(0, value.length - CRC_BYTES));
         const crc = crc32(content, crc32(key));
         if (crc !== storedCrc(value)) {
           const name = JSON.stringify(Buffer.from(key).toString());
-          throw corrupt(this.#path, `the value of ${name} does not check`);
+          throw storeCorrupt(this.#path, `the value of ${name} does not check`);
         }
         yield { key: Buffer.from(key).toString("utf8"), value: content, crc };
       }
     } catch (error) {
       if (error instanceof FatalError || error instanceof JangadaError) throw error;
-      throw corrupt(this.#path, `it cannot be read: ${asError(error).message}`);
+      throw storeCorrupt(this.#path, `it cannot be read: ${asError(error).message}`);
     }
   }
 
@@ -310,15 +316,15 @@ export class LmdbStateStore implements StateStore {
     return sum;
   }
 
-  #keptSum(environment: Environment, options: { readonly transaction?: Transaction }): StateSum | null {
+  #storedSum(environment: Environment, options: { readonly transaction?: Transaction }): StateSum | null {
     const bytes = environment.get(SUM_KEY, options);
     return bytes === undefined ? null : StateSum.decode(bytes);
   }
 
-  #compare(found: StateSum, kept: StateSum | null): void {
-    if (kept === null && !this.#isMarked) return;
-    if (kept === null || !kept.equals(found)) {
-      throw corrupt(this.#path, "entries are missing, or old ones are in their place");
+  #compare(found: StateSum, expected: StateSum | null): void {
+    if (expected === null && !this.#isMarked) return;
+    if (expected === null || !expected.equals(found)) {
+      throw storeCorrupt(this.#path, "entries are missing, or old ones are in their place");
     }
   }
 
@@ -428,7 +434,7 @@ async function failure(error: unknown, what: string, path: string): Promise<Fata
     return new FatalError("disk_full", `${text}; the disk is full: free some space and restart`, { cause });
   }
   if (/MDB_(INVALID|CORRUPTED|PAGE_NOTFOUND|VERSION_MISMATCH)/.test(cause.message))
-    return corrupt(path, cause.message);
+    return storeCorrupt(path, cause.message);
   return new FatalError("disk_failed", text, { cause });
 }
 
@@ -486,8 +492,8 @@ class StateBatch {
   /**
    * Adds a change, and copies its value. Throws if the key is invalid or its previous value cannot be read.
    */
-  add({ key, value }: StateChange): void {
-    checkKey(key);
+  add({ key, value }: StateStoreChange): void {
+    assertStateKey(key);
     const keyBytes = bytesOf(key);
     const earlier = this.#changes.get(key);
     const before = earlier === undefined ? this.#storedBefore(keyBytes) : earlier;

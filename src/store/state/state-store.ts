@@ -5,7 +5,7 @@
 import { assertInvariant } from "../../base/errors.js";
 
 /** A change to one key of the state store. A `null` value deletes the key. Keys are at most 511 bytes. */
-export interface StateChange {
+export interface StateStoreChange {
   readonly key: string;
   readonly value: Uint8Array | null;
 }
@@ -26,7 +26,7 @@ export interface StateStore {
   /** Returns every key and value, ordered by key. Called at startup. */
   load(): Iterable<{ readonly key: string; readonly value: Uint8Array }>;
   /** Applies the changes atomically, and resolves when they are durable. Calls must not overlap. */
-  commit(changes: Iterable<StateChange>): Promise<void>;
+  commit(changes: Iterable<StateStoreChange>): Promise<void>;
   /** A stable view of the last finished commit. */
   view(): StateView;
   /** Replaces all entries in one transaction, to install a snapshot. */
@@ -38,9 +38,9 @@ export interface StateStore {
    * other method may be called meanwhile.
    *
    * Returns `null` on success, "busy" if a view is open or `isWanted` returned false, and "room" if the copy
-   * needs more disk space than `roomBytes`.
+   * needs more disk space than `freeSpaceBytes`.
    */
-  renew?(roomBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null>;
+  renew?(freeSpaceBytes: number, isWanted: () => boolean): Promise<"busy" | "room" | null>;
   close(): Promise<void>;
 }
 
@@ -53,7 +53,7 @@ const CHUNK_BYTES_MAX = 256 * 1024;
  * Asserts that a key is 1 to 511 bytes of well-formed UTF-8. Any other key would be read back differently, or
  * not at all.
  */
-export function checkKey(key: string): void {
+export function assertStateKey(key: string): void {
   const bytes = Buffer.byteLength(key);
   assertInvariant(bytes > 0 && bytes <= KEY_BYTES_MAX, "a key of the state has 1 to 511 bytes");
   assertInvariant(key.isWellFormed(), "a key of the state is well-formed");

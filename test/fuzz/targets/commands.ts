@@ -6,7 +6,7 @@
 import { FatalError } from "../../../src/base/errors.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.js";
@@ -93,7 +93,11 @@ export const target: Target = {
     const again = decodeEnvelope(encoded(envelope));
     must(said(again) === said(envelope), "an envelope changes when it is encoded again");
     // A node stops on purpose at a behaviour that it does not know, as it does at a newer format.
-    if (envelope.commands.some((it) => it.kind === "adopt-behaviour" && it.behaviour > NEWEST_BEHAVIOUR))
+    if (
+      envelope.commands.some(
+        (it) => it.kind === "adopt-behaviour" && it.clusterVersion > NEWEST_CLUSTER_VERSION,
+      )
+    )
       return;
     apply(envelope, openMachine());
     apply(envelope, workingMachine());

@@ -62,7 +62,7 @@ async function written(mayPack = true): Promise<Original> {
       }),
     ]);
     mark = await store.sync();
-    if (i === 7 && mayPack) await rewriteAll(store, undefined, { mayPack });
+    if (i === 7 && mayPack) await rewriteAll(store, undefined, { mayCompress: mayPack });
   }
   await store.retain(
     policy({ nowMs: stream.timeMs, topic: (id) => (id === 2 ? { ageMs: 1e12, bytes: 60 } : FOREVER) }),

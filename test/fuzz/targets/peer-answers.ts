@@ -8,14 +8,14 @@ import { EMPTY_CONF_STATE, isNodeId } from "../../../cluster/base/types.js";
 import { Calls } from "../../../cluster/calls.js";
 import { MemberChanges } from "../../../cluster/member-changes.js";
 import { MemberReports } from "../../../cluster/member-reports.js";
-import { Membership } from "../../../cluster/membership.js";
+import { RaftMembership } from "../../../cluster/membership.js";
 import type { CoreStatus } from "../../../cluster/raft-core.js";
 import { Reads } from "../../../cluster/reads.js";
 import {
   decodeFrame,
   encodeFrame,
   FrameDecoder,
-  parseFacts,
+  parseFrameJson,
 } from "../../../cluster/transport/frame-codec.js";
 import type { CallParams, ResponseFrame } from "../../../cluster/transport/transport.js";
 import { WallClocks } from "../../../cluster/wall-clocks.js";
@@ -98,7 +98,7 @@ function failureOf(error: unknown): ResponseFrame["error"] {
 
 function factsOf(line: string): CallParams {
   try {
-    return parseFacts(line);
+    return parseFrameJson(line);
   } catch (error) {
     if (error instanceof ClusterError && error.code === "peer_frame") return {};
     throw error;
@@ -147,7 +147,7 @@ async function report({ calls }: Asker): Promise<void> {
 }
 
 async function change({ calls, timers, given }: Asker, choice: number): Promise<void> {
-  const membership = new Membership();
+  const membership = new RaftMembership();
   membership.reset(1, { ...EMPTY_CONF_STATE, voters: ["1", "2", "3"] });
   const changes = new MemberChanges({
     ...{ id: "2", calls, membership, status, lastIndex: () => APPLIED },

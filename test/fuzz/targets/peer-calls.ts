@@ -8,13 +8,13 @@ import { EMPTY_CONF_STATE, isNodeId, type MembershipChange } from "../../../clus
 import { Calls } from "../../../cluster/calls.js";
 import { MemberChanges } from "../../../cluster/member-changes.js";
 import { MemberReports } from "../../../cluster/member-reports.js";
-import { Membership, rosterAfter } from "../../../cluster/membership.js";
+import { RaftMembership, rosterAfter } from "../../../cluster/membership.js";
 import type { CoreStatus } from "../../../cluster/raft-core.js";
 import {
   decodeFrame,
   encodeFrame,
   FrameDecoder,
-  parseFacts,
+  parseFrameJson,
 } from "../../../cluster/transport/frame-codec.js";
 import type { PeerFrame, ResponseFrame } from "../../../cluster/transport/transport.js";
 import { must, type Target } from "../target.js";
@@ -43,14 +43,14 @@ const STATUS: CoreStatus = {
   isTransferring: false,
 };
 
-function membership(): Membership {
-  const found = new Membership();
+function membership(): RaftMembership {
+  const found = new RaftMembership();
   const roster = { clusterId: "c", members: MEMBERS, removed: ["9"] };
   found.reset(1, { ...EMPTY_CONF_STATE, voters: ["1", "2", "3"], learners: ["4"], roster });
   return found;
 }
 
-function checkChange(change: MembershipChange, members: Membership): void {
+function checkChange(change: MembershipChange, members: RaftMembership): void {
   must(isNodeId(change.id), `a change of ${JSON.stringify(change.id)}`);
   const { member } = change;
   const isPlain = member === null || (typeof member.peer === "string" && typeof member.tag === "string");
@@ -148,7 +148,7 @@ async function run(input: Buffer): Promise<void> {
 
 function factsOf(line: string): Readonly<Record<string, unknown>> {
   try {
-    return parseFacts(line);
+    return parseFrameJson(line);
   } catch (error) {
     if (error instanceof ClusterError && error.code === "peer_frame") return {};
     throw error;

@@ -50,7 +50,7 @@ function accept(hello: Buffer, said: Buffer, knowsSecret: boolean): void {
   const challenge = answer.subarray(0, answer.length - MAC_BYTES);
   const right = macOf("dialer", hello, challenge);
   const proof = knowsSecret ? right : said;
-  const { decision } = acceptor.judge(proof, ({ id }) => (id === "3" ? "member_removed" : null));
+  const { decision } = acceptor.verify(proof, ({ id }) => (id === "3" ? "member_removed" : null));
   must(
     decision.refusal === "peer_unauthorized" || right.equals(proof),
     "somebody without the secret was judged further",
@@ -63,7 +63,7 @@ function accept(hello: Buffer, said: Buffer, knowsSecret: boolean): void {
 function dial(challenge: Buffer, verdict: Buffer, knowsSecret: boolean): void {
   const dialer = new DialerHandshake(DIALER, "1", "control", NONCE);
   const mac = macOf("acceptor", dialer.hello, challenge);
-  const answered = dialer.answer(knowsSecret ? Buffer.concat([challenge, mac]) : challenge);
+  const answered = dialer.respond(knowsSecret ? Buffer.concat([challenge, mac]) : challenge);
   if (answered === null) return;
   must(
     knowsSecret ||
@@ -94,8 +94,8 @@ function seeds(): Buffer[] {
   const acceptor = new AcceptorHandshake(ACCEPTOR, NONCE);
   const hello = Buffer.from(dialer.hello);
   const challenge = Buffer.from(acceptor.challenge(hello));
-  const proof = Buffer.from(dialer.answer(challenge)?.proof ?? []);
-  const verdict = Buffer.from(acceptor.judge(proof, () => null).verdict);
+  const proof = Buffer.from(dialer.respond(challenge)?.proof ?? []);
+  const verdict = Buffer.from(acceptor.verify(proof, () => null).verdict);
   const bare = challenge.subarray(0, -MAC_BYTES);
   const refusal = Buffer.from('{"code":"member_removed","text":"no"}');
   return [

@@ -8,7 +8,7 @@ import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../
 import { Calls } from "../../../cluster/calls.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
 import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
-import { parseFacts } from "../../../cluster/transport/frame-codec.js";
+import { parseFrameJson } from "../../../cluster/transport/frame-codec.js";
 import type {
   CallParams,
   PeerFrame,
@@ -60,7 +60,7 @@ class Script {
 
   constructor(input: Buffer) {
     const end = Math.min(input.length, 2 + (input.length < 2 ? 0 : input.readUInt16LE(0)));
-    this.listing = parseFacts(input.toString("utf8", 2, end));
+    this.listing = parseFrameJson(input.toString("utf8", 2, end));
     this.#rest = input.subarray(end);
   }
 
@@ -145,7 +145,7 @@ async function send(input: Buffer): Promise<void> {
   sender.offered("2", META.index);
   let questions = 0;
   for (const line of input.toString("utf8").split("\n").slice(0, 16)) {
-    const { method, params } = parseFacts(line);
+    const { method, params } = parseFrameJson(line);
     if (typeof method !== "string" || typeof params !== "object" || params === null) continue;
     questions += 1;
     calls.receive("2", {

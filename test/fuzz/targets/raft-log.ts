@@ -5,7 +5,12 @@
  */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../../../cluster/base/errors.js";
-import { EMPTY_CONF_STATE, type Entry, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
+import {
+  EMPTY_CONF_STATE,
+  EntryKind,
+  type RaftEntry,
+  type SnapshotMeta,
+} from "../../../cluster/base/types.js";
 import { END_MARK_NAME } from "../../../cluster/log/end-mark.js";
 import { SegmentLog } from "../../../cluster/log/segment-log.js";
 import { seededRandom } from "../../../load/lib/support.js";
@@ -35,7 +40,7 @@ const metaAt = (index: number, term: number): SnapshotMeta => ({
   },
 });
 
-function entry(index: number, term: number, data: string): Entry {
+function entry(index: number, term: number, data: string): RaftEntry {
   return {
     index,
     term,
@@ -48,7 +53,7 @@ function logOn(disk: SimulatedDisk): SegmentLog {
   return new SegmentLog({ dir: DIR, group: 0, segmentBytes: SEGMENT_BYTES, durability: "fsync", disk });
 }
 
-const textOf = ({ index, term, kind, data }: Entry): string =>
+const textOf = ({ index, term, kind, data }: RaftEntry): string =>
   `${index} ${term} ${kind} ${Buffer.from(data).toString("latin1")}`;
 
 interface Original {
@@ -112,7 +117,7 @@ async function opened(disk: SimulatedDisk, codes: ReadonlySet<string>): Promise<
   }
 }
 
-function entriesOf(log: SegmentLog): readonly Entry[] {
+function entriesOf(log: SegmentLog): readonly RaftEntry[] {
   const [first, last] = [log.firstIndex(), log.lastIndex()];
   must(
     Number.isSafeInteger(first) && Number.isSafeInteger(last) && first >= 0 && last >= first - 1,

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FatalError } from "../../../src/base/errors.js";
 import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
-import type { StateChange } from "../../../src/store/state/state-store.js";
+import type { StateStoreChange } from "../../../src/store/state/state-store.js";
 import { damaged } from "../damage.js";
 import { must, type Target } from "../target.js";
 
@@ -42,14 +42,14 @@ function after(state: string, puts: readonly Put[]): string {
     .join(" ");
 }
 
-type Put = StateChange & { readonly value: Uint8Array };
+type Put = StateStoreChange & { readonly value: Uint8Array };
 
 function put(key: number, bytes: number, fill: number): Put {
   return { key: `t/${String(key).padStart(4, "0")}`, value: Buffer.alloc(bytes, fill) };
 }
 
 /** Leaves and a branch above them, a value on pages of its own, pages that are free again. */
-const COMMITS: readonly (readonly StateChange[])[] = [
+const COMMITS: readonly (readonly StateStoreChange[])[] = [
   Array.from({ length: 60 }, (_, i) => put(i, 90 + (i % 7), i)),
   [put(3, 9_000, 1), ...Array.from({ length: 20 }, (_, i) => put(2 * i, 120, 100 + i))],
   [{ key: "t/0005", value: null }, put(61, 10, 7), put(3, 20, 2)],
@@ -88,7 +88,7 @@ function lay(files: ReadonlyMap<string, Buffer>): void {
 }
 
 /** What the store gives, which then takes these changes; `null` when it says that it is damaged. */
-async function read(changes: readonly StateChange[] = []): Promise<string | null> {
+async function read(changes: readonly StateStoreChange[] = []): Promise<string | null> {
   const store = new LmdbStateStore({ dir: home });
   try {
     await store.open();

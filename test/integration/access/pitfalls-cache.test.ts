@@ -1,7 +1,7 @@
 /** Cache keys must not collide: after any changes and questions, a remembered answer equals that of rules that were never asked before. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
-import { type AccessChange, type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import { type AccessChange, ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { AccessRules } from "../../../src/base/access/rules.js";
 
 /** Names that run together when they are joined, or differ only in case. */
@@ -50,8 +50,8 @@ test("a remembered answer equals a fresh one", () => {
       changes.push(one);
       used.advance([one]);
       for (const { user, groups, clientId, topic, asks } of questions) {
-        const login: Login = { ...NO_LOGIN, by: "token", issuer: "idp", user, groups };
-        const answerOf = (rules: AccessRules): unknown => rules.rightsOf(login, clientId)[asks](topic);
+        const login: Identity = { ...ANONYMOUS_IDENTITY, by: "token", issuer: "idp", user, groups };
+        const answerOf = (rules: AccessRules): unknown => rules.permissionsOf(login, clientId)[asks](topic);
         expect(answerOf(used)).toEqual(answerOf(rulesOf(changes)));
       }
     }

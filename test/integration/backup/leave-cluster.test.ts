@@ -1,6 +1,6 @@
 /** Numbers that the old cluster gave out after a backup mean nothing in the new one. */
 import { expect, it } from "vitest";
-import { NO_LOGIN } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
 import { Driver } from "../../unit/state-machine/driver.js";
 import { open, TICK } from "../../unit/state-machine/session-script.js";
 import { publishCommand } from "./support.js";
@@ -29,11 +29,11 @@ it("a message of QoS 2 is stored although its packet identifier was open in the 
 it("a new password ends a cookie that the old cluster made after the backup", () => {
   const driver = new Driver();
   const user = { name: "ana", password: "one", groups: [], blocked: false };
-  driver.apply({ kind: "adopt-behaviour", behaviour: 4 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 4 });
   driver.apply({ kind: "change-access", changes: [{ op: "add-user", ...user }] });
   leave(driver);
   const { access } = driver.machine;
-  const cookie = { ...NO_LOGIN, by: "password", user: "ana", revision: 50 } as const;
+  const cookie = { ...ANONYMOUS_IDENTITY, by: "password", user: "ana", revision: 50 } as const;
   expect(access.admits(cookie)).toBe(true);
   access.advance([{ op: "set-user", name: "ana", password: "two" }]);
   expect(access.admits(cookie)).toBe(false);

@@ -56,7 +56,7 @@ async function enter(
     for (let frame = decoder.next(); frame !== null; frame = decoder.next()) {
       if (frame.kind === WireKind.Verdict) verdict = handshake.verdict(frame.content)?.code ?? "";
       if (frame.kind !== WireKind.Challenge) continue;
-      const answer = handshake.answer(frame.content);
+      const answer = handshake.respond(frame.content);
       met = answer?.peer.clusterId ?? "";
       socket.write(encodeLinkFrame(WireKind.Proof, answer?.proof ?? new Uint8Array(0)));
     }

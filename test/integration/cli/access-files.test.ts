@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { accessFile, parseAccessFile } from "../../../src/cli/access/access-file.js";
+import { formatAccessFile, parseAccessFile } from "../../../src/cli/access/access-file.js";
 import { fileText } from "../../../src/cli/access/given-input.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
 import { assertParsable, entryLimit } from "../../../src/protocols/http/request/json-body.js";
@@ -35,7 +35,7 @@ it("an export reads back, whatever a name looks like", () => {
     name,
     groups: [name],
   }));
-  expect(parseAccessFile(accessFile({ users }), "f").body).toEqual({ users });
+  expect(parseAccessFile(formatAccessFile({ users }), "f").body).toEqual({ users });
 });
 
 it("the null of JSON is no name", () => {

@@ -3,12 +3,12 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, expect, it, onTestFinished, test, vi } from "vitest";
 import { ERROR_CODES } from "../../../src/base/errors.js";
-import { askOnce, open } from "../../../src/cli/remote/http.js";
+import { open, requestOnce } from "../../../src/cli/remote/http.js";
 import { connectionFailure, inCommandWords } from "../../../src/cli/remote/http-failure.js";
 import { json, type StandIn, standIn } from "./support.js";
 
 const GET = { method: "GET", path: "" } as const;
-const BRIEF = { ...GET, answerMsMax: 100 };
+const BRIEF = { ...GET, responseMsMax: 100 };
 
 let server: StandIn | undefined;
 afterEach(async () => {
@@ -25,7 +25,7 @@ async function asking(...wanted: Parameters<typeof standIn>): Promise<URL> {
 describe("a node that is silent", () => {
   test("from the beginning, as one that is stopped, is told as such", async () => {
     const url = await asking(() => undefined);
-    await expect(askOnce(url, BRIEF)).rejects.toMatchObject({
+    await expect(requestOnce(url, BRIEF)).rejects.toMatchObject({
       code: "no_answer",
       message: `${url.origin} accepts connections, but the node there does not respond; is it stopped, or overloaded?`,
       retryable: true,
@@ -34,14 +34,14 @@ describe("a node that is silent", () => {
 
   test.each([200, 503])("in the middle of its answer %i is told as such", async (status) => {
     const url = await asking((_request, response) => response.writeHead(status).write("{"));
-    await expect(askOnce(url, BRIEF)).rejects.toMatchObject({ code: "no_answer" });
+    await expect(requestOnce(url, BRIEF)).rejects.toMatchObject({ code: "no_answer" });
   });
 });
 
 it("gives a whole answer", async () => {
   const body = { text: "é".repeat(100_000) };
   const url = await asking((_request, response) => json(response, 200, body));
-  expect(await askOnce(url, GET)).toEqual(body);
+  expect(await requestOnce(url, GET)).toEqual(body);
 });
 
 it("takes a connection that was never made for a node that is not there", async () => {
@@ -50,7 +50,7 @@ it("takes a connection that was never made for a node that is not there", async 
   onTestFinished(() => void mute.close());
   await once(mute.listen(0, "127.0.0.1"), "listening");
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
-  const failure = askOnce(new URL(`https://127.0.0.1:${(mute.address() as AddressInfo).port}`), GET);
+  const failure = requestOnce(new URL(`https://127.0.0.1:${(mute.address() as AddressInfo).port}`), GET);
   await once(mute, "connection");
   vi.advanceTimersByTime(10_000);
   await expect(failure).rejects.toMatchObject({ code: "unreachable", mayBeDone: false });
@@ -70,7 +70,7 @@ it("does not take a slow reader for a silent node", async () => {
 
 it("ends a circle of redirects", async () => {
   const url = await asking((_request, response) => response.writeHead(302, { location: "/again" }).end());
-  await expect(askOnce(url, GET)).rejects.toMatchObject({ code: "http_302" });
+  await expect(requestOnce(url, GET)).rejects.toMatchObject({ code: "http_302" });
   expect(server?.seen).toHaveLength(21);
 });
 

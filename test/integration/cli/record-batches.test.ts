@@ -1,7 +1,7 @@
 /** Records in batches: POST /topics/:topic/records, and the requests that `jangada pub --records` makes of it. */
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { RecordRequests } from "../../../src/cli/pub/pub-records.js";
-import { Publisher } from "../../../src/cli/pub/publisher.js";
+import { TopicPublisher } from "../../../src/cli/pub/publisher.js";
 import { startTestNode } from "../../support/test-node.js";
 
 let node: Awaited<ReturnType<typeof startTestNode>>;
@@ -22,7 +22,7 @@ async function stored(topic: string): Promise<{ id: string }[]> {
 
 /** The records arrive `atOnce` at a time. The topic is also the key. */
 async function publish(topic: string, records: readonly object[], atOnce = records.length) {
-  const publisher = new Publisher(new URL(node.url), topic, { retain: true });
+  const publisher = new TopicPublisher(new URL(node.url), topic, { retain: true });
   const post = vi.spyOn(publisher, "post");
   async function* batches() {
     for (let at = 0; at < records.length; at += atOnce) {
@@ -32,7 +32,8 @@ async function publish(topic: string, records: readonly object[], atOnce = recor
   }
   const answers: object[] = [];
   const requests = new RecordRequests(publisher, () => `${topic}-${answers.length + 1}`);
-  for await (const step of requests.publish(batches())) if ("answers" in step) answers.push(...step.answers);
+  for await (const step of requests.publish(batches()))
+    if ("responses" in step) answers.push(...step.responses);
   return { answers, requests: post.mock.calls.length };
 }
 

@@ -1,7 +1,7 @@
 /** Waiting: jitter fills its whole range, the node's own wish is kept, and only what is safe is done again. */
 import { afterEach, beforeEach, describe, expect, it, test, vi } from "vitest";
 import { ClientFailure } from "../../../src/cli/base/failure.js";
-import { Retries } from "../../../src/cli/pub/publisher.js";
+import { PublishRetries } from "../../../src/cli/pub/publisher.js";
 import { retryWaitMs } from "../../../src/cli/remote/http-failure.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
@@ -37,7 +37,7 @@ describe("Retries", () => {
     const clock = new ManualClock();
     const told: string[] = [];
     const onAway = ({ message }: Error): unknown => told.push(message);
-    return { clock, told, retries: new Retries(clock, onAway) };
+    return { clock, told, retries: new PublishRetries(clock, onAway) };
   };
 
   /** Fails for so long, each time after a second. */

@@ -2,7 +2,7 @@
 import { Readable } from "node:stream";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readAll } from "../../../src/cli/base/input.js";
-import { plainLines } from "../../../src/cli/pub/saved-lines.js";
+import { normalizeLines } from "../../../src/cli/pub/saved-lines.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "./support.js";
 
@@ -15,7 +15,7 @@ describe.each([
   ["byte by byte", (bytes: Buffer) => [...bytes].map((byte) => Buffer.of(byte))],
 ])("an input that comes %s", (_how, cut) => {
   const plain = (bytes: Buffer) =>
-    readAll(plainLines({ bytes: Readable.from(cut(bytes)), length: null }).bytes, 1_000);
+    readAll(normalizeLines({ bytes: Readable.from(cut(bytes)), length: null }).bytes, 1_000);
 
   it.each([
     ["a byte-order mark", Buffer.from(`\ufeff${TEXT}`)],
@@ -51,7 +51,7 @@ it.each([Buffer.from("a\n"), utf16("a\n")])(
   async (line) => {
     const pipe = new Readable({ read: () => undefined });
     pipe.push(line);
-    const input = plainLines({ bytes: pipe, length: 10 * line.length });
+    const input = normalizeLines({ bytes: pipe, length: 10 * line.length });
     expect((await input.bytes[Symbol.asyncIterator]().next()).value).toEqual(Buffer.from("a\n"));
     expect(input.length).toBe(20);
   },

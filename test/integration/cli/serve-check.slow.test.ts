@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { defaultConfig } from "../../../src/config/config.js";
-import { checkNode } from "../../../src/node/check.js";
+import { dryRunNode } from "../../../src/node/check.js";
 import { encodeIdentity } from "../../../src/replica/node-identity.js";
 import { testDirectory } from "../../support/cleanup.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -33,7 +33,7 @@ async function linesOf(settings: Settings): Promise<string> {
   const lines: string[] = [];
   const warn = (_facts: object, text: string): void => void lines.push(`hm ${text}`);
   const logger = { ...silentLogger, warn, error: warn };
-  const { isInUse } = await checkNode({ ...defaultConfig(), ...SMALL, ...settings }, logger, (text) =>
+  const { isInUse } = await dryRunNode({ ...defaultConfig(), ...SMALL, ...settings }, logger, (text) =>
     lines.push(text),
   );
   return [...lines, isInUse ? "in use" : "free"].join("\n");

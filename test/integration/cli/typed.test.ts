@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
-import { targetOf } from "../../../src/cli/remote/log-in.js";
+import { resolveNodeTarget } from "../../../src/cli/remote/log-in.js";
 import { run } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { json, node, outcomeOf, saying, start } from "./support.js";
@@ -21,7 +21,7 @@ it("a node warns at its start, and commands in its folder reach it on any port",
   onTestFinished(async () => void (child.kill() && (await ended)));
   expect(await saying(child.stdout, '"ready"')).toContain("is read as 3600 milliseconds");
   // Checked first, so that a failure sends nothing to the default address.
-  expect((await targetOf({})).base.port).not.toBe("8080");
+  expect((await resolveNodeTarget({})).base.port).not.toBe("8080");
   expect(await outcomeOf(start(["user", "add", "ann"]))).toMatchObject({ code: 0 });
   expect(String((await run(["user", "ls"])).stdout)).toMatch(/^ann\t/);
   const env = { JANGADA_HTTP_PORT: "0", JANGADA_MQTT_PORT: "0", JANGADA_RETENTION_AGE: "6M" };
@@ -40,7 +40,7 @@ it("the address that a killed node left behind, or one of another machine, is no
     [here, "broker.invalid:1883", "127.0.0.1:8080"],
   ]) {
     writeFileSync("data/admin.json", JSON.stringify({ secret: "s", http, mqtt }));
-    expect((await targetOf({})).base.host).toBe(used);
+    expect((await resolveNodeTarget({})).base.host).toBe(used);
   }
 });
 

@@ -1,7 +1,7 @@
 /** The leases of a worker's loop on a fake clock. No node runs here, since its timers would be faked too. */
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { JangadaError } from "../../../clients/js/src/errors.js";
-import { type JobSource, pulling } from "../../../clients/js/src/pulling.js";
+import { type JobSource, pullJobs } from "../../../clients/js/src/pulling.js";
 
 afterEach(() => {
   vi.restoreAllMocks();
@@ -20,7 +20,7 @@ describe("leases", () => {
     }));
     const ack = vi.fn<JobSource["ack"]>(async () => ({ stale }));
     const pull = async () => ({ messages, ackWaitSeconds: 3 });
-    const jobs = pulling({ pull, ack, onOpen: () => undefined, onLost: () => 0 });
+    const jobs = pullJobs({ pull, ack, onOpen: () => undefined, onLost: () => 0 });
     return { jobs, ack, sent: () => ack.mock.calls.map(([acks]) => acks) };
   }
 
@@ -29,7 +29,7 @@ describe("leases", () => {
     const { value: job } = await jobs.next();
     ack.mockRejectedValueOnce(new Error("no node"));
     await vi.advanceTimersByTimeAsync(2_000);
-    await job?.answer({ outcome: "done" });
+    await job?.acknowledge({ outcome: "done" });
     await vi.advanceTimersByTimeAsync(1_000);
     const both = { extend: ["r0", "r1"] };
     expect(sent()).toEqual([both, both, { done: ["r0"] }, { extend: ["r1"] }]);
@@ -51,13 +51,13 @@ describe("leases", () => {
     const { value: job } = await jobs.next();
     ack.mockRejectedValue(away);
     await vi.advanceTimersByTimeAsync(600_000);
-    const answered = job?.answer({ outcome: "done" });
+    const answered = job?.acknowledge({ outcome: "done" });
     await vi.advanceTimersByTimeAsync(600_000);
     ack.mockResolvedValue({ stale: [] });
     await vi.advanceTimersByTimeAsync(1_000);
     expect([job?.lost.aborted, await answered]).toEqual([false, true]);
     ack.mockRejectedValue(away);
-    const last = (await jobs.next()).value?.answer({ outcome: "done" });
+    const last = (await jobs.next()).value?.acknowledge({ outcome: "done" });
     await Promise.all([jobs.return(), vi.advanceTimersByTimeAsync(1_000)]);
     await expect(last).rejects.toBe(away);
   });
@@ -68,7 +68,7 @@ describe("leases", () => {
       () => new Promise((resolve) => setTimeout(resolve, 1, { stale: [] })),
     );
     ack.mockReturnValueOnce(first);
-    for (let nth = 0; nth < 600; nth += 1) void (await jobs.next()).value?.answer({ outcome: "done" });
+    for (let nth = 0; nth < 600; nth += 1) void (await jobs.next()).value?.acknowledge({ outcome: "done" });
     await Promise.all([jobs.return(), vi.advanceTimersByTimeAsync(1)]);
     expect(sent().map(({ done }) => done?.length)).toEqual([1, 250, 250, 99]);
   });

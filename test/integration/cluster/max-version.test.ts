@@ -1,7 +1,7 @@
 /** --max-cluster-version. `campaign upgrade` tests the rollback with the real 1.0.0. */
 import { expect, it, vi } from "vitest";
-import { Behaviours } from "../../../cluster/behaviours.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { ClusterVersions } from "../../../cluster/behaviours.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { overviewAt, publishTo } from "../retention/support.js";
 import { GrownCluster } from "./grown-cluster.js";
 
@@ -12,13 +12,13 @@ it("one member's limit holds the cluster back, and cannot lower its version afte
   const version = async () => (await overviewAt(cluster.node(1).url)).behaviour;
   await cluster.start(1, LIMIT);
   await cluster.start(2, LIMIT, "--learner");
-  const common = vi.spyOn(Behaviours.prototype, "common");
+  const common = vi.spyOn(ClusterVersions.prototype, "common");
   await cluster.start(1);
   await expect.poll(() => common.mock.settledResults.map(({ value }) => value)).toContain(8);
   expect(await version()).toBe(8);
 
   await cluster.start(2, "--learner");
-  await expect.poll(version).toBe(NEWEST_BEHAVIOUR);
+  await expect.poll(version).toBe(NEWEST_CLUSTER_VERSION);
   const late = await cluster.start(3, LIMIT, "--learner");
   expect(await publishTo(late.url, "a", "b")).toBe("stored");
   expect(cluster.warnings).toContainEqual(expect.stringContaining("already above --max-cluster-version"));

@@ -1,6 +1,10 @@
 /** Whether a webhook's retries count as the operator's own, and the time after which it gives a message up. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { assertKnown, replaced, storable } from "../../../src/protocols/http/consumers/consumer-settings.js";
+import {
+  assertSettingsSupported,
+  replaceConsumerSettings,
+  storable,
+} from "../../../src/protocols/http/consumers/consumer-settings.js";
 import { receiver } from "../../support/endpoints.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api } from "./api.js";
@@ -43,11 +47,15 @@ it("giveUpSeconds stays until it is reset, and is only for what the cluster push
 
 it("before behaviour 7 the new settings are refused, and the flag is left out", () => {
   for (const given of [{ giveUpSeconds: 60 }, { maxRate: 1 }, { headers: { "X-A": "1" } }]) {
-    expect(() => assertKnown(6, given)).toThrow(expect.objectContaining({ code: "upgrade_pending" }));
-    expect(() => assertKnown(7, given)).not.toThrow();
+    expect(() => assertSettingsSupported(6, given)).toThrow(
+      expect.objectContaining({ code: "upgrade_pending" }),
+    );
+    expect(() => assertSettingsSupported(7, given)).not.toThrow();
   }
-  expect(() => assertKnown(6, { giveUpSeconds: 259_200, maxRate: null, headers: null })).not.toThrow();
-  const { settings } = replaced("a", undefined, {
+  expect(() =>
+    assertSettingsSupported(6, { giveUpSeconds: 259_200, maxRate: null, headers: null }),
+  ).not.toThrow();
+  const { settings } = replaceConsumerSettings("a", undefined, {
     filters: ["a"],
     to: "https://crm.example",
     maxAttempts: 5,

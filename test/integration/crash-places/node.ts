@@ -8,7 +8,7 @@ import { resolve } from "node:path";
 import { runNode } from "../../../src/cli/serve/run-node.js";
 import { loadConfig } from "../../../src/config/config.js";
 import { LmdbStateStore } from "../../../src/store/state/lmdb-state-store.js";
-import type { StateChange } from "../../../src/store/state/state-store.js";
+import type { StateStoreChange } from "../../../src/store/state/state-store.js";
 
 /** Small files, so that a second of load is enough for all that happens to them. */
 const SIZES = { logSegmentBytes: 96 * 1024, messageSegmentBytes: 96 * 1024, snapshotLogBytes: 128 * 1024 };
@@ -87,7 +87,9 @@ for (const name of ["fdatasync", "ftruncate", "writev", "write"] as const) aroun
 syncBuiltinESMExports();
 
 const commit = LmdbStateStore.prototype.commit;
-LmdbStateStore.prototype.commit = async function committed(changes: readonly StateChange[]): Promise<void> {
+LmdbStateStore.prototype.commit = async function committed(
+  changes: readonly StateStoreChange[],
+): Promise<void> {
   at("before commit of the state");
   await commit.call(this, changes);
   at("after commit of the state");

@@ -8,7 +8,7 @@ import { Link } from "../../../src/replica/feed/link.js";
 import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.js";
 import { FEED_VERSION, type Notice } from "../../../src/replica/feed/protocol.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { eventually } from "../../support/eventually.js";
 import { asLocalAdministrator, clientAt, edgeOf, post, secretFile, started } from "./stage.js";
 
@@ -80,7 +80,7 @@ it("an edge stops when its member comes back with other data", async () => {
 });
 
 it.each([
-  ["edge_too_old", { behaviour: NEWEST_BEHAVIOUR - 1 }, "upgrade it to the members' release"],
+  ["edge_too_old", { behaviour: NEWEST_CLUSTER_VERSION - 1 }, "upgrade it to the members' release"],
   ["member_too_old", { feedVersion: FEED_VERSION + 1 }, "upgrade the members first"],
 ])("a member answers an edge of another release with %s", async (code, release, remedy) => {
   const member = await started();
@@ -95,7 +95,7 @@ it.each([
   onTestFinished(() => link.close("the test ends"));
   link.tell({
     ...{ kind: "hello", name: "edge-other", streamTag: "", index: 0, term: 0 },
-    ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_BEHAVIOUR, ...release },
+    ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_CLUSTER_VERSION, ...release },
     facts: { version: "0.0.1", mqtt: "", http: "", clients: 0 },
   });
   await eventually(() => expect(link.isOpen).toBe(false));

@@ -50,7 +50,7 @@ it("gives a series and a range as its member does, and the member finds a time w
   for (const payload of ["1", "2", "x"]) await post(member, "a", payload);
   const edge = await edgeOf([member]);
   const { id } = (await (await post(edge, "a", "4")).json()) as { id: string };
-  const searches = vi.spyOn(SegmentStore.prototype, "startOfPast");
+  const searches = vi.spyOn(SegmentStore.prototype, "startOfHistory");
   onTestFinished(() => searches.mockRestore());
   const answerAt = async (url: string, path: string) => (await fetch(`${url}/topic/${path}&topic=a`)).json();
   for (const [path, expected] of [

@@ -4,7 +4,7 @@ import { type IncomingMessage, request } from "node:http";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { LOCAL_LOGIN } from "../../../src/base/access/model.js";
+import { LOCAL_IDENTITY } from "../../../src/base/access/model.js";
 import { systemClock } from "../../../src/base/runtime/clock.js";
 import { defaultConfig } from "../../../src/config/config.js";
 import { feedLimits } from "../../../src/node/ports.js";
@@ -12,7 +12,7 @@ import { Link } from "../../../src/replica/feed/link.js";
 import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.js";
 import { FEED_VERSION } from "../../../src/replica/feed/protocol.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { eventually } from "../../support/eventually.js";
 import { Admin } from "../clients/closed-node.js";
 import { certify, root } from "../tls/certificates.js";
@@ -22,7 +22,9 @@ import { asLocalAdministrator, edgeOf, post, secretFile, started } from "./stage
 const UPGRADE = { connection: "Upgrade", upgrade: "jangada-edge" };
 const DIRECT = { ...UPGRADE, "keep-alive": "jangada-edge" };
 const FORGED = {
-  "jangada-client": Buffer.from(JSON.stringify({ login: LOCAL_LOGIN, address: "::1" })).toString("base64url"),
+  "jangada-client": Buffer.from(JSON.stringify({ login: LOCAL_IDENTITY, address: "::1" })).toString(
+    "base64url",
+  ),
 };
 
 /** The socket is there if the member has switched protocols. */
@@ -71,7 +73,7 @@ describe("without a secret", () => {
     onTestFinished(() => link.close("the test ends"));
     link.tell({
       ...{ kind: "hello", name: "edge-curious", streamTag: "", index: 0, term: 0 },
-      ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_BEHAVIOUR },
+      ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_CLUSTER_VERSION },
       facts: { version: "0.0.1", mqtt: "", http: "", clients: 0 },
     });
     await eventually(() => expect(frames).not.toEqual([]));

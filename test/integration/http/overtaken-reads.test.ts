@@ -24,7 +24,7 @@ async function overtaken(path: (id: string) => string) {
     broker.store.trim(topicId, broker.head - 1);
     return id;
   };
-  for (const name of ["history", "matching", "startOfPast"] as const) {
+  for (const name of ["history", "matching", "startOfHistory"] as const) {
     const real = broker.messages[name].bind(broker.messages) as (...given: unknown[]) => Promise<never>;
     const spy = vi.spyOn(broker.messages, name).mockImplementation(async (...given: unknown[]) => {
       replaced ??= replace();

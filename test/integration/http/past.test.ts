@@ -210,8 +210,8 @@ describe("the messages of filters", () => {
   it("end at the position in the header, whatever is published during the search", async () => {
     await publish("race", "before");
     const { store } = host.broker;
-    const search = store.startOfPast.bind(store);
-    vi.spyOn(store, "startOfPast").mockImplementationOnce(async (query) => {
+    const search = store.startOfHistory.bind(store);
+    vi.spyOn(store, "startOfHistory").mockImplementationOnce(async (query) => {
       await publish("race", "meanwhile");
       return search(query);
     });

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import type { Series } from "../../../clients/js/src/series.js";
-import { numberOf, numericFieldsOf } from "../../../common/fields.js";
-import { PastReads } from "../../../src/protocols/http/past/past-reads.js";
+import { numericFieldsOf, parseNumericValue } from "../../../common/fields.js";
+import { HistoryReads } from "../../../src/protocols/http/past/past-reads.js";
 import { fieldPathOf } from "../../../src/protocols/http/past/series-query.js";
 import { POINTS_MAX } from "../../../src/store/series/grid.js";
 import { LineReader } from "../../../src/store/series/line.js";
@@ -132,7 +132,7 @@ it("finds each field by the path that the dashboard and the hint give it", () =>
     fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (json) => {
       const text = JSON.stringify(json);
       for (const [path, value] of numericFieldsOf(text))
-        expect(numberAt(Buffer.from(text), fieldPathOf(path))).toBe(numberOf(value));
+        expect(numberAt(Buffer.from(text), fieldPathOf(path))).toBe(parseNumericValue(value));
     }),
   );
 });
@@ -290,7 +290,7 @@ function duringRead({ broker }: Pick<HttpHost, "broker">, deed: () => unknown) {
 it("reads no further page when its caller has left", async () => {
   await publish("left", Array(5_000).fill("1"));
   const leaving = new AbortController();
-  const [turns, lines] = [vi.spyOn(PastReads.prototype, "run"), vi.spyOn(LineReader.prototype, "read")];
+  const [turns, lines] = [vi.spyOn(HistoryReads.prototype, "run"), vi.spyOn(LineReader.prototype, "read")];
   const reads = duringRead(host, async () => {
     leaving.abort();
     await expect.poll(() => turns.mock.lastCall?.[1].destroyed).toBe(true);

@@ -3,7 +3,7 @@ import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { AnswerBudget } from "../../../src/protocols/http/answer-budget.js";
+import { ResponseBudget } from "../../../src/protocols/http/answer-budget.js";
 import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";
@@ -23,10 +23,10 @@ const isOverloaded = expect.objectContaining({ code: "overloaded" });
 
 describe("the budget", () => {
   let clock: ManualClock;
-  let budget: AnswerBudget;
+  let budget: ResponseBudget;
   beforeEach(() => {
     clock = new ManualClock();
-    budget = new AnswerBudget(clock, 100 * MIB);
+    budget = new ResponseBudget(clock, 100 * MIB);
   });
 
   /** Asks for room; `made` is the list of those that got it, `done` ends the making. */
@@ -247,7 +247,7 @@ it("pages that nobody reads: past the ceiling the next waits, then is 503, other
     raws.push(raw.sendHead("GET /topics/large/messages?limit=1000 HTTP/1.1", "Host: x", "Connection: close"));
     return raw;
   };
-  const standing = Math.floor(limits.httpAnswerBytesMax / limits.historyBytesMax) - 1;
+  const standing = Math.floor(limits.httpResponseBytesMax / limits.historyBytesMax) - 1;
   for (let i = 0; i < standing; i += 1) {
     const raw = await ask();
     await raw.until((text) => text !== "");

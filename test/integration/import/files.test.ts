@@ -3,9 +3,9 @@ import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { hostname } from "node:os";
 import { describe, expect, it } from "vitest";
 import { NUMBERS, SCOPES, SWITCHES } from "../../../src/cli/import/conf/options.js";
-import { readConf, type Version } from "../../../src/cli/import/conf/read-conf.js";
+import { type MosquittoVersion, readConf } from "../../../src/cli/import/conf/read-conf.js";
 import { errorCount, planOf } from "../../../src/cli/import/plan/plan.js";
-import { reportOf } from "../../../src/cli/import/report.js";
+import { formatImportReport } from "../../../src/cli/import/report.js";
 import { Site } from "./support.js";
 
 const HASH = `$6$${Buffer.alloc(12).toString("base64")}$${Buffer.alloc(64).toString("base64")}`;
@@ -17,13 +17,13 @@ const FILES = {
 };
 const TLS = "certfile @/certs/server.pem\nkeyfile @/certs/server.key";
 
-function planned(text: string, version: Version = "2.0", site = new Site(FILES)) {
+function planned(text: string, version: MosquittoVersion = "2.0", site = new Site(FILES)) {
   site.write("mosquitto.conf", text);
   const plan = planOf(readConf(site.path("mosquitto.conf"), version), "/data");
   const grants = plan.rules?.changes.flatMap((one) =>
     one.op === "grant" ? [`${one.to} ${one.right} ${one.filter}`] : [],
   );
-  const said = reportOf(plan, true).join("\n").replaceAll(`${site.folder}/`, "");
+  const said = formatImportReport(plan, true).join("\n").replaceAll(`${site.folder}/`, "");
   return { plan, grants, said, settings: Object.fromEntries(plan.settings) };
 }
 
@@ -47,7 +47,7 @@ it("has a verdict for every option, on and off, alone and in a listener and a br
     )) {
       const { lines } = planned(text, "2.1", site).plan.conf;
       expect(
-        lines.filter(({ isJudged }) => !isJudged),
+        lines.filter(({ hasVerdict }) => !hasVerdict),
         text,
       ).toEqual([]);
       for (const { kind, detail } of lines.flatMap(({ verdicts }) => verdicts))
@@ -128,7 +128,7 @@ describe("logins", () => {
     const { grants, said, plan } = planned(`per_listener_settings true
 listener 1883\npassword_file @/passwd\nacl_file @/acl
 listener 9001 127.0.0.1\nprotocol websockets\nallow_anonymous true\npassword_file @/others\nacl_file @/wide`);
-    expect([grants, plan.logins.isAnonymous]).toEqual([["ann read a/#"], false]);
+    expect([grants, plan.auth.isAnonymous]).toEqual([["ann read a/#"], false]);
     expect(said).toMatch(/allow_anonymous true\n +cannot be carried over/);
     expect(said).toMatch(/more open than mosquitto: .*can also log in at port 1883/);
   });
@@ -137,7 +137,7 @@ listener 9001 127.0.0.1\nprotocol websockets\nallow_anonymous true\npassword_fil
     const { grants, plan } =
       planned(`plugin_load pw /usr/lib/mosquitto_password_file.so\nplugin_opt_password_file @/passwd
 global_plugin /usr/lib/mosquitto_acl_file.so\nplugin_opt_acl_file @/acl\nlistener 1883\nplugin_use pw`);
-    expect([grants, plan.logins.passwords.length]).toEqual([["ann read a/#"], 1]);
+    expect([grants, plan.auth.passwords.length]).toEqual([["ann read a/#"], 1]);
   });
 
   it.each([

@@ -100,20 +100,20 @@ it("the state machine refuses the topic until all members know it", () => {
   const driver = new Driver();
   const publish = publishOf(stateOf("a"), "1");
   const create = { kind: "create-topic", topic: stateOf("b"), retention: {}, ifMissing: false } as const;
-  driver.apply({ kind: "adopt-behaviour", behaviour: 5 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 5 });
   for (const command of [publish, create])
     expect(driver.result(command)).toMatchObject({ code: "invalid_topic" });
-  driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
   expect(driver.result(publish).kind).toBe("published");
   expect(driver.result(create).kind).not.toBe("failed");
 });
 
 it("the state machine applies the same right when the rules have changed since the MQTT server asked", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 6 }, change(user("a"), grant("a", "write", "#")));
-  driver.apply(open("site", { login: loginOf("a") }), change(user("b")));
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 }, change(user("a"), grant("a", "write", "#")));
+  driver.apply(open("site", { identity: loginOf("a") }), change(user("b")));
   const publish = (id: string) =>
-    driver.result({ ...publishOf(stateOf(id), "1"), publisher: 1, actor: { revision: 1, login: null } });
+    driver.result({ ...publishOf(stateOf(id), "1"), publisher: 1, actor: { revision: 1, identity: null } });
   expect(publish("site").kind).toBe("published");
   expect(publish("other")).toMatchObject({ code: "not_authorized" });
   driver.apply(change(revoke("a", "write", "#")));

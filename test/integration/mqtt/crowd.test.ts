@@ -6,7 +6,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { Admission } from "../../../src/protocols/listen/admission.js";
+import { ConnectionRateLimiter } from "../../../src/protocols/listen/admission.js";
 import { Ports } from "../../../src/protocols/listen/ports.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { autoClose } from "../../support/cleanup.js";
@@ -19,7 +19,7 @@ function crowdOf(count: number, perSecond = 400) {
   const clock = new ManualClock();
   const warn = vi.fn();
   const log = new RateLimitedLog({ ...silentLogger, warn }, clock);
-  const admission = new Admission({ clock, log, perSecond });
+  const admission = new ConnectionRateLimiter({ clock, log, perSecond });
   const entered: number[] = [];
   for (let nth = 0; nth < count; nth += 1) admission.add(() => entered.push(nth));
   /** Gives the number of connections that entered meanwhile. */
@@ -161,7 +161,7 @@ it("of the clients that waited unread behind a crowd, one that gave up never rea
   let isBusy = true;
   const ports = new Ports({
     ...{ name: "MQTT", host: "127.0.0.1", clock, logger: silentLogger, metrics: { refused: vi.fn() } },
-    ...{ sockets, socketsMax: 20, plainAnswer: "", isBusy: () => isBusy },
+    ...{ sockets, socketsMax: 20, plainResponse: "", isBusy: () => isBusy },
     accept: (socket) =>
       socket.once("data", (bytes) => {
         entered.push(/gone|busy|here/.exec(String(bytes))?.[0] ?? "");

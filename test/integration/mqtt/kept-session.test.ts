@@ -1,7 +1,7 @@
 /** What the group holds of a session: its subscriptions are committed before they are answered, and so is what PUBREL relies on. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { FIRST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";
 import { packet, RawClient, text, subscribePacket as v3Subscribe } from "./support/raw-client.js";
@@ -129,7 +129,7 @@ describe("its subscriptions", () => {
 
   it("past their ceiling (3.9.3: quota)", async () => {
     await server.close();
-    server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_BEHAVIOUR) });
+    server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_CLUSTER_VERSION) });
     client = await connected(server.port, "c", KEPT);
     const many = Array.from(
       { length: limits.subscriptionsPerConnectionMax },

@@ -226,8 +226,8 @@ describe.each([
   it("misses nothing that is published during the search, and has one search at a time", async () => {
     await publish("a a b");
     const { store } = server.broker;
-    const real = store.startOfPast.bind(store);
-    const search = vi.spyOn(store, "startOfPast").mockImplementationOnce(async (query) => {
+    const real = store.startOfHistory.bind(store);
+    const search = vi.spyOn(store, "startOfHistory").mockImplementationOnce(async (query) => {
       await publish("a a");
       expect(search).toHaveBeenCalledTimes(1);
       return real(query);
@@ -243,7 +243,7 @@ describe.each([
     const reader = await connect();
     await reader.subscribe("a", ALL);
     expect(positions(await reader.rest("a"))).toEqual([1]);
-    const search = vi.spyOn(server.broker.store, "startOfPast");
+    const search = vi.spyOn(server.broker.store, "startOfHistory");
     expect(await reader.subscribe("a", ALL)).toMatchObject({
       granted: [1],
       properties: {
@@ -499,7 +499,7 @@ describe("SUBACK names the cause", () => {
   });
 
   it("for a search that fails; one that may succeed elsewhere ends the connection", async () => {
-    vi.spyOn(server.broker.store, "startOfPast")
+    vi.spyOn(server.broker.store, "startOfHistory")
       .mockRejectedValueOnce(new Error("EIO"))
       .mockRejectedValueOnce(new JangadaError("not_ready", "paused"));
     const reader = await Reader.connect();

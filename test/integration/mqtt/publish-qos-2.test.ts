@@ -1,7 +1,7 @@
 /** QoS 2 towards the server (MQTT 3.1.1 and 5.0, 4.3.3): once per packet identifier until PUBREL, byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { FIRST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";
 import { RawClient } from "./support/raw-client.js";
@@ -205,7 +205,7 @@ describe("publishes without a last answer (MQTT-3.3.4-9)", () => {
     ["that ends with its connection", {}],
     ["that is kept", KEPT],
   ])("a session %s: as many as there are identifiers, which Receive Maximum says", async (_what, options) => {
-    await server.broker.perform({ kind: "adopt-behaviour", behaviour: 2 });
+    await server.broker.perform({ kind: "adopt-behaviour", clusterVersion: 2 });
     const client = await connected(server.port, "publisher", options);
     for (let from = 1; from <= 65_535; from += 13_107) {
       client.send(many(13_107, from));
@@ -263,7 +263,7 @@ describe("5.0, a session that is kept, when the broker takes nothing", () => {
 
   it("one that a full session has no room for is refused, and the connection goes on: only its client can make room", async () => {
     await server.close();
-    server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_BEHAVIOUR) });
+    server = await startMqtt({ broker: new FakeBroker(undefined, FIRST_CLUSTER_VERSION) });
     const lost = await connected(server.port, "publisher", KEPT);
     const full = Array.from({ length: limits.unreleasedMax }, (_, i) =>
       publishPacket("a", "x", { id: i + 1, qos: 2 }),

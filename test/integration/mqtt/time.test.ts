@@ -62,7 +62,7 @@ it("strangers who say nothing keep nobody out: while many wait each has five sec
   const lines = Array.from({ length: full }, stranger);
   const refused = await RawClient.open(server.port);
   await refused.expectClosed();
-  clock.advance(limits.crowdedConnectTimeoutMs + limits.closeLingerMs);
+  clock.advance(limits.stormConnectTimeoutMs + limits.closeLingerMs);
   expect(server.metrics.of("refused connect_timeout")).toBe(CONNECTIONS_MAX);
   await until(() => lines.filter(({ closed }) => closed).length === CONNECTIONS_MAX);
   await RawClient.connected(server.port, "later");

@@ -5,7 +5,7 @@ import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
 import { Ranking } from "../../../src/protocols/http/routes/ranking.js";
 import { History } from "../../../src/services/overview/history.js";
-import { type Backlog, Lags } from "../../../src/services/overview/lags.js";
+import { type ConnectionBacklog, Lags } from "../../../src/services/overview/lags.js";
 import { Meters, STEP_MS } from "../../../src/services/overview/meters.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { startHttpHost } from "../../support/http-host.js";
@@ -31,7 +31,7 @@ function stage(isWide = false) {
   const clock = new ManualClock();
   const broker = new FakeBroker();
   const name = { id: "c", edge: "sse", user: "", address: "" } as const;
-  let backlog: Backlog;
+  let backlog: ConnectionBacklog;
   const meters = new Meters(clock);
   broker.brokers.onPublish = (messages) => meters.applied(messages);
   const lags = new Lags({

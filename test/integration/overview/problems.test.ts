@@ -2,10 +2,10 @@
 
 import { expect, it, test } from "vitest";
 import * as rules from "../../../src/services/overview/problems.js";
-import type { NodeReport, Problem } from "../../../src/services/overview/report.js";
+import type { NodeReport, OverviewProblem } from "../../../src/services/overview/report.js";
 import { removalProblems } from "../../../src/services/retention/problems.js";
 
-const told = (problems: Iterable<Problem>): string =>
+const told = (problems: Iterable<OverviewProblem>): string =>
   [...problems].map(({ severity, kind, node }) => `${severity} ${kind} ${node}`).join();
 
 function status(leaderId: string, alive: readonly boolean[]) {
@@ -26,7 +26,7 @@ test.each([
 it("a returning member is shown with its progress", () => {
   const group = status("1", [true]);
   const catchUp = { by: "log", bytesLeft: 1_024, bytesTotal: 4_096, secondsLeft: 90 } as const;
-  const [problem] = rules.returnProblems({
+  const [problem] = rules.catchUpProblems({
     ...group,
     members: group.members.map((it) => ({ ...it, catchUp })),
   });

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { request } from "node:http";
 import { expect, it } from "vitest";
-import { OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { post, started } from "../edge/stage.js";
 
@@ -11,7 +11,7 @@ it("a deletion that was held up for a minute deletes nothing", async () => {
   await post(member, "door", "closed");
   const deleteAfter = async (ms: number): Promise<number> => {
     const socket = await dialMember(member.url, "request", null);
-    const client = JSON.stringify({ login: OPEN_LOGIN, address: "::1", passedAtMs: Date.now() - ms });
+    const client = JSON.stringify({ login: OPEN_IDENTITY, address: "::1", passedAtMs: Date.now() - ms });
     const headers = { "jangada-client": Buffer.from(client).toString("base64url") };
     const options = { method: "DELETE", path: "/topics/door", headers, createConnection: () => socket };
     const [answer] = await once(request(options).end(), "response");

@@ -1,7 +1,7 @@
 /** Three members and an edge on the simulator's clock, network and disks, with the times of production. Only the test causes faults. */
 import type { IConnectPacket, Packet } from "mqtt-packet";
 import { expect } from "vitest";
-import { OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { type Command, NO_PROPERTIES, type PublishCommand } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
@@ -143,7 +143,7 @@ export class StagedCluster {
     const results: string[] = [];
     const done = (result: CommandResult) =>
       results.push(result.kind === "failed" ? result.code : result.kind);
-    this.world.after(0, () => life.submit(command, done, OPEN_LOGIN), life.scope);
+    this.world.after(0, () => life.submit(command, done, OPEN_IDENTITY), life.scope);
     return results;
   }
 

@@ -1,6 +1,6 @@
 /** Nothing happens early, by the true time. */
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import { OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import type { Life } from "../../sim/life.js";
 import type { MemberLife } from "../../sim/member-life.js";
 import { EPOCH_MS } from "../../sim/sim-clock.js";
@@ -20,7 +20,12 @@ async function visit(life: Life, seconds: number): Promise<() => void> {
     will: { topic: "will", payload: Buffer.from("gone"), properties: { willDelayInterval: seconds } },
   });
   const presence = { topic: "online", info: null, graceMs: 1_000 * seconds };
-  const hold = life.presences.hold({ ...presence, login: OPEN_LOGIN, clientId: "", ended: () => undefined });
+  const hold = life.presences.hold({
+    ...presence,
+    identity: OPEN_IDENTITY,
+    clientId: "",
+    ended: () => undefined,
+  });
   await cluster.until(() => cluster.payloadsOf("online").length > 0);
   return () => {
     connection.end();

@@ -12,11 +12,11 @@ async function fullNode() {
   await putRule(node.url, "audit/#", { bytes: 2_000, whenFull: "refuse" });
   expect(await publishTo(node.url, "audit/old", "x".repeat(3_000))).toBe("stored");
   const makeRoom = () => fetch(`${node.url}/topics/audit%2Fold`, { method: "DELETE" });
-  return { node, makeRoom };
+  return { node, ensureCapacity: makeRoom };
 }
 
 it("a member and an edge refuse over HTTP and MQTT, until a deletion makes room", async () => {
-  const { node, makeRoom } = await fullNode();
+  const { node, ensureCapacity } = await fullNode();
   const edge = await edgeOf([node]);
   for (const at of [node, edge]) {
     for (const topic of ["audit/a", "audit/a&delay=1s"])
@@ -36,7 +36,7 @@ it("a member and an edge refuse over HTTP and MQTT, until a deletion makes room"
   expect(await (await fetch(`${node.url}/metrics`)).text()).toContain(
     'jangada_retention_rule_refusing{filter="audit/#"} 1',
   );
-  await makeRoom();
+  await ensureCapacity();
   await eventually(async () => expect(await publishTo(edge.url, "audit/a", "again")).toBe("stored"));
   expect(await payloadsOf(node.url, "audit/a")).toEqual(["again"]);
 });
@@ -44,7 +44,7 @@ it("a member and an edge refuse over HTTP and MQTT, until a deletion makes room"
 it.each([1, 2] as const)(
   "a 3.1.1 client that is refused at QoS %i repeats none of its other messages",
   async (qos) => {
-    const { node, makeRoom } = await fullNode();
+    const { node, ensureCapacity } = await fullNode();
     const client = await clientAt(node, {
       protocolVersion: 4,
       clientId: "device",
@@ -59,7 +59,7 @@ it.each([1, 2] as const)(
       client.publishAsync("other", "behind", { qos: 1 }),
     ]);
     await expect.poll(() => closes).toBeGreaterThan(3);
-    await makeRoom();
+    await ensureCapacity();
     await sent;
     expect(await payloadsOf(node.url, "other")).toEqual(["before", "behind"]);
     expect(await payloadsOf(node.url, "audit/a")).toEqual(["refused"]);
@@ -82,13 +82,13 @@ it("a bridge goes on with the QoS 0 messages of other topics", async () => {
 });
 
 it("a bridge leaves its messages at the other broker, and brings them in order when there is room", async () => {
-  const [{ node, makeRoom }, other] = await Promise.all([fullNode(), started()]);
+  const [{ node, ensureCapacity }, other] = await Promise.all([fullNode(), started()]);
   const api = new Api(node.url);
   await connectBridge(api, "site", { to: `mqtt://${other.node.mqtt}`, filters: [], in: ["audit/#"] });
   for (const payload of ["1", "2", "3"]) await publishTo(other.url, "audit/a", payload);
   await eventually(async () =>
     expect((await api.show("site")).lastError?.message).toMatch(/retention rule is full/),
   );
-  await makeRoom();
+  await ensureCapacity();
   await eventually(async () => expect(await payloadsOf(node.url, "audit/a")).toEqual(["1", "2", "3"]));
 });

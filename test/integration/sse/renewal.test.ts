@@ -3,7 +3,7 @@ import { EventSource } from "eventsource";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { follow } from "../../../clients/js/src/follow.js";
 import { Nodes } from "../../../clients/js/src/nodes.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { startHttpHost } from "../../support/http-host.js";
@@ -19,7 +19,7 @@ async function start() {
   const host = await startHttpHost({ clock });
   const { broker, httpServer } = host;
   const commit = (command: Command) => new Promise((done) => broker.submit(command, done));
-  await commit({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
+  await commit({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   onTestFinished(async () => {
     const closed = host.close();
     clock.advance(2_000);

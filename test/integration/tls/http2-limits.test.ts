@@ -10,7 +10,7 @@ import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import type { HttpServerOptions } from "../../../src/protocols/http/server/server.js";
 import { TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { pairOf } from "../../../src/services/security/certificate-files.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { proxyTo } from "../../support/endpoints.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -47,7 +47,9 @@ async function start(
 
 test("streams with a presence end within 40 s when their client answers no PING, and other streams stay", async () => {
   const { https, httpServer, clock, broker } = await start();
-  await new Promise((done) => broker.submit({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, done));
+  await new Promise((done) =>
+    broker.submit({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, done),
+  );
   const proxy = await proxyTo(https);
   const session = await sessionAt(proxy.authority);
   await follow2(session, "a");

@@ -9,7 +9,10 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { inNetworks } from "../../../src/config/networks.js";
-import { Admission, createAdmissions } from "../../../src/protocols/listen/admission.js";
+import {
+  ConnectionRateLimiter,
+  createConnectionRateLimiters,
+} from "../../../src/protocols/listen/admission.js";
 import { Ports } from "../../../src/protocols/listen/ports.js";
 import { readProxyHeader } from "../../../src/protocols/listen/proxy-header.js";
 import { HandshakeQueue, TlsService } from "../../../src/protocols/listen/tls-service.js";
@@ -92,12 +95,12 @@ async function openPorts(socketsMax = 2, perSecond = 0) {
   const log = new RateLimitedLog(shared.logger, clock);
   const ports = new Ports({
     ...shared,
-    ...(perSecond > 0 && { admissions: createAdmissions({ clock, log, perSecond }) }),
+    ...(perSecond > 0 && { admissions: createConnectionRateLimiters({ clock, log, perSecond }) }),
     name: "MQTT",
     host,
     sockets,
     socketsMax: 99,
-    plainAnswer: "",
+    plainResponse: "",
     tls: { service, port: 0 },
     proxyProtocolFrom: [host],
     metrics: { refused: (code) => refused.push(code) },
@@ -143,7 +146,7 @@ test("a ClientHello waits for its turn beyond the deadline, and one that was giv
     heard.mockClear();
     return socket;
   };
-  const heard = vi.spyOn(Admission.prototype, "add");
+  const heard = vi.spyOn(ConnectionRateLimiter.prototype, "add");
   onTestFinished(() => heard.mockRestore());
   await hello();
   (await hello()).destroy();

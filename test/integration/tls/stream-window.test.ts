@@ -8,9 +8,9 @@ test("over TLS the window grows with the bytes that drained quickly, and shrinks
   const clock = new ManualClock();
   const window = new StreamWindow(clock, true);
   const after = (bytes: number, ms = 0): number => {
-    window.look(bytes);
+    window.sample(bytes);
     clock.spend(ms);
-    window.look(0);
+    window.sample(0);
     return window.bytesMax;
   };
   expect([after(100), after(start), after(most), after(most, lineWaitMs)]).toEqual([

@@ -90,7 +90,7 @@ export class AlarmBook {
   }
 
   /** The machine and the time book have seen the envelope. */
-  applied({ commands, lacksRoom }: Envelope, { results, effects }: Applied, { atMs }: Proposal): void {
+  applied({ commands, lacksCapacity }: Envelope, { results, effects }: Applied, { atMs }: Proposal): void {
     this.#proposedMs = atMs;
     this.outages.committed();
     this.#noteLostNodes();
@@ -104,10 +104,10 @@ export class AlarmBook {
     for (const rule of this.rules.values()) rule.revision ??= this.#machine.alarms.get(rule.name)!.revision;
     for (const message of effects.flatMap((effect) => (effect.kind === "append" ? effect.messages : []))) {
       if (!message.topic.name.startsWith(ALARMS)) continue;
-      this.#check(lacksRoom !== true, () => `${message.topic.name} is published without room`);
+      this.#check(lacksCapacity !== true, () => `${message.topic.name} is published without room`);
       this.#published(message);
     }
-    if (lacksRoom) return;
+    if (lacksCapacity) return;
     for (const [alarm, owed] of this.#owed) this.#check(owed.length === 0, () => `${alarm} lacks ${owed}`);
     const retained = this.#machine.retained.matching([`${ALARMS}#`], 0).map(({ topic }) => topic.name);
     this.#check(

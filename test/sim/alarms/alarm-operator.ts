@@ -1,7 +1,7 @@
 /** Sets, changes, mutes and removes alarm rules at any member or edge, and takes sensors away. The book learns from the log what was done. */
 
 import { JangadaError } from "../../../src/base/errors.js";
-import { survey } from "../../../src/protocols/http/alarms/last-readings.js";
+import { collectLastReadings } from "../../../src/protocols/http/alarms/last-readings.js";
 import type { HttpContext } from "../../../src/protocols/http/context.js";
 import type { AlarmSettings, Command } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
@@ -83,7 +83,10 @@ export class AlarmOperator {
     if (rule === undefined) return;
     const { revision } = rule;
     const clock = new SimClock(this.#setting.world, scope, () => 0);
-    const { readings } = await survey({ broker, clock } as unknown as HttpContext, rule.settings);
+    const { readings } = await collectLastReadings(
+      { broker, clock } as unknown as HttpContext,
+      rule.settings,
+    );
     const page = { kind: "watch-topics", name, revision, troubleMs: broker.state.alarms.troubleMs } as const;
     if (await this.#submit(life, { ...page, readings: readings.slice(0, 2), isLast: false }))
       await this.#submit(life, { ...page, readings: readings.slice(2), isLast: true });

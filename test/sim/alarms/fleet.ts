@@ -4,7 +4,7 @@
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
 import { MISHAPS, type Stage, strike } from "../lull/mishaps.js";
@@ -53,7 +53,10 @@ export class Fleet {
     const { world, history } = setting;
     if (world.violation !== null) return;
     for (const node of group.members) node.upgrade();
-    await this.#until("the upgrade is complete", () => history.machine.behaviour === NEWEST_BEHAVIOUR);
+    await this.#until(
+      "the upgrade is complete",
+      () => history.machine.clusterVersion === NEWEST_CLUSTER_VERSION,
+    );
     await this.#allServe();
     for (const name of RULES) await this.#until(`${name} is set`, () => this.#operator.completes(name));
     this.#isPlanted = true;

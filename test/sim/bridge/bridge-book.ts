@@ -40,8 +40,10 @@ export class BridgeBook {
     for (const [topic, { last, newest }] of this.#in)
       if (last !== newest) return `the newest message as the last of ${topic} here`;
     for (const [topic, { last, newest }] of this.#out) {
-      const isOwed = !this.#ledger.mayStayAway(this.#ledger.at(newest)!) && !this.#mayBeLate(newest);
-      if (last !== newest && isOwed) return `${newest} as the last of ${topic} there, which is ${last}`;
+      const isBrokerInitiated =
+        !this.#ledger.mayStayAway(this.#ledger.at(newest)!) && !this.#mayBeLate(newest);
+      if (last !== newest && isBrokerInitiated)
+        return `${newest} as the last of ${topic} there, which is ${last}`;
     }
     return null;
   }

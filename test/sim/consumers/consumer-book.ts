@@ -3,7 +3,7 @@
  * and compares what workers and endpoints get with it.
  */
 
-import type { Delivery } from "../../../src/services/consumers/consumers.js";
+import type { JobDelivery } from "../../../src/services/consumers/consumers.js";
 import {
   type AckCommand,
   type BuryCommand,
@@ -71,7 +71,7 @@ export class ConsumerBook implements Moment {
   get lacks(): string | null {
     for (const [number, model] of this.#live) {
       for (const work of model.unfinished.values()) {
-        if (model.isOwed(work) && this.#mayRead(model, work.original.topic.name))
+        if (model.isBrokerInitiated(work) && this.#mayRead(model, work.original.topic.name))
           return `the end of ${work.stored.position} at ${model.name}, which is ${work.state}`;
       }
       if (this.hasWork(number)) return `an empty table and backlog at ${model.name}`;
@@ -131,7 +131,7 @@ export class ConsumerBook implements Moment {
   }
 
   /** A worker gets a message. `user` is its login, or "". */
-  pulled(consumer: number, delivery: Delivery, user: string): void {
+  pulled(consumer: number, delivery: JobDelivery, user: string): void {
     const model = this.#all.get(consumer)!;
     const [job, lease] = delivery.receipt.split(".").slice(2).map(Number);
     const grant = model.grants.findLast((it) => it.number === job && it.lease === lease);
@@ -146,7 +146,7 @@ export class ConsumerBook implements Moment {
    * A node that has applied `index` and the access rules `version` begins a push. The result takes the endpoint's answer; it is the
    * same for pushes under one lease.
    */
-  pushed(consumer: number, push: Omit<Delivery, "receipt">, index: number, version: number): Set<string> {
+  pushed(consumer: number, push: Omit<JobDelivery, "receipt">, index: number, version: number): Set<string> {
     const model = this.#all.get(consumer)!;
     const grant = grantAt(model, push.message.position, index);
     this.#delivered(model, grant, push);
@@ -171,7 +171,7 @@ export class ConsumerBook implements Moment {
     return this.#heard.get(key)!;
   }
 
-  #delivered(model: ConsumerModel, grant: Grant | undefined, delivery: Omit<Delivery, "receipt">): void {
+  #delivered(model: ConsumerModel, grant: Grant | undefined, delivery: Omit<JobDelivery, "receipt">): void {
     const { message, attempt, id } = delivery;
     const what = `consumer ${model.name} delivers ${message.position}`;
     if (grant?.position !== message.position || grant.attempt !== attempt) {
@@ -210,7 +210,7 @@ export class ConsumerBook implements Moment {
       this.version += 1;
       for (const model of this.#live.values()) this.#narrow(model);
     }
-    if (command.kind === "adopt-behaviour") this.setsAside ||= command.behaviour >= 7;
+    if (command.kind === "adopt-behaviour") this.setsAside ||= command.clusterVersion >= 7;
     if (command.kind === "delete-topic")
       for (const model of this.#live.values())
         if (command.topic === `$dead/${model.name}`) model.discardLetters();

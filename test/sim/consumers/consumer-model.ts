@@ -4,8 +4,8 @@
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import type { Acknowledgement, ConsumerSettings } from "../../../src/state-machine/command.js";
-import { isBridge } from "../../../src/state-machine/consumers/consumer-view.js";
+import type { ConsumerSettings, JobAcknowledgement } from "../../../src/state-machine/command.js";
+import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Lease, StoredMessage } from "../../../src/state-machine/effects.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import { isFromDeleted } from "../ledger.js";
@@ -97,7 +97,7 @@ export class ConsumerModel {
   }
 
   get isBridge(): boolean {
-    return isBridge(this.settings.destination);
+    return isBridgeDestination(this.settings.destination);
   }
 
   matches(topic: string): boolean {
@@ -108,7 +108,7 @@ export class ConsumerModel {
     return this.unfinished.has(position) || this.#finished.has(position);
   }
 
-  isOwed(work: Work): boolean {
+  isBrokerInitiated(work: Work): boolean {
     if (work.stored !== work.original && isFromDeleted(work.stored, this.#now.deletedNames)) return false;
     return (
       !work.isOptional &&
@@ -189,7 +189,7 @@ export class ConsumerModel {
   }
 
   /** Whether the answer is a late "done", which takes a dead letter back. */
-  withdraws({ job, lease, outcome }: Acknowledgement, origin: string): boolean {
+  withdraws({ job, lease, outcome }: JobAcknowledgement, origin: string): boolean {
     const late = this.#late.get(job);
     const at = this.#letters.findIndex(({ stored }) => stored === late?.letter);
     if (outcome !== "done" || late?.lease !== lease || at === -1) return false;
@@ -265,7 +265,9 @@ export class ConsumerModel {
       work.dueMs <= this.#now.timeMs &&
       !(work.isHeld && work.failedAt === this.done);
     const candidates = isOrdered ? this.#firstOfEachTopic() : [...this.unfinished.values()];
-    return candidates.find((work) => isReady(work) && this.isOwed(work) && !this.#failedBefore(work));
+    return candidates.find(
+      (work) => isReady(work) && this.isBrokerInitiated(work) && !this.#failedBefore(work),
+    );
   }
 
   /** The message that a bridge has to try again before this one. */
@@ -292,13 +294,13 @@ export class ConsumerModel {
   }
 
   /** The work that an answer counts for; `null` for a stale receipt. A late "done" counts until the next lease. */
-  workOf({ job, lease, outcome }: Acknowledgement, origin: string): Work | null {
+  workOf({ job, lease, outcome }: JobAcknowledgement, origin: string): Work | null {
     const work = this.#byJob.get(job);
     if (work?.grant?.lease !== lease || (this.isPushed && origin !== this.owner)) return null;
     return work.state === "leased" || outcome === "done" ? work : null;
   }
 
-  answered(work: Work, { outcome, afterMs, reason }: Acknowledgement, isGivenUp: boolean): void {
+  answered(work: Work, { outcome, afterMs, reason }: JobAcknowledgement, isGivenUp: boolean): void {
     const backoffMs = (): number => {
       const all = this.settings.backoffMs;
       return all[Math.min(work.attempts, all.length) - 1] ?? 0;
@@ -355,7 +357,7 @@ export class ConsumerModel {
 
   drop(work: Work, why: string): void {
     this.#now.world.check(
-      !this.isOwed(work),
+      !this.isBrokerInitiated(work),
       () => `consumer ${this.name} drops ${work.stored.position} (${why}), which it owes`,
     );
     this.#finish(work, "dropped");
@@ -384,9 +386,10 @@ export class ConsumerModel {
     for (const other of this.unfinished.values()) {
       if (other.original.topic.id !== topic.id || other === work) continue;
       const isPlain = work.stored === work.original && other.stored === other.original;
-      const isBefore = isPlain && other.stored.position < position && this.isOwed(other);
-      const isBeside = other.state === "leased" && other.grant?.isOrdered === true && this.isOwed(other);
-      if (isBefore || (isBeside && this.isOwed(work)))
+      const isBefore = isPlain && other.stored.position < position && this.isBrokerInitiated(other);
+      const isBeside =
+        other.state === "leased" && other.grant?.isOrdered === true && this.isBrokerInitiated(other);
+      if (isBefore || (isBeside && this.isBrokerInitiated(work)))
         return `out of order: ${other.stored.position} of ${topic.name} is ${other.state}`;
     }
     return null;

@@ -58,7 +58,7 @@ export class SimOperator {
     const user = life.broker.state.access.isClosed ? this.#chance.pick(USERS) : "";
     const seek = this.#chance.pick([null, this.#position(life)]);
     const settings = this.#settings(user);
-    const isBlamed = life.broker.state.behaviour >= SET_ASIDE_SINCE && this.#chance.of(0.7);
+    const isBlamed = life.broker.state.clusterVersion >= SET_ASIDE_SINCE && this.#chance.of(0.7);
     return putOf(
       { name, revision: 0, settings: isBlamed ? { ...settings, giveUpMs: GIVE_UP_MS } : settings },
       { seek },

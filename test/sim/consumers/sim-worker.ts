@@ -3,9 +3,9 @@
  * never. The consumer book judges what it gets.
  */
 
-import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { JangadaError } from "../../../src/base/errors.js";
-import type { Answer, Delivery } from "../../../src/services/consumers/consumers.js";
+import type { AckRequest, JobDelivery } from "../../../src/services/consumers/consumers.js";
 import { parseReceipt } from "../../../src/services/consumers/receipt.js";
 import { immediateWrite } from "../../../src/state-machine/command.js";
 import { type Consumer, mayPull } from "../../../src/state-machine/consumers/consumer-view.js";
@@ -77,10 +77,10 @@ export class SimWorker {
     );
     if (pulled.length === 0) return;
     const consumer = chance.pick(pulled);
-    const login = this.#loginFor(life, consumer);
+    const identity = this.#loginFor(life, consumer);
     const max = this.isCalm ? 100 : chance.pick([1, 2, 5, 100]);
     const waitMs = this.isCalm || chance.of(0.4) ? 0 : chance.whole(1, 10 * profile.whimMs);
-    const pull = life.consumers.pull(consumer, { max, waitMs, ...(login && { login }) });
+    const pull = life.consumers.pull(consumer, { max, waitMs, ...(identity && { identity }) });
     if (!this.isCalm && chance.of(0.2))
       world.after(chance.around(profile.whimMs / 2), pull.cancel, life.scope);
     this.#await(
@@ -92,7 +92,7 @@ export class SimWorker {
           () => `${this.name} asks for ${max} and gets ${deliveries.length}`,
         );
         for (const delivery of deliveries)
-          history.consumers.pulled(consumer.number, delivery, login?.user ?? "");
+          history.consumers.pulled(consumer.number, delivery, identity?.user ?? "");
         if (deliveries.length > 0) this.#work(consumer.name, deliveries);
         return deliveries.map(({ message, attempt }) => `${message.position}#${attempt}`);
       },
@@ -100,14 +100,19 @@ export class SimWorker {
   }
 
   /** The HTTP edge checks the right before it pulls. */
-  #loginFor({ broker }: Life, { settings }: Consumer): Login | undefined {
+  #loginFor({ broker }: Life, { settings }: Consumer): Identity | undefined {
     const { access } = broker.state;
     if (this.isCalm || !access.isClosed || this.#chance.of(0.5)) return undefined;
-    const login = { ...NO_LOGIN, by: "password", user: USER, revision: access.revision } as const;
-    return mayPull(access, login, settings) ? login : undefined;
+    const identity = {
+      ...ANONYMOUS_IDENTITY,
+      by: "password",
+      user: USER,
+      revision: access.revision,
+    } as const;
+    return mayPull(access, identity, settings) ? identity : undefined;
   }
 
-  #work(name: string, deliveries: readonly Delivery[]): void {
+  #work(name: string, deliveries: readonly JobDelivery[]): void {
     const { world, profile } = this.#setting;
     const chance = this.#chance;
     if (!this.isCalm && chance.of(0.1)) return;
@@ -122,7 +127,7 @@ export class SimWorker {
   }
 
   /** A result while the job is held, or together with its end. A result is a job too, and has no result of its own. */
-  #publish({ receipt, message }: Delivery): void {
+  #publish({ receipt, message }: JobDelivery): void {
     const lives = this.#nodes();
     if (lives.length === 0 || message.topic.name === RESULTS) return;
     const { number: job, ...rest } = parseReceipt(receipt);
@@ -136,7 +141,7 @@ export class SimWorker {
       );
   }
 
-  #answerTo({ receipt, message }: Delivery): Answer {
+  #answerTo({ receipt, message }: JobDelivery): AckRequest {
     const chance = this.#chance;
     const drawn = this.isCalm ? "done" : chance.pick(OUTCOMES);
     const outcome = drawn === "done" && alwaysFails(message) ? "retry" : drawn;
@@ -149,7 +154,7 @@ export class SimWorker {
     };
   }
 
-  #ack(name: string, answers: readonly Answer[]): void {
+  #ack(name: string, answers: readonly AckRequest[]): void {
     const lives = this.#nodes();
     const life = lives.length === 0 ? undefined : this.#chance.pick(lives);
     const consumer = life?.consumers.byName(name);

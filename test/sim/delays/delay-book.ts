@@ -93,16 +93,16 @@ export class DelayBook {
 
   /** The access book must not have seen the envelope yet: what is due comes before its commands. */
   applied(
-    { timeMs, commands, lacksRoom }: Envelope,
+    { timeMs, commands, lacksCapacity }: Envelope,
     { results, effects }: Applied,
     left: Iterable<DelayedView>,
   ): void {
     this.#timeMs = Math.max(this.#timeMs, timeMs);
-    const due = lacksRoom || this.#holdsSingles() ? [] : this.#takeDue(this.#timeMs);
+    const due = lacksCapacity || this.#holdsSingles() ? [] : this.#takeDue(this.#timeMs);
     for (const [at, command] of commands.entries()) {
       if (command.kind === "correct-dates" && results[at]?.kind === "done") this.#correct(command.offsetMs);
       else if (command.kind === "count-downtime") this.#countDowntime(command, results[at]!);
-      else if (command.kind === "recur") due.push(...(lacksRoom ? [] : this.#recur(command)));
+      else if (command.kind === "recur") due.push(...(lacksCapacity ? [] : this.#recur(command)));
       else this.#command(command, results[at]!);
     }
     const expected = due.join(", ");
@@ -201,7 +201,7 @@ export class DelayBook {
     // What was delayed while the cluster was open goes by the grants of `@anonymous`, which cover everything.
     const hasRight =
       user === "" ||
-      actor?.login?.grants?.write.includes("#") ||
+      actor?.identity?.grants?.write.includes("#") ||
       this.#access.permitsAt(this.#access.version, user, "write", topic);
     this.#world.counts[hasRight ? "delayed publishes" : "delayed without the right"] += 1;
     const expiresAtMs =
@@ -275,7 +275,7 @@ export class DelayBook {
 
   #command(command: Command, result: CommandResult): void {
     if (command.kind === "adopt-behaviour" && result.kind === "done")
-      this.#behaviour = Math.max(this.#behaviour, command.behaviour);
+      this.#behaviour = Math.max(this.#behaviour, command.clusterVersion);
     if (command.kind !== "delay" && command.kind !== "cancel-delay") return;
     const world = this.#world;
     const key = `${command.topic} ${command.key}`;
@@ -316,7 +316,7 @@ export class DelayBook {
     this.#waiting.set(key, {
       command,
       isDated,
-      user: command.actor?.login?.user ?? "",
+      user: command.actor?.identity?.user ?? "",
       dueMs,
       number,
       occurrences,

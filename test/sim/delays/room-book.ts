@@ -25,13 +25,13 @@ export class RoomBook {
   }
 
   /** `behaviour` is that of the entry before. Whichever node appended the entry, it did so between the proposal and now. */
-  applied({ lacksRoom }: Envelope, { atMs }: Proposal, behaviour: number): void {
+  applied({ lacksCapacity }: Envelope, { atMs }: Proposal, behaviour: number): void {
     const world = this.#world;
     if (behaviour < ADMISSION_SINCE) this.#olderMs = world.nowMs;
-    if (lacksRoom) world.counts["entries without room"] += 1;
+    if (lacksCapacity) world.counts["entries without room"] += 1;
     const wereFull = [...this.#disks.values()].every((sinceMs) => (sinceMs() ?? atMs) < atMs);
     world.check(
-      lacksRoom === true || !wereFull || atMs <= this.#olderMs,
+      lacksCapacity === true || !wereFull || atMs <= this.#olderMs,
       () => "room: an entry may publish what is due, though every disk is full",
     );
   }

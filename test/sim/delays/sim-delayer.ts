@@ -1,5 +1,5 @@
 /** Delays publishes at any node, replaces and cancels them by their keys, and repeats requests. The delay book judges the log. */
-import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf } from "../ledger.js";
@@ -104,9 +104,14 @@ export class SimDelayer {
   }
 
   /** An edge checks the right before it submits. */
-  #loginFor({ broker }: Life, topic: string): Login | undefined {
+  #loginFor({ broker }: Life, topic: string): Identity | undefined {
     const { access } = broker.state;
-    const login = { ...NO_LOGIN, by: "password", user: USER, revision: access.revision } as const;
-    return access.isClosed && access.rightsOf(login, "").mayWrite(topic) ? login : undefined;
+    const identity = {
+      ...ANONYMOUS_IDENTITY,
+      by: "password",
+      user: USER,
+      revision: access.revision,
+    } as const;
+    return access.isClosed && access.permissionsOf(identity, "").mayWrite(topic) ? identity : undefined;
   }
 }

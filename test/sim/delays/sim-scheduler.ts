@@ -1,6 +1,6 @@
 /** Registers schedules at any node, mostly the same ones again, and replaces and cancels them. The delay book judges the log. */
 
-import { type Timing, timingAt } from "../../../src/protocols/delay-rules.js";
+import { type DelayTiming, timingAt } from "../../../src/protocols/delay-rules.js";
 import { type DelayCommand, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf, REPEATED } from "../ledger.js";
@@ -14,7 +14,7 @@ export class SimScheduler {
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
-  readonly #timings = new Map<string, Timing>();
+  readonly #timings = new Map<string, DelayTiming>();
   #number = 0;
 
   constructor(setting: Setting, nodes: () => readonly Life[], name = "") {
@@ -72,7 +72,7 @@ export class SimScheduler {
     life.submit({ kind: "cancel-delay", topic: TOPIC, key }, () => undefined);
   }
 
-  #timing(): Timing {
+  #timing(): DelayTiming {
     const chance = this.#chance;
     const whims = chance.pick([1, 2, 5]);
     const everyMs = this.#setting.profile.whimMs * whims;
@@ -86,7 +86,7 @@ export class SimScheduler {
     };
   }
 
-  #command(life: Life, key: string, timing: Timing): DelayCommand {
+  #command(life: Life, key: string, timing: DelayTiming): DelayCommand {
     this.#number += 1;
     const name = `${REPEATED}${this.#number}`;
     const body = {

@@ -1,6 +1,6 @@
 /** The life of an edge or a worker: the product's `EdgeCore` and MQTT edge on simulated ports, and the watch over its state. */
 import type { Duplex } from "node:stream";
-import type { Login } from "../../../src/base/access/model.js";
+import type { Identity } from "../../../src/base/access/model.js";
 import { JangadaError, PAUSED } from "../../../src/base/errors.js";
 import { startCore, stopCore } from "../../../src/node/core.js";
 import { EdgeCore } from "../../../src/node/edge-core.js";
@@ -10,9 +10,9 @@ import type { Mirror } from "../../../src/replica/feed/mirror.js";
 import type { LocalBroker } from "../../../src/replica/local-broker.js";
 import type { Done } from "../../../src/replica/submitter.js";
 import type { ConsumerPort } from "../../../src/services/consumers/consumers.js";
-import type { Presences } from "../../../src/services/presences.js";
+import type { PresenceService } from "../../../src/services/presences.js";
 import type { Requests } from "../../../src/services/requests/requests.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import type { Chance } from "../chance.js";
@@ -44,7 +44,7 @@ export class EdgeLife implements Life {
   readonly cluster: EdgeCore;
   readonly broker: LocalBroker;
   readonly consumers: ConsumerPort;
-  readonly presences: Presences;
+  readonly presences: PresenceService;
   readonly requests: Requests;
   readonly isAlone = false;
   isServing = false;
@@ -83,7 +83,7 @@ export class EdgeLife implements Life {
       members,
       dial: (address) => this.#dial(address),
       isWorker: node !== null,
-      behaviour: NEWEST_BEHAVIOUR,
+      clusterVersion: NEWEST_CLUSTER_VERSION,
       facts: () => ({ version: "0.0.0", mqtt: "", http: "", clients: 0 }),
     });
     this.cluster = core;
@@ -156,8 +156,8 @@ export class EdgeLife implements Life {
     this.#mqtt.attach(stream, "client");
   }
 
-  submit(command: Command, done: Done, login?: Login): void {
-    this.broker.submit(command, (result) => this.scope.alive && done(result), login);
+  submit(command: Command, done: Done, identity?: Identity): void {
+    this.broker.submit(command, (result) => this.scope.alive && done(result), identity);
   }
 
   /** Its state is the one that the members have after the same entry. */

@@ -39,7 +39,7 @@ export class Edges {
   get difference(): string | null {
     const { world, history } = this.#setting;
     const { machine, edges } = history;
-    if (machine.behaviour < EDGES_SINCE) return null;
+    if (machine.clusterVersion < EDGES_SINCE) return null;
     for (const name of edges.admitted.keys())
       if (!this.all.some(({ id }) => id === name)) return `the state does not forget ${name}, which is dead`;
     for (const { id, isServing, isFed, incarnation, scope, link } of this.all) {

@@ -4,7 +4,7 @@
  * written for seconds or minutes, and then one mishap strikes. Some clients go on elsewhere, and others wait for the healing.
  */
 
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import { SimScheduler } from "../delays/sim-scheduler.js";
@@ -48,7 +48,10 @@ export class Lulls {
     const { world, profile, strokes, history } = this.#setting;
     if (profile.lulls.count === 0 || world.violation !== null) return;
     for (const node of this.#stage.group.members) node.upgrade();
-    await this.#until("the upgrade is complete", () => history.machine.behaviour === NEWEST_BEHAVIOUR);
+    await this.#until(
+      "the upgrade is complete",
+      () => history.machine.clusterVersion === NEWEST_CLUSTER_VERSION,
+    );
     await this.#allServe();
     for (let number = 1; number <= profile.lulls.count && world.violation === null; number += 1) {
       const luck = strokes.next("q");

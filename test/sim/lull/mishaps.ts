@@ -20,7 +20,7 @@ export function strike(mishap: Mishap, stage: Stage, place: Life, luck: Chance):
   const edge = stage.edges.all.find((it) => it === place);
   // A worker shares its machine with its node.
   const { id } = edge?.node ?? place;
-  const ms = luck.between(1_000, 6_000) + luck.pick([0, 1, 2]) * profile.submit.submitPatienceMs;
+  const ms = luck.between(1_000, 6_000) + luck.pick([0, 1, 2]) * profile.submit.submitTimeoutMs;
   world.tell("lull", `${mishap} at ${place.id}, ${Math.round(ms)} ms at most`);
   switch (mishap) {
     case "none":

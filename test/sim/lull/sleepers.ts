@@ -1,5 +1,5 @@
 /** Clients of one process that begin every kind of duration there. The time book judges when those end. */
-import { NO_LOGIN } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
 import type { Chance } from "../chance.js";
 import { DELAYED } from "../delays/delay-book.js";
@@ -69,7 +69,13 @@ export class Sleepers {
     const tab = { name, topic: ONLINE + name, user: "", graceMs: 1_000 * this.#luck.pick(SECONDS) };
     const ended = (): void => world.fail(`presence: ${name} is ended, and has lost no right`);
     history.presences.opens(tab);
-    const hold: Hold = presences.hold({ ...tab, info: name, login: NO_LOGIN, clientId: "", ended });
+    const hold: Hold = presences.hold({
+      ...tab,
+      info: name,
+      identity: ANONYMOUS_IDENTITY,
+      clientId: "",
+      ended,
+    });
     return () => {
       history.presences.closes(tab);
       world.after(0, () => hold.release(), scope);

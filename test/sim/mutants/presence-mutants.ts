@@ -16,7 +16,7 @@ const TIGHT_SUBMITTER = {
   proposalsInFlightMax: 1,
   submitBytesMax: 1_000,
   submitCommandsMax: 5,
-  submitPatienceMs: 1_000,
+  submitTimeoutMs: 1_000,
 };
 const ANNOUNCED = withTabs({ announcesClients: true, roamers: 3 });
 

@@ -29,7 +29,7 @@ export class Proposals {
   watch({ submitter, broker }: Serving, way: { propose(payload: Uint8Array): boolean }): void {
     let isPromised = false;
     intercept(submitter, "submit", (submit) => (...args) => {
-      isPromised ||= submitter.pendingCommands === 0 && broker.state.behaviour >= DEADLINES_SINCE;
+      isPromised ||= submitter.pendingCommands === 0 && broker.state.clusterVersion >= DEADLINES_SINCE;
       submit(...args);
     });
     intercept(way, "propose", (propose) => (payload) => {

@@ -2,7 +2,7 @@
  * A writer like one over HTTP: one write at a time, without a session. After any failure, `outcome_unknown` among them, it writes a
  * newer value elsewhere at once. The order book sees to it that the older one never comes after that.
  */
-import { NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { DEADLINES_SINCE } from "../../../src/state-machine/behaviour.js";
 import { type Command, NO_PROPERTIES } from "../../../src/state-machine/command.js";
@@ -13,7 +13,7 @@ import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";
 
 /** A frozen node gives no answer. After the stated time, and the two seconds that a node takes to notice a stall, the write is settled. */
-const SILENCE_MS = limits.submitPatienceMs + 2_000;
+const SILENCE_MS = limits.submitTimeoutMs + 2_000;
 
 export function publishOf(topic: string, id: string): Extract<Command, { kind: "publish" }> {
   const body = { payload: payloadOf(id, id.length), contentType: contentTypeOf(id) };
@@ -65,12 +65,16 @@ export class Writer {
     const id = `${this.name}-${this.#number}`;
     this.#open = { id, life };
     world.tell(this.name, `writes ${id} at n${life.id}`);
-    history.order.sends(this.name, id, life.broker.state.behaviour >= DEADLINES_SINCE);
+    history.order.sends(this.name, id, life.broker.state.clusterVersion >= DEADLINES_SINCE);
     const done = (result: CommandResult): void =>
       this.#ends(id, result.kind === "failed" ? result.code : result.kind);
     const read = (): void => {
       cancelWait();
-      life.submit(publishOf("keep/b", id), done, life.broker.state.access.isClosed ? NO_LOGIN : OPEN_LOGIN);
+      life.submit(
+        publishOf("keep/b", id),
+        done,
+        life.broker.state.access.isClosed ? ANONYMOUS_IDENTITY : OPEN_IDENTITY,
+      );
     };
     const cancelWait = world.after(SILENCE_MS, () => this.#ends(id, "outcome_unknown"));
     world.after(0, read, life.scope);

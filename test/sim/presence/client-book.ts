@@ -3,7 +3,7 @@
  * the connections of the session book, with their nodes. While the announcements are off, there are none.
  */
 import type { Envelope } from "../../../src/state-machine/command.js";
-import { type Applied, nodeOf, type StoredMessage } from "../../../src/state-machine/effects.js";
+import { type Applied, nodeOfProcess, type StoredMessage } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { CLIENTS } from "../ledger.js";
 import type { SessionBook } from "../session-book.js";
@@ -73,7 +73,7 @@ export class ClientBook {
       .filter(({ connected }) => connected || !this.#isOn)
       .map(({ clientId, node }) => `${clientId} at ${node}`);
     const connections = this.#isOn ? [...this.#sessions.connections()] : [];
-    const real = connections.map(([clientId, owner]) => `${clientId} at ${nodeOf(owner)}`);
+    const real = connections.map(([clientId, owner]) => `${clientId} at ${nodeOfProcess(owner)}`);
     this.#world.check(
       String(said.sort()) === String(real.sort()),
       () => `clients: [${said}] are retained where [${real}] are due`,

@@ -82,7 +82,7 @@ export class PresenceBook {
   applied(envelope: Envelope, { results, effects }: Applied): void {
     this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#due = [];
-    if (envelope.lacksRoom !== true) this.#endGraces();
+    if (envelope.lacksCapacity !== true) this.#endGraces();
     for (const [at, command] of envelope.commands.entries()) this.#command(command, results[at]!, envelope);
     const messages = effects
       .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))

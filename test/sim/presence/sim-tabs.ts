@@ -2,7 +2,7 @@
  * Tabs that open, reload and close at any node, as an edge reports them to its node's presences. Several share a topic, with
  * different graces. An operator beside them changes their users' right, and turns `$clients/` on and off.
  */
-import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
 import { PRESENCE_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Chance } from "../chance.js";
@@ -47,7 +47,7 @@ export class SimTabs {
   /** What is still to happen by itself; `null` for nothing. A group with an old build has no presences. */
   get difference(): string | null {
     const { machine, presences, book } = this.#setting.history;
-    if (machine.behaviour < PRESENCE_SINCE) return null;
+    if (machine.clusterVersion < PRESENCE_SINCE) return null;
     for (const { name, user, topic } of this.#open.keys()) {
       if (user !== "" && !book.access.permitsAt(book.access.version, user, "write", topic))
         return `${name} outlives the right of ${user}`;
@@ -121,9 +121,9 @@ export class SimTabs {
 
   #openAt(life: Life, topic: string, graceMs: number): Tab {
     const { world, history, profile } = this.#setting;
-    const login = this.#loginFor(life, topic);
+    const identity = this.#loginFor(life, topic);
     this.#number += 1;
-    const tab = { name: `tab${this.#number}`, topic, user: login.user, graceMs };
+    const tab = { name: `tab${this.#number}`, topic, user: identity.user, graceMs };
     world.tell(tab.name, `opens at n${life.id}: ${JSON.stringify(tab)}`);
     history.presences.opens(tab);
     const ended = (): void => {
@@ -132,19 +132,20 @@ export class SimTabs {
       world.counts["tabs ended by a revocation"] += 1;
       this.#forget(tab, "has lost its right");
     };
-    const hold = life.presences.hold({ topic, info: tab.name, graceMs, login, clientId: "", ended });
+    const hold = life.presences.hold({ topic, info: tab.name, graceMs, identity, clientId: "", ended });
     const stays = this.#open.size < profile.tabs && topic !== TOPICS[0] && this.#chance.of(STAYING);
     this.#open.set(tab, { life, hold, stays });
     return tab;
   }
 
   /** An edge checks the right before it holds. A visitor may write everything. */
-  #loginFor({ broker }: Life, topic: string): Login {
+  #loginFor({ broker }: Life, topic: string): Identity {
     const { access } = broker.state;
     const user = this.#chance.pick(USERS);
-    const login = { ...NO_LOGIN, by: "password", user, revision: access.revision } as const;
-    const mayHold = access.isClosed && access.admits(login) && access.rightsOf(login, "").mayWrite(topic);
-    return mayHold ? login : NO_LOGIN;
+    const identity = { ...ANONYMOUS_IDENTITY, by: "password", user, revision: access.revision } as const;
+    const mayHold =
+      access.isClosed && access.admits(identity) && access.permissionsOf(identity, "").mayWrite(topic);
+    return mayHold ? identity : ANONYMOUS_IDENTITY;
   }
 
   #close(tab: Tab): void {

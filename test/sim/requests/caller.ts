@@ -3,7 +3,7 @@
  * gets the first of its own replies that its process applies, or ends when it has expired. One with a key is repeated at other
  * processes, and the ledger sees to it that it is stored once.
  */
-import { NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
 import type { RequestOutcome } from "../../../src/services/requests/requests.js";
 import { REQUESTS_SINCE } from "../../../src/state-machine/behaviour.js";
@@ -73,7 +73,7 @@ export class Caller {
     const chance = this.#chance;
     world.after(chance.around(2 * profile.whimMs), () => {
       // A group with an old build has no requests.
-      this.#isServed ||= this.isCalm && history.machine.behaviour < REQUESTS_SINCE;
+      this.#isServed ||= this.isCalm && history.machine.clusterVersion < REQUESTS_SINCE;
       if (this.#isServed || chance.of(0.03)) this.#responder.leave();
       if (this.#isServed) return;
       this.#number += 1;
@@ -98,7 +98,7 @@ export class Caller {
     this.#open.add(attempt);
     world.tell(this.name, `asks ${request.id} at n${life.id}, for ${timeoutMs} ms`);
     life.requests.send(this.#commandOf(request), {
-      login: life.broker.state.access.isClosed ? NO_LOGIN : OPEN_LOGIN,
+      identity: life.broker.state.access.isClosed ? ANONYMOUS_IDENTITY : OPEN_IDENTITY,
       timeoutMs,
       field: null,
       published(result) {

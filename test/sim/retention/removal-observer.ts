@@ -3,7 +3,7 @@
  * removed, and none of the limits that the product has computed.
  */
 import type { Clock } from "../../../src/base/runtime/clock.js";
-import { PACKING_SINCE } from "../../../src/state-machine/behaviour.js";
+import { COMPRESSION_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { intercept } from "../life.js";
 import type { MemberLife } from "../member-life.js";
@@ -90,7 +90,7 @@ export class RemovalObserver {
       isPausedAndNeeded: raft.diskPressure.isPausedAndNeeded,
       trueMs: history.time.isTrue ? world.nowMs : Number.POSITIVE_INFINITY,
       packedThrough: this.#packed.through,
-      backlogsCountQos0: profile.files !== null && replica.machine.behaviour < PACKING_SINCE,
+      backlogsCountQos0: profile.files !== null && replica.machine.clusterVersion < COMPRESSION_SINCE,
       cursors: cursorsOf(replica.machine),
       before: this.#floors(),
       after: null,
@@ -106,14 +106,14 @@ export class RemovalObserver {
 
   #notePacking(): void {
     const { store, replica } = this.#life;
-    const bytes = store.figures?.packedBytes ?? 0;
+    const bytes = store.figures?.compressedBytes ?? 0;
     if (bytes !== this.#packed.bytes) this.#packed = { bytes, through: replica.machine.head };
   }
 
   /** Whether the store has all the messages above its floors. */
   #isIntact(): boolean {
     const { store, replica } = this.#life;
-    if (replica.needsSnapshot || store.repairs?.isSound === false) return false;
+    if (replica.needsSnapshot || store.repairs?.isIntact === false) return false;
     return [...this.#floors()].every(([id, floor]) => store.trimmedThrough({ ids: [id] }) === floor);
   }
 
@@ -132,7 +132,7 @@ function progressOf({ appliedIndex, head }: Machine): Progress {
 /** The cursors come from the replicated state. The simulated clients check them, by what they receive. */
 function cursorsOf({ sessions, shares, consumers }: Machine): Cursor[] {
   const ofSessions = sessions.page(0, sessions.size).flatMap(({ subscriptions, live, passes }) => {
-    const pasts = passes.flatMap(({ pastAfter }) => pastAfter ?? []);
+    const pasts = passes.flatMap(({ historyAfter }) => historyAfter ?? []);
     return subscriptions
       .filter(({ qos, share }) => qos > 0 && share === "")
       .map(({ filter, since }) => ({ filter, above: Math.min(Math.max(live.through, since), ...pasts) }));

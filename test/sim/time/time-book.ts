@@ -123,7 +123,8 @@ export class TimeBook {
   #command(command: Command, result: CommandResult | undefined): void {
     if (result?.kind !== "done") return;
     if (command.kind === "correct-dates") this.#corrected(command.offsetMs);
-    if (command.kind === "adopt-behaviour") this.#behaviour = Math.max(this.#behaviour, command.behaviour);
+    if (command.kind === "adopt-behaviour")
+      this.#behaviour = Math.max(this.#behaviour, command.clusterVersion);
     const shorten = this.downtime.applied(command, result);
     if (shorten !== null) for (const it of this.#running) it.dueMs = shorten(it.beganMs, it.dueMs);
   }

@@ -4,7 +4,7 @@
  * Some runs first boot with the time that was saved at the stop, as computers without a battery clock do.
  */
 
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import type { Life } from "../life.js";
@@ -65,7 +65,7 @@ export async function bootsWithWrongClocks(stage: Stage): Promise<void> {
   };
 
   for (const node of group.members) node.upgrade();
-  await until("the upgrade is complete", () => history.machine.behaviour === NEWEST_BEHAVIOUR);
+  await until("the upgrade is complete", () => history.machine.clusterVersion === NEWEST_CLUSTER_VERSION);
   setClocks(0);
   await datesFollow(0);
   const delay = (key: string, delayMs: number): Promise<void> => {

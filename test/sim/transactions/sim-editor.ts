@@ -1,11 +1,11 @@
 /** Reads values at one node and changes them at another: with conditions, expiries, patches and delays, and often twice under one key. */
 
-import { versionOf } from "../../../src/protocols/version-rules.js";
+import { parseMessageVersion } from "../../../src/protocols/version-rules.js";
 import {
-  type Condition,
   immediateWrite,
   type OutgoingMessage,
   type TransactionCommand,
+  type TransactionCondition,
   type Write,
 } from "../../../src/state-machine/command.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
@@ -106,10 +106,10 @@ export class SimEditor {
     return { conditions: read.map((topic) => this.#asRead(reader, topic)), writes };
   }
 
-  #asRead({ broker }: Life, topic: string): Condition {
+  #asRead({ broker }: Life, topic: string): TransactionCondition {
     const [present] = broker.messages.retained(new FilterSet([{ filter: topic, qos: 0 }]));
     if (present === undefined) return { topic, versions: null, isNegated: true };
-    const version = versionOf(broker.eventId(present.position), "an event id");
+    const version = parseMessageVersion(broker.eventId(present.position), "an event id");
     return {
       topic,
       versions: [this.#chance.of(0.1) ? { ...version, tag: "lost" } : version],

@@ -1,10 +1,10 @@
 /** Changes of access and logins, written short. */
 import {
   type AccessChange,
-  type Login,
+  ANONYMOUS_IDENTITY,
+  type Identity,
   NO_LIMITS,
-  NO_LOGIN,
-  type Right,
+  type Permission,
   type UserLimits,
 } from "../../../src/base/access/model.js";
 import type { Command } from "../../../src/state-machine/command.js";
@@ -16,13 +16,13 @@ export const user = (name: string, ...groups: string[]): AccessChange => ({
   password: "pw",
   groups,
 });
-export const grant = (to: string, right: Right, filter: string): AccessChange => ({
+export const grant = (to: string, right: Permission, filter: string): AccessChange => ({
   op: "grant",
   to,
   right,
   filter,
 });
-export const revoke = (to: string, right: Right, filter: string): AccessChange => ({
+export const revoke = (to: string, right: Permission, filter: string): AccessChange => ({
   op: "revoke",
   to,
   right,
@@ -33,8 +33,8 @@ export const limit = (to: string, limits: Partial<UserLimits>): AccessChange => 
   to,
   limits: { ...NO_LIMITS, ...limits },
 });
-export const loginOf = (name: string, more: Partial<Login> = {}): Login => ({
-  ...NO_LOGIN,
+export const loginOf = (name: string, more: Partial<Identity> = {}): Identity => ({
+  ...ANONYMOUS_IDENTITY,
   by: "password",
   user: name,
   revision: 1,

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { covers, expand, overlap } from "../../../src/base/access/filters.js";
-import { type AccessChange, NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
-import { Rights } from "../../../src/base/access/rights.js";
+import { type AccessChange, ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
+import { Permissions } from "../../../src/base/access/rights.js";
 import { AccessRules } from "../../../src/base/access/rules.js";
 import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
@@ -25,7 +25,7 @@ const anyFilter = nameOf("a", "b", "", "$SYS", "+", "#");
 it("a narrowed filter matches exactly the topics that it and a grant match", () => {
   const topics = fc.sample(nameOf("a", "b", "c", "", "$SYS"), { seed: 1, numRuns: 300 });
   const holds = (granted: string[], filter: string) => {
-    const narrowed = new FilterSet([new Rights(granted, []).narrow({ filter, qos: 0 as const })]);
+    const narrowed = new FilterSet([new Permissions(granted, []).narrow({ filter, qos: 0 as const })]);
     return topics.every(
       (topic) =>
         narrowed.matches(topic) ===
@@ -60,9 +60,13 @@ it("only the first added user joins @admins, and removing all users opens nothin
     blocked: false,
   });
   const rules = rulesOf(add("a"));
-  expect(rules.rightsOf(loginOf("a"), "").isAdmin).toBe(true);
+  expect(rules.permissionsOf(loginOf("a"), "").isAdmin).toBe(true);
   rules.advance([{ op: "remove-user", name: "a" }]);
-  expect([OPEN_LOGIN, NO_LOGIN, loginOf("a")].map((it) => rules.admits(it))).toEqual([false, false, false]);
+  expect([OPEN_IDENTITY, ANONYMOUS_IDENTITY, loginOf("a")].map((it) => rules.admits(it))).toEqual([
+    false,
+    false,
+    false,
+  ]);
   rules.advance([add("a")]);
   expect(rules.user("a")?.groups).toEqual([]);
   expect(rules.admits(loginOf("a"))).toBe(false);
@@ -83,7 +87,10 @@ it("a token confers neither @admins, nor another user, nor a name with a passwor
 
 it("@anonymous has no logged-in member", () => {
   const rules = rulesOf(user("a"), grant("@anonymous", "read", "x"));
-  expect([NO_LOGIN, loginOf("a")].map((it) => rules.rightsOf(it, "").read)).toEqual([["x"], []]);
+  expect([ANONYMOUS_IDENTITY, loginOf("a")].map((it) => rules.permissionsOf(it, "").read)).toEqual([
+    ["x"],
+    [],
+  ]);
 });
 
 it("a limit is the user's own, else the highest of the groups", () => {
@@ -93,7 +100,7 @@ it("a limit is the user's own, else the highest of the groups", () => {
     limit("@g", { connections: 5, subscriptions: 7 }),
     limit("@users", { subscriptions: 3 }),
   );
-  expect(rules.rightsOf(loginOf("a"), "").limits).toEqual({
+  expect(rules.permissionsOf(loginOf("a"), "").limits).toEqual({
     connections: 1,
     subscriptions: 7,
     publishesPerSecond: 0,

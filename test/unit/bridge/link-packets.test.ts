@@ -1,7 +1,7 @@
 /** A bridge's PUBLISH, as an independent codec writes the same message. */
 import { generate } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { publishOf } from "../../../src/protocols/mqtt-client/publish.js";
+import { encodeClientPublish } from "../../../src/protocols/mqtt-client/publish.js";
 import type { LinkMessage } from "../../../src/services/consumers/bridge/link.js";
 import { NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
@@ -27,7 +27,7 @@ it.for([4, 5])("has each length of header, each QoS and the retain flag in versi
     ] as const) {
       const expected = generate({ ...PACKET, payload, messageId, qos, retain }, { protocolVersion });
       expect(
-        publishOf({ ...PLAIN, payload }, messageId, retain, protocolVersion === 5).equals(expected),
+        encodeClientPublish({ ...PLAIN, payload }, messageId, retain, protocolVersion === 5).equals(expected),
       ).toBe(true);
     }
   }
@@ -39,5 +39,7 @@ it.for([4, 5])("has the properties only where version %i can carry them", (proto
   const message = { ...PLAIN, contentType, expirySeconds: 70_000, properties: wire };
   const properties = { messageExpiryInterval: 70_000, contentType, userProperties: { name: value } };
   const packet = { ...PACKET, payload: "on", messageId: 258, qos: 1, retain: true, properties } as const;
-  expect(publishOf(message, 258, true, protocolVersion === 5)).toEqual(generate(packet, { protocolVersion }));
+  expect(encodeClientPublish(message, 258, true, protocolVersion === 5)).toEqual(
+    generate(packet, { protocolVersion }),
+  );
 });

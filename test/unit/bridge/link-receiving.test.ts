@@ -3,7 +3,12 @@ import fc from "fast-check";
 import { generate, type IPublishPacket } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { type Publish, pubackOf, publishIn, publishOf } from "../../../src/protocols/mqtt-client/publish.js";
+import {
+  decodeClientPublish,
+  encodeClientPublish,
+  type Publish,
+  pubackOf,
+} from "../../../src/protocols/mqtt-client/publish.js";
 import type { LinkMessage } from "../../../src/services/consumers/bridge/link.js";
 import {
   buildMessageProperties,
@@ -23,7 +28,7 @@ const PACKET = {
 
 function parsed(bytes: Buffer): Publish {
   const start = bytes.findIndex((byte, at) => at > 0 && byte < 128) + 1;
-  return publishIn(5, bytes[0]!, bytes, start, bytes.length);
+  return decodeClientPublish(5, bytes[0]!, bytes, start, bytes.length);
 }
 
 function comparable({ properties, payload, ...rest }: LinkMessage) {
@@ -59,7 +64,7 @@ const anyMessage: fc.Arbitrary<LinkMessage> = fc.record({
 it("a message crosses whole", () => {
   fc.assert(
     fc.property(anyMessage, (message) => {
-      const bytes = publishOf(message, 1, message.retain, true);
+      const bytes = encodeClientPublish(message, 1, message.retain, true);
       expect(comparable(parsed(bytes))).toEqual({ ...comparable(message), packetId: 1, problem: "" });
     }),
   );

@@ -6,7 +6,7 @@ import {
   writeBridge,
 } from "../../../src/services/consumers/bridge/bridge-settings.js";
 import { remoteFiltersOf, TopicMap } from "../../../src/services/consumers/bridge/mapping.js";
-import { isBridge } from "../../../src/state-machine/consumers/consumer-view.js";
+import { isBridgeDestination } from "../../../src/state-machine/consumers/consumer-view.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
 
 function line(pattern: string, direction: Mapping["direction"], localPrefix = "", prefix = ""): Mapping {
@@ -63,5 +63,9 @@ it("writes equal settings as equal text, in whatever order their fields are", ()
   const settings = bridgeSettings({ mappings: [line("#", "in")] });
   const written = writeBridge(settings);
   expect(writeBridge(reversed({ ...settings, mappings: settings.mappings.map(reversed) }))).toBe(written);
-  expect([readBridge(written), isBridge(written), isBridge('{"url":"x"}')]).toEqual([settings, true, false]);
+  expect([readBridge(written), isBridgeDestination(written), isBridgeDestination('{"url":"x"}')]).toEqual([
+    settings,
+    true,
+    false,
+  ]);
 });

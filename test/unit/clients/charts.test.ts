@@ -1,7 +1,7 @@
 /** What the dashboard's charts work out: the field to open on, the steps to ask for, the line, the pins, and what is an image. */
 import { describe, expect, it } from "vitest";
-import { PINS_MAX, partsOf, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
-import { axisOf, POINTS_MAX, RANGES } from "../../../clients/dashboard/src/ranges.js";
+import { PINS_MAX, parsePin, pinOf, unitOf } from "../../../clients/dashboard/src/pins.js";
+import { POINTS_MAX, RANGES, sharedTimeAxis } from "../../../clients/dashboard/src/ranges.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
 import {
   barLine,
@@ -10,8 +10,8 @@ import {
   stateLine,
   type Vertex,
 } from "../../../clients/dashboard/src/topic/lines.js";
-import { chartedOf, type Point, type ReadSeries } from "../../../clients/dashboard/src/topic/series.js";
-import { byInterest, changingPaths } from "../../../common/changing-fields.js";
+import { loadChartData, type Point, type ReadSeries } from "../../../clients/dashboard/src/topic/series.js";
+import { changingPaths, sortByInterest } from "../../../common/changing-fields.js";
 import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
 import { rasterOf } from "../../../common/raster.js";
 
@@ -27,7 +27,7 @@ it.each([
   const payloads = [{ ...before, ...change }, before].map((payload) =>
     numericFieldsOf(JSON.stringify(payload)),
   );
-  expect(byInterest(payloads[0]!.keys(), changingPaths(payloads))[0]).toBe(field);
+  expect(sortByInterest(payloads[0]!.keys(), changingPaths(payloads))[0]).toBe(field);
 });
 
 type Readings = readonly (readonly [atMs: number, value: number])[];
@@ -57,7 +57,7 @@ describe("a chart's request", () => {
     "for %s has whole steps, and a bounded number",
     async (range) => {
       const nowMs = 100 * DAY + 1_234;
-      await chartedOf(
+      await loadChartData(
         async (_, { since = "", step = "" }) => {
           const [sinceMs, stepMs] = [Date.parse(since), Number.parseInt(step, 10)];
           expect([sinceMs % stepMs, sinceMs <= nowMs - RANGES[range].ms]).toEqual([0, true]);
@@ -78,7 +78,7 @@ describe("a chart's request", () => {
       const days = Array.from({ length: 9 }, (_, at) => [Date.parse(since) + at * DAY, at] as const);
       return { stepMs: DAY, points: pointsOf(days, DAY), skipped: 0 };
     };
-    const { lines } = await chartedOf(read, { ...subject, kind: "counter" }, "7d", 100 * DAY + HOUR);
+    const { lines } = await loadChartData(read, { ...subject, kind: "counter" }, "7d", 100 * DAY + HOUR);
     expect(lines[0]!.points.map(({ time }) => time / DAY)).toEqual([93, 94, 95, 96, 97, 98, 99, 100]);
   });
 });
@@ -88,13 +88,13 @@ it("all charts of a screen get the shortest opening range, and one axis that end
     { opening: "all", nowMs: 100 * DAY, firstMs: 70 * DAY },
     { opening: "all", nowMs: 100 * DAY - 2_000, firstMs: 99 * DAY },
   ] as const;
-  expect(axisOf(undefined, [dead, young])).toEqual({
+  expect(sharedTimeAxis(undefined, [dead, young])).toEqual({
     range: "all",
     sinceMs: 70 * DAY,
     endMs: 100 * DAY + 3 * HOUR,
   });
   const endMs = 100 * DAY + 2 * MINUTE;
-  expect(axisOf(undefined, [dead, { ...young, opening: "24h" }])).toEqual({
+  expect(sharedTimeAxis(undefined, [dead, { ...young, opening: "24h" }])).toEqual({
     range: "24h",
     sinceMs: endMs - DAY,
     endMs,
@@ -151,7 +151,7 @@ describe("the pins in an address", () => {
     const topic = "a b/%23&?=é";
     const meter = { kind: "counter", unit: "m³ #?&" } as const;
     const pins = [pinOf(topic, field), pinOf(topic, field, meter)];
-    expect(routeOf(hashOf("topics", { pins })).pins.map(partsOf)).toEqual([
+    expect(routeOf(hashOf("topics", { pins })).pins.map(parsePin)).toEqual([
       { topic, field, kind: "reading", unit: "" },
       { topic, field, ...meter },
     ]);
@@ -159,7 +159,7 @@ describe("the pins in an address", () => {
 
   it("have a unit only where the user or the field's name gives one", () => {
     const pins = ["a#temperature", "a#temperature_F", "a#total.kWh", "a#NOW", "a#kWh#?unit=Wh"];
-    expect(pins.map((pin) => unitOf(partsOf(pin)))).toEqual(["", "°F", "kWh", "", "Wh"]);
+    expect(pins.map((pin) => unitOf(parsePin(pin)))).toEqual(["", "°F", "kWh", "", "Wh"]);
   });
 
   it("are bounded, each once, and have a topic", () => {

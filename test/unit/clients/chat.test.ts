@@ -1,6 +1,6 @@
 /** What every reader of a chat works out for itself: who is here, and what it has been told already. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { People, Seen } from "../../../clients/chat/words.js";
+import { DuplicateFilter, People } from "../../../clients/chat/words.js";
 
 const HERE = "here";
 const hereFor = (seconds: number): string => `here ${seconds}`;
@@ -47,7 +47,7 @@ it("no time that a stranger names is too long for a timer", () => {
 });
 
 it("the same word is new once, and memory has an end", () => {
-  const seen = new Seen();
+  const seen = new DuplicateFilter();
   const word = (id: string) => ({ id, from: "ana", text: "oi" });
   expect([word("1"), word("1"), word("2")].map((said) => seen.isNew(said))).toEqual([true, false, true]);
   for (let id = 3; id <= 10_001; id += 1) seen.isNew(word(String(id)));

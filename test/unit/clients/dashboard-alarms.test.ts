@@ -1,9 +1,9 @@
 /** What the dashboard makes of alarm rules, checked against the node's own reading of them. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { nameOf, settingsOf, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.js";
+import { settingsOf, suggestRuleName, thresholdsOf } from "../../../clients/dashboard/src/alarms/rules.js";
 import { suggestionsOf } from "../../../clients/dashboard/src/board/suggestions.js";
-import { partsOf } from "../../../clients/dashboard/src/pins.js";
+import { parsePin } from "../../../clients/dashboard/src/pins.js";
 import { numericFieldsOf, WHOLE } from "../../../common/fields.js";
 import { FieldScanner } from "../../../src/base/fields/scanner.js";
 import { isConsumerName } from "../../../src/base/topic-names/topic-name.js";
@@ -11,7 +11,7 @@ import { Criteria } from "../../../src/state-machine/alarms/criteria.js";
 
 const RULE = { name: "r", filter: "a/+", silent: null, when: null, for: null, until: null, where: [] };
 const levelsOf = (pin: string, when: string | null, until: string | null = null) =>
-  thresholdsOf([{ ...RULE, when, until }], partsOf(pin)).flatMap((one) => [one.raisesAt, one.clearsAt]);
+  thresholdsOf([{ ...RULE, when, until }], parsePin(pin)).flatMap((one) => [one.raisesAt, one.clearsAt]);
 
 it.each([
   ["a/b#t", "t>=-1.5", "t < -3", [-1.5, -3]],
@@ -43,9 +43,13 @@ it.each(["7", '{"a":{"b":[7]}}', '{"<a> = \\"b\\"":7}', '{"(value)":7}', '{"é.1
 );
 
 it("the name that is offered is one that the node takes", () => {
-  expect(nameOf({ topic: "Câmara fria/+", field: "air.temp_C" }, "above")).toBe("camara-fria-temp-c-high");
+  expect(suggestRuleName({ topic: "Câmara fria/+", field: "air.temp_C" }, "above")).toBe(
+    "camara-fria-temp-c-high",
+  );
   const text = fc.string({ unit: fc.constantFrom(..."aZ7é_-./+ <[房"), maxLength: 300, size: "max" });
-  fc.assert(fc.property(text, text, (topic, field) => isConsumerName(nameOf({ topic, field }, "below"))));
+  fc.assert(
+    fc.property(text, text, (topic, field) => isConsumerName(suggestRuleName({ topic, field }, "below"))),
+  );
 });
 
 it("no chart of an alarm is suggested", () => {

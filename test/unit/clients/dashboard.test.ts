@@ -5,7 +5,7 @@ import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.js
 import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.js";
 import { shownPayload } from "../../../clients/dashboard/src/payload.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
-import { figuresOf, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
+import { parseMetrics, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
 
 describe("an address", () => {
@@ -160,7 +160,7 @@ t_seconds_bucket{le="0.001"} ${quick}
 t_seconds_bucket{le="0.01"} ${quick + 10}
 t_seconds_bucket{le="+Inf"} ${quick + 10}
 `;
-  const [before, now] = [figuresOf(text(5, 0), 1_000), figuresOf(text(25, 90), 3_000)];
+  const [before, now] = [parseMetrics(text(5, 0), 1_000), parseMetrics(text(25, 90), 3_000)];
 
   it("are summed over their labels, and become rates", () => {
     expect(sumOf(before, "n")).toBe(6);

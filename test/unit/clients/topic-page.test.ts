@@ -3,16 +3,16 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { overlaps } from "../../../clients/dashboard/src/rights.js";
 import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.js";
-import { Feed } from "../../../clients/dashboard/src/topic/feed.js";
+import { MessageList } from "../../../clients/dashboard/src/topic/feed.js";
 import { topicWithin } from "../../../clients/dashboard/src/topic/filters.js";
 import { positionOf, type ReadPage, type Stored } from "../../../clients/dashboard/src/topic/pages.js";
 import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
-import { fieldsOf, numberOf, numericFieldsOf, WHOLE } from "../../../common/fields.js";
+import { flattenJsonFields, numericFieldsOf, parseNumericValue, WHOLE } from "../../../common/fields.js";
 
 describe("the fields of a payload", () => {
   it("have paths, and every digit as published", () => {
     const text = '{"a":{"b":[1.10,{"c":9007199254740993}],"d":{ }},"x.y":"{[,","":null,"\\u00e9":[]}';
-    expect([...fieldsOf(text)!]).toEqual([
+    expect([...flattenJsonFields(text)!]).toEqual([
       ["a.b[0]", "1.10"],
       ["a.b[1].c", "9007199254740993"],
       ["a.d", "{}"],
@@ -29,14 +29,14 @@ describe("the fields of a payload", () => {
         : [JSON.stringify(value)];
     fc.assert(
       fc.property(fc.array(fc.jsonValue(), { minLength: 1 }), (value) => {
-        expect([...fieldsOf(JSON.stringify(value, null, 1))!.values()]).toEqual(leaves(value));
+        expect([...flattenJsonFields(JSON.stringify(value, null, 1))!.values()]).toEqual(leaves(value));
       }),
     );
   });
 
   it("are not listed for other text, nor where their paths would fill the memory", () => {
     for (const text of ["21.5", '{"a":', `{"${"k".repeat(100_000)}":[${"1,".repeat(50_000)}1]}`]) {
-      expect(fieldsOf(text)).toBeNull();
+      expect(flattenJsonFields(text)).toBeNull();
     }
   });
 
@@ -58,7 +58,7 @@ describe("the fields of a payload", () => {
       (text) => [text, null] as const,
     ),
   ] as const)("%j is charted as %j", (text, number) => {
-    expect(numberOf(text)).toBe(number);
+    expect(parseNumericValue(text)).toBe(number);
   });
 
   it("offer their numbers to the chart", () => {
@@ -189,7 +189,8 @@ class History {
 }
 
 const upTo = (end: number, start = 0): number[] => Array.from({ length: end - start }, (_, at) => start + at);
-const offsetsOf = (feed: Feed): number[] => feed.state.lines.map(({ message }) => message.offset).reverse();
+const offsetsOf = (feed: MessageList): number[] =>
+  feed.state.lines.map(({ message }) => message.offset).reverse();
 
 describe("the list of messages", () => {
   it("pages back through bursts and silences, and has each message once", async () => {
@@ -201,8 +202,8 @@ describe("the list of messages", () => {
       fc.asyncProperty(bursts, async (runs) => {
         const history = new History();
         for (const [count, others] of runs) history.publish(count, others);
-        const feed = new Feed(history.read, "");
-        await feed.look();
+        const feed = new MessageList(history.read, "");
+        await feed.poll();
         while (feed.state.hasOlder) await feed.older();
         expect(offsetsOf(feed)).toEqual(upTo(history.messages.length));
       }),
@@ -212,22 +213,22 @@ describe("the list of messages", () => {
 
   it("shows the newest of a flood at a bounded cost, and marks only real gaps", async () => {
     const history = new History();
-    const feed = new Feed(history.read, "now");
+    const feed = new MessageList(history.read, "now");
     const gaps = (): number[] =>
       feed.state.lines.filter(({ missing }) => missing).map(({ message }) => message.offset);
-    await feed.look();
+    await feed.poll();
     history.publish(100);
-    await feed.look();
+    await feed.poll();
     expect([offsetsOf(feed), gaps()]).toEqual([upTo(100), []]);
     for (const end of [5_100, 10_100]) {
       history.publish(5_000);
       history.sent = 0;
-      expect((await feed.look()).isFlooded).toBe(true);
+      expect((await feed.poll()).isFlooded).toBe(true);
       expect([offsetsOf(feed).slice(-100), gaps()[0]]).toEqual([upTo(end, end - 100), end - 100]);
       expect(history.sent).toBeLessThanOrEqual(200);
     }
     history.publish(100);
-    expect((await feed.look()).isFlooded).toBe(false);
+    expect((await feed.poll()).isFlooded).toBe(false);
     expect([offsetsOf(feed), gaps()]).toEqual([upTo(10_200, 10_000), [10_000]]);
     await feed.older();
     expect([offsetsOf(feed), gaps()]).toEqual([upTo(10_200, 9_950), []]);
@@ -237,21 +238,21 @@ describe("the list of messages", () => {
     const history = new History();
     history.pageMax = 7;
     history.publish(60);
-    const feed = new Feed(history.read, "");
-    expect((await feed.look()).hasOlder).toBe(true);
+    const feed = new MessageList(history.read, "");
+    expect((await feed.poll()).hasOlder).toBe(true);
     expect(offsetsOf(feed)).toEqual([57, 58, 59]);
   });
 
   it("stays in the past until its pages have reached the present, in both directions", async () => {
     const history = new History();
     history.publish(1_200);
-    const feed = new Feed(history.read, "earliest");
-    await feed.look();
-    await feed.look();
+    const feed = new MessageList(history.read, "earliest");
+    await feed.poll();
+    await feed.poll();
     expect(offsetsOf(feed)).toEqual(upTo(50));
     while (feed.state.hasNewer) await feed.newer();
     history.publish(1);
-    await feed.look();
+    await feed.poll();
     expect(offsetsOf(feed)).toEqual(upTo(1_201, 201));
     while (feed.state.hasOlder) await feed.older();
     expect([offsetsOf(feed), feed.state.hasNewer]).toEqual([upTo(1_000), true]);

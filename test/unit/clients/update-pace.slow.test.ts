@@ -1,7 +1,7 @@
 /** Writers that compete for one value, against a played node in simulated time. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { JangadaError } from "../../../clients/js/src/errors.js";
-import { Pace } from "../../../clients/js/src/pace.js";
+import { ContentionBackoff } from "../../../clients/js/src/pace.js";
 import type { Ask } from "../../../clients/js/src/transactions.js";
 import { update } from "../../../clients/js/src/values.js";
 
@@ -21,7 +21,7 @@ afterEach(() => {
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** A request takes `wayMs` or a little more each way. The result has how long each call took. */
-async function race(paces: readonly Pace[], forMs: number, wayMs = 2): Promise<number[]> {
+async function race(paces: readonly ContentionBackoff[], forMs: number, wayMs = 2): Promise<number[]> {
   let count = 0;
   const ask: Ask = async ({ method, body }) => {
     await sleep(wayMs * (1 + Math.random()));
@@ -46,12 +46,12 @@ async function race(paces: readonly Pace[], forMs: number, wayMs = 2): Promise<n
   return took;
 }
 
-const clients = (count: number) => Array.from({ length: count }, () => new Pace());
+const clients = (count: number) => Array.from({ length: count }, () => new ContentionBackoff());
 
 it.each([
   ["2 clients", () => clients(2), 1_000],
   ["50 clients", () => clients(50), 6_000],
-  ["50 loops of one client", () => Array(50).fill(new Pace()), 1_000],
+  ["50 loops of one client", () => Array(50).fill(new ContentionBackoff()), 1_000],
 ])("none of %s that write without a pause waits for long", async (_, paces, longestMs) => {
   const took = await race(paces(), 30_000);
   expect(Math.max(...took)).toBeLessThan(longestMs);
@@ -64,7 +64,7 @@ it("a burst of 200 writers gets through", async () => {
 });
 
 it("one client's calls run in their order, and one that hangs holds up the next for only a second", async () => {
-  const pace = new Pace();
+  const pace = new ContentionBackoff();
   const begun: [number, number][] = [];
   const start = performance.now();
   for (const [nth, ms] of [30, 3_600_000, 10, 10].entries())
@@ -77,7 +77,7 @@ it("one client's calls run in their order, and one that hangs holds up the next 
 });
 
 it("a writer does not wait if it is alone, or has been for a while", async () => {
-  const pace = new Pace();
+  const pace = new ContentionBackoff();
   await race([pace, ...clients(2)], 1_000);
   expect(Math.max(...(await race([pace], 1_000)))).toBeLessThanOrEqual(16);
 });

@@ -1,18 +1,18 @@
 /** Which behaviour all members know: one that does not say, as the first release does not, holds all others. */
 import { beforeEach, expect, test } from "vitest";
-import { Behaviours } from "../../../cluster/behaviours.js";
+import { ClusterVersions } from "../../../cluster/behaviours.js";
 import { CallingPeers } from "../../support/calling-peers.js";
 import { HandTicker } from "../../support/memory-group.js";
 import { outcomeOf } from "../../support/played-member.js";
 
 let ticker: HandTicker;
 let peers: CallingPeers;
-let leader: Behaviours;
+let leader: ClusterVersions;
 
 const membership = { addresses: () => new Map(["1", "2", "3"].map((id) => [id, ""])) };
 
-const join = (id: string, newest: number): Behaviours =>
-  new Behaviours(id, peers.join(id), newest, membership);
+const join = (id: string, newest: number): ClusterVersions =>
+  new ClusterVersions(id, peers.join(id), newest, membership);
 
 beforeEach(() => {
   ticker = new HandTicker();

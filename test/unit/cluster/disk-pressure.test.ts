@@ -2,7 +2,7 @@
 import { afterEach, expect, it } from "vitest";
 import {
   DiskPressure,
-  type Floor,
+  type FreeSpaceThreshold,
   type MemberDisk,
   type MemberMemory,
   type Space,
@@ -22,7 +22,8 @@ class TestSpace implements Space {
   installs = 0;
   disk = (): MemberDisk => ({ state: this.spareBytes < 0 ? "full" : "ok", freeBytes: 1, totalBytes: 2 });
   memory = (): MemberMemory => ({ limitBytes: 9, stateBytes: 2, clientBytes: 3, appliedIndex: 1 });
-  bytesAbove = (floor: Floor): number => (floor === "last" ? OWN_BYTES / 10 : 0) + this.spareBytes;
+  bytesAbove = (floor: FreeSpaceThreshold): number =>
+    (floor === "last" ? OWN_BYTES / 10 : 0) + this.spareBytes;
   tightLogBytes = (): number | null => this.logBytes;
   snapshotBytes = (): number => this.heldBytes;
   sheddableBytes = (): number => (this.hasShed ? 0 : OWN_BYTES);

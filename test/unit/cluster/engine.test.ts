@@ -3,11 +3,11 @@ import { readFileSync } from "node:fs";
 import { expect, test, vi } from "vitest";
 import {
   EMPTY_CONF_STATE,
-  type Entry,
   EntryKind,
   MSG_APPEND,
   MSG_APPEND_RESPONSE,
   type PeerMessage,
+  type RaftEntry,
 } from "../../../cluster/base/types.js";
 import { fromEngineEntry, pb, toEngineChange } from "../../../cluster/engine.js";
 import { type CoreOptions, type CoreReady, RaftCore } from "../../../cluster/raft-core.js";
@@ -19,7 +19,7 @@ const MIB = 1024 * 1024;
 const SMALL = new Uint8Array(33);
 const FULL_APPEND = Math.floor(MIB / SMALL.length);
 
-function entriesOf(first: number, count: number, data = SMALL): Entry[] {
+function entriesOf(first: number, count: number, data = SMALL): RaftEntry[] {
   return Array.from({ length: count }, (_, nth) => ({
     term: 1,
     index: first + nth,
@@ -45,7 +45,7 @@ class Member {
     });
   }
 
-  static async start(entries: Entry[], options: Partial<CoreOptions> = {}): Promise<Member> {
+  static async start(entries: RaftEntry[], options: Partial<CoreOptions> = {}): Promise<Member> {
     const member = new Member(options);
     const confState = { ...EMPTY_CONF_STATE, voters: ["1", "2"] };
     const hardState = { term: 1, vote: "", commit: 1 };
@@ -169,7 +169,7 @@ test("entries that are only on the disk are read outside the engine's step", asy
   const leader = await Member.start(entriesOf(2, 5));
   await leader.lead();
   vi.spyOn(leader.log, "isCached").mockReturnValue(false);
-  const { promise, resolve } = deferred<readonly Entry[]>();
+  const { promise, resolve } = deferred<readonly RaftEntry[]>();
   const load = vi.spyOn(leader.log, "load").mockReturnValue(promise);
   leader.core.propose(SMALL);
   await leader.round();

@@ -89,12 +89,12 @@ describe("a group of three", () => {
         ),
         removed: [],
       });
-      expect(node.refusalOf({ id: "2", tag: "another", clusterId: "cluster", address: "" })).toBe(
+      expect(node.checkPeer({ id: "2", tag: "another", clusterId: "cluster", address: "" })).toBe(
         "member_wiped",
       );
       // One that says it belongs may have been added by an entry that is not here yet.
-      expect(node.refusalOf({ id: "8", tag: "t", clusterId: "cluster", address: "" })).toBeNull();
-      expect(node.refusalOf({ id: "8", tag: "t", clusterId: "", address: "" })).toBe("member_unknown");
+      expect(node.checkPeer({ id: "8", tag: "t", clusterId: "cluster", address: "" })).toBeNull();
+      expect(node.checkPeer({ id: "8", tag: "t", clusterId: "", address: "" })).toBe("member_unknown");
     }
   });
 
@@ -158,7 +158,7 @@ describe("a group of three", () => {
     expect(failuresOf(members)).toEqual([]);
     const back = leader.node.changes.add("1", { peer: "x:1", tag: "new", wantsVote: true });
     await expect(group.settled(back, "the answer")).rejects.toMatchObject({ code: "member_removed" });
-    expect(leader.node.refusalOf({ id: "1", tag: tagOf("1"), clusterId: "cluster", address: "" })).toBe(
+    expect(leader.node.checkPeer({ id: "1", tag: tagOf("1"), clusterId: "cluster", address: "" })).toBe(
       "member_removed",
     );
   });

@@ -32,31 +32,31 @@ describe("a member of a group", () => {
     ["one that nobody added, and that knows no cluster", hello("5", "t5", ""), "member_unknown"],
     ["a member whose tag is not known", hello("3", "whatever"), null],
   ])("takes %s", (_who, identity, refusal) => {
-    expect(new KnownPeers(() => ROSTER).refusalOf(identity)).toBe(refusal);
+    expect(new KnownPeers(() => ROSTER).checkPeer(identity)).toBe(refusal);
   });
 
   test("takes the first tag that it meets for the member's, until one is written down", () => {
     let roster = ROSTER;
     const knownPeers = new KnownPeers(() => roster);
     knownPeers.meet(hello("3", "first"));
-    expect(knownPeers.refusalOf(hello("3", "first"))).toBeNull();
-    expect(knownPeers.refusalOf(hello("3", "second"))).toBe("member_wiped");
+    expect(knownPeers.checkPeer(hello("3", "first"))).toBeNull();
+    expect(knownPeers.checkPeer(hello("3", "second"))).toBe("member_wiped");
     roster = { ...ROSTER, members: { ...ROSTER.members, "3": member("second") } };
-    expect(knownPeers.refusalOf(hello("3", "first"))).toBe("member_wiped");
-    expect(knownPeers.refusalOf(hello("3", "second"))).toBeNull();
+    expect(knownPeers.checkPeer(hello("3", "first"))).toBe("member_wiped");
+    expect(knownPeers.checkPeer(hello("3", "second"))).toBeNull();
   });
 
   test("takes who it was told of before the membership says so", () => {
     const knownPeers = new KnownPeers(() => ROSTER);
     knownPeers.expect(new Map([["5", "h5:1"]]));
-    expect(knownPeers.refusalOf(hello("5", "t5", ""))).toBeNull();
-    expect(knownPeers.refusalOf(hello("6", "t6", ""))).toBe("member_unknown");
+    expect(knownPeers.checkPeer(hello("5", "t5", ""))).toBeNull();
+    expect(knownPeers.checkPeer(hello("6", "t6", ""))).toBe("member_unknown");
   });
 });
 
 test("who knows no group yet takes anybody", () => {
   const knownPeers = new KnownPeers(() => EMPTY_ROSTER);
-  expect(knownPeers.refusalOf(hello("4", "t", "some"))).toBeNull();
+  expect(knownPeers.checkPeer(hello("4", "t", "some"))).toBeNull();
 });
 
 test("remembers what was said last by those that were met", () => {

@@ -132,7 +132,7 @@ describe.each([
   test("a request that waits hands over to a learner once that has its vote", async () => {
     await outcome(changes.add("4", member("4")));
     leader.progress.set("4", { match: 100, awaitsSnapshot: false });
-    ticker.after(3_000, () => leader.changes.chore());
+    ticker.after(3_000, () => leader.changes.runMaintenance());
     ticker.after(4_000, () => Object.assign(leader, { isLeader: false, leaderId: "4" }));
     expect(await outcome(changes.transfer("4", true))).toBe("4");
     expect(leader.transfers).toEqual(["4"]);

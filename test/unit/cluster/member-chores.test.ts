@@ -18,7 +18,7 @@ const THREE = ["1", "2", "3"];
 
 async function chores(node: PlayedMember, times = 5): Promise<void> {
   for (let time = 0; time < times; time += 1) {
-    node.changes.chore();
+    node.changes.runMaintenance();
     await turnOfLoop();
   }
 }
@@ -56,8 +56,8 @@ describe("what the leader does unasked", () => {
     const leader = new PlayedMember(peers, "1", "1", THREE, { ...roster, members });
     for (const id of THREE) leader.met.set(id, { peer: `h${id}:1`, tag: `t${id}` });
     expect([leader.changes.unmet, leader.changes.isFounded]).toEqual([THREE, false]);
-    leader.changes.chore();
-    leader.changes.chore();
+    leader.changes.runMaintenance();
+    leader.changes.runMaintenance();
     expect(leader.proposed).toHaveLength(1);
     expect(leader.changes.isFounded).toBe(false);
     await chores(leader);

@@ -1,13 +1,13 @@
 /** The membership as of an entry, across changes and compaction. */
 import { describe, expect, test } from "vitest";
-import { EMPTY_CONF_STATE, type Member, type Roster } from "../../../cluster/base/types.js";
-import { Membership } from "../../../cluster/membership.js";
+import { EMPTY_CONF_STATE, type Roster, type RosterMember } from "../../../cluster/base/types.js";
+import { RaftMembership } from "../../../cluster/membership.js";
 
 const of = (...voters: string[]) => ({ ...EMPTY_CONF_STATE, voters });
 
 describe("Membership", () => {
   test("remembers what held as of each entry", () => {
-    const membership = new Membership();
+    const membership = new RaftMembership();
     membership.reset(1, of("1"));
     membership.changed(10, of("1", "2"));
     membership.changed(20, of("1", "2", "3"));
@@ -22,7 +22,7 @@ describe("Membership", () => {
     const member = (tag: string) => ({ peer: "", tag, wantsVote: true });
     const founding = { clusterId: "c", members: { "1": member("") }, removed: [] };
     const later = { clusterId: "c", members: { "1": member("a"), "2": member("b") }, removed: ["3"] };
-    const membership = new Membership();
+    const membership = new RaftMembership();
     membership.reset(1, { ...of("1"), roster: founding });
     membership.changed(10, { ...of("1", "2"), roster: later });
     expect(membership.roster).toEqual(later);
@@ -34,7 +34,7 @@ describe("Membership", () => {
   });
 
   test("keeps the base of what may still be asked for when it forgets", () => {
-    const membership = new Membership();
+    const membership = new RaftMembership();
     membership.reset(1, of("1"));
     membership.changed(10, of("1", "2"));
     membership.changed(20, of("1", "2", "3"));
@@ -45,7 +45,7 @@ describe("Membership", () => {
   });
 
   test("refuses a change that goes backwards", () => {
-    const membership = new Membership();
+    const membership = new RaftMembership();
     membership.reset(5, of("1"));
     expect(() => membership.changed(5, of("1", "2"))).toThrow("go forward");
   });
@@ -56,16 +56,16 @@ describe("Membership", () => {
     [of("1", "2"), false],
     [{ ...of("1"), votersOutgoing: ["1", "2"] }, false],
   ])("knows whether a node is alone in %o", (confState, alone) => {
-    const membership = new Membership();
+    const membership = new RaftMembership();
     membership.reset(1, confState);
     expect(membership.isOnlyVoter("1")).toBe(alone);
   });
 
   describe("with a roster", () => {
-    const member = (peer: string, tag = ""): Member => ({ peer, tag, wantsVote: true });
+    const member = (peer: string, tag = ""): RosterMember => ({ peer, tag, wantsVote: true });
     const roster: Roster = { clusterId: "c", members: { "1": member("a:1", "t1") }, removed: [] };
-    const founded = (): Membership => {
-      const membership = new Membership();
+    const founded = (): RaftMembership => {
+      const membership = new RaftMembership();
       membership.reset(1, { ...of("1"), roster });
       return membership;
     };
@@ -131,7 +131,7 @@ describe("Membership", () => {
     });
 
     test("one without a peer port has no address, and neither has a voter that no roster names", () => {
-      const membership = new Membership();
+      const membership = new RaftMembership();
       membership.reset(1, of("1"));
       expect(membership.addresses()).toEqual(new Map([["1", ""]]));
       expect(membership.roster).toEqual({ clusterId: "", members: {}, removed: [] });

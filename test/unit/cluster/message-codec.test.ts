@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { EntryKind, PEER_MESSAGE_KINDS, type PeerMessage } from "../../../cluster/base/types.js";
-import { decodeMessage, encodeMessage } from "../../../cluster/transport/message-codec.js";
+import { decodeRaftMessage, encodeRaftMessage } from "../../../cluster/transport/message-codec.js";
 import { anyText } from "../../support/any-text.js";
 
 const integer = fc.maxSafeNat();
@@ -54,7 +54,7 @@ function plain(value: PeerMessage): unknown {
 
 function refusal(bytes: Uint8Array): unknown {
   try {
-    decodeMessage(bytes);
+    decodeRaftMessage(bytes);
     return null;
   } catch (error) {
     return error;
@@ -96,7 +96,7 @@ describe("Raft messages between peers", () => {
       "peer_frame",
     ],
   ])("a change of membership, %s", (_what, data, code) => {
-    const error = refusal(encodeMessage(withChange(data)));
+    const error = refusal(encodeRaftMessage(withChange(data)));
     if (code === null) expect(error).toBeNull();
     else expect(error).toHaveProperty("code", code);
   });
@@ -104,7 +104,7 @@ describe("Raft messages between peers", () => {
   test("decode what was encoded, whatever it was", () => {
     fc.assert(
       fc.property(message, (value) => {
-        expect(plain(decodeMessage(encodeMessage(value)))).toEqual(plain(value));
+        expect(plain(decodeRaftMessage(encodeRaftMessage(value)))).toEqual(plain(value));
       }),
       { numRuns: 500 },
     );
@@ -113,7 +113,7 @@ describe("Raft messages between peers", () => {
   test("every shorter frame is refused as malformed", () => {
     fc.assert(
       fc.property(message, fc.double({ min: 0, max: 1, maxExcluded: true, noNaN: true }), (value, part) => {
-        const bytes = encodeMessage(value);
+        const bytes = encodeRaftMessage(value);
         const error = refusal(bytes.subarray(0, Math.floor(bytes.byteLength * part)));
         expect(error).toBeInstanceOf(ClusterError);
         expect(error).toHaveProperty("code", "peer_frame");
@@ -126,7 +126,7 @@ describe("Raft messages between peers", () => {
     const mutated = fc.tuple(message, fc.array(fc.tuple(fc.nat(), fc.nat({ max: 255 })), { maxLength: 4 }));
     fc.assert(
       fc.property(mutated, ([value, flips]) => {
-        const bytes = encodeMessage(value);
+        const bytes = encodeRaftMessage(value);
         for (const [at, flip] of flips) bytes[at % bytes.byteLength] = flip;
         const error = refusal(bytes);
         if (error !== null) expect(error).toHaveProperty("code", "peer_frame");
@@ -147,11 +147,11 @@ describe("Raft messages between peers", () => {
     ["the answer to one", 16],
     ["a kind that there is not", 19],
   ])("%s is no peer's to send", (_what, kind) => {
-    expect(refusal(encodeMessage({ ...plainest, kind }))).toHaveProperty("code", "peer_frame");
+    expect(refusal(encodeRaftMessage({ ...plainest, kind }))).toHaveProperty("code", "peer_frame");
   });
 
   test("a newer version is refused", () => {
-    const bytes = encodeMessage(plainest);
+    const bytes = encodeRaftMessage(plainest);
     bytes[0] = 2;
     expect(refusal(bytes)).toHaveProperty("message", expect.stringContaining("version 2"));
   });

@@ -7,7 +7,7 @@ import {
   EntryKind,
   type SnapshotMeta,
 } from "../../../cluster/base/types.js";
-import { Membership } from "../../../cluster/membership.js";
+import { RaftMembership } from "../../../cluster/membership.js";
 import { restart } from "../../../cluster/restart.js";
 import { CountingMachine } from "../../support/counting-machine.js";
 import { MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
@@ -61,7 +61,7 @@ async function start({ log, snapshot, durable = 0, founding = FOUNDERS }: Found)
   const machine = new CountingMachine();
   machine.durableIndex = durable;
   machine.appliedIndex = durable;
-  const membership = new Membership();
+  const membership = new RaftMembership();
   const stores = { log: new MemoryLog(image), snapshots, machine };
   const begin = () => restart(stores, founding, membership);
   return { begin, log: stores.log, image, kept, machine, membership };

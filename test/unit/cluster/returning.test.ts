@@ -1,8 +1,8 @@
 /** Members that return: a leader with a slow disk serves on, reports their progress, and never commits its own removal. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import type { Entry } from "../../../cluster/base/types.js";
+import type { RaftEntry } from "../../../cluster/base/types.js";
 import { pause } from "../../../cluster/calls.js";
-import type { CatchUp } from "../../../cluster/catch-ups.js";
+import type { MemberCatchUp } from "../../../cluster/catch-ups.js";
 import { command, LIMITS, leads, type Member, MemoryGroup, TICK_MS } from "../../support/memory-group.js";
 import { MemoryLog } from "../../support/memory-log.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
@@ -27,12 +27,12 @@ class SlowLog extends MemoryLog {
     return index > this.lastIndex() - 2;
   }
 
-  override entries(lo: number, hi: number, bytesMax: number): readonly Entry[] {
+  override entries(lo: number, hi: number, bytesMax: number): readonly RaftEntry[] {
     if (!this.isCached(lo)) this.blockingReads += 1;
     return super.entries(lo, hi, bytesMax);
   }
 
-  override async load(lo: number, bytes: number): Promise<readonly Entry[]> {
+  override async load(lo: number, bytes: number): Promise<readonly RaftEntry[]> {
     const entries = super.entries(lo, this.lastIndex() + 1, bytes);
     await pause((ms, task) => group.ticker.after(ms, task), 2 * TICK_MS);
     return entries;
@@ -70,7 +70,7 @@ test.each([
   const { term } = leader.node.status();
   await group.pass(12);
   await write(leader, "meanwhile");
-  const told = (await away.node.matches()).get(away.id)?.catchUp as CatchUp;
+  const told = (await away.node.matches()).get(away.id)?.catchUp as MemberCatchUp;
   const toldAtMs = group.ticker.monotonicMs();
   expect(told.by).toBe(by);
   expect(told.bytesTotal / ENTRY_BYTES).toBeGreaterThan(MISSED - 3);

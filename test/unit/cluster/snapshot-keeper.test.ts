@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
-import { Membership } from "../../../cluster/membership.js";
+import { RaftMembership } from "../../../cluster/membership.js";
 import { SnapshotKeeper, type SnapshotKeeperOptions } from "../../../cluster/snapshot-keeper.js";
 import { CountingMachine } from "../../support/counting-machine.js";
 import { turnOfLoop } from "../../support/memory-group.js";
@@ -18,7 +18,7 @@ const LOG_BYTES = 10_000;
 let log: MemoryLog;
 let snapshots: MemorySnapshotStore;
 let machine: CountingMachine;
-let membership: Membership;
+let membership: RaftMembership;
 let keeper: SnapshotKeeper;
 let taken: SnapshotMeta[];
 let warnings: number;
@@ -37,7 +37,7 @@ beforeEach(async () => {
   snapshots = new MemorySnapshotStore();
   machine = new CountingMachine();
   machine.appliedIndex = 1;
-  membership = new Membership();
+  membership = new RaftMembership();
   membership.reset(1, CONF);
   taken = [];
   warnings = 0;

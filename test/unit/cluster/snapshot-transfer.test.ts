@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
-import { SNAPSHOT_PIECE_BYTES, SnapshotSender } from "../../../cluster/snapshot-sender.js";
+import { SNAPSHOT_CHUNK_BYTES, SnapshotSender } from "../../../cluster/snapshot-sender.js";
 import { CallingPeers, type SentFrame } from "../../support/calling-peers.js";
 import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
 import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
@@ -81,7 +81,7 @@ function follower(idle: () => Promise<void> = async () => undefined) {
 /** Files of all sizes around a piece. */
 function fill(store: MemorySnapshotStore, index: number, seed = 1): Promise<unknown> {
   const random = seededRandom(seed);
-  const piece = SNAPSHOT_PIECE_BYTES;
+  const piece = SNAPSHOT_CHUNK_BYTES;
   return store.create(metaOf(index), async (sink) => {
     for (const [nth, bytes] of [0, 1, piece - 1, piece, piece + 1, 4 * piece + 7].entries()) {
       const content = Buffer.alloc(bytes);
@@ -345,7 +345,7 @@ describe("the sender", () => {
       await expect(ask("snapshot-read", bad)).rejects.toMatchObject({ code: "call_failed" });
     }
     const { bytes } = await ask("snapshot-read", { index: 50, name: "file-2", offset: 2 });
-    expect(bytes.byteLength).toBe(SNAPSHOT_PIECE_BYTES - 3);
+    expect(bytes.byteLength).toBe(SNAPSHOT_CHUNK_BYTES - 3);
     expect((await ask("snapshot-read", { index: 50, name: "file-2", offset: 1e9 })).bytes).toHaveLength(0);
     await expect(ask("snapshot-close", { isComplete: true })).resolves.toBeDefined();
   });
@@ -363,8 +363,8 @@ describe("the sender", () => {
   });
 
   test("sends no more than so many bytes a second, all transfers together", async () => {
-    const from = leader("1", SNAPSHOT_PIECE_BYTES);
-    const piece = SNAPSHOT_PIECE_BYTES;
+    const from = leader("1", SNAPSHOT_CHUNK_BYTES);
+    const piece = SNAPSHOT_CHUNK_BYTES;
     await from.snapshots.create(metaOf(50), (sink) => sink.write("file", Buffer.alloc(8 * piece)));
     const askers = ["2", "3"].map((id) => peers.join(id));
     let got = 0;

@@ -2,21 +2,21 @@
 import { expect, test } from "vitest";
 import {
   EMPTY_CONF_STATE,
-  type Entry,
   EntryKind,
   type MembershipChange,
+  type RaftEntry,
 } from "../../../cluster/base/types.js";
 import { tagsInLog } from "../../../cluster/restart.js";
 import { MemoryLog } from "../../support/memory-log.js";
 
 const member = (tag: string) => ({ peer: `host-${tag}:7000`, tag, wantsVote: true });
 
-function changing(index: number, change: MembershipChange): Entry {
+function changing(index: number, change: MembershipChange): RaftEntry {
   const data = Buffer.from(JSON.stringify({ transition: 0, changes: [], context: JSON.stringify(change) }));
   return { term: 2, index, kind: EntryKind.ConfChange, data };
 }
 
-async function logOf(...entries: Entry[]): Promise<MemoryLog> {
+async function logOf(...entries: RaftEntry[]): Promise<MemoryLog> {
   const log = new MemoryLog();
   await log.open();
   const snapshot = { index: 1, term: 1, confState: EMPTY_CONF_STATE };

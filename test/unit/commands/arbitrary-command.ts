@@ -2,11 +2,11 @@
 import fc from "fast-check";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { VERDICTS } from "../../../src/state-machine/alarms/commands.js";
+import { ALARM_VERDICTS } from "../../../src/state-machine/alarms/commands.js";
 import type {
-  Acknowledgement,
   Command,
   Envelope,
+  JobAcknowledgement,
   OutgoingMessage,
   PublishCommand,
   SessionCommand,
@@ -133,7 +133,7 @@ const sessionCommand: fc.Arbitrary<SessionCommand | TickCommand> = fc.oneof(
       kind: fc.constant("subscribe"),
       ...connection,
       subscriptions: fc.array(subscription, { maxLength: 4 }),
-      pastAfter: safeNumber,
+      historyAfter: safeNumber,
     },
     { requiredKeys: ["kind", "session", "epoch", "subscriptions"] },
   ),
@@ -184,7 +184,7 @@ const presenceCommand: fc.Arbitrary<Command> = fc.oneof(
 );
 
 /** Only a failure has a pause and a reason. */
-const acknowledgement: fc.Arbitrary<Acknowledgement> = fc
+const acknowledgement: fc.Arbitrary<JobAcknowledgement> = fc
   .record({
     job: safeNumber,
     lease: safeNumber,
@@ -290,12 +290,12 @@ const accessCommand: fc.Arbitrary<Command> = fc.oneof(
     cleanStart: fc.boolean(),
     expirySeconds: seconds,
     will: fc.option(will),
-    login: serviceLogin,
+    identity: serviceLogin,
   }),
   fc.record({
     kind: fc.constant("delete-topic"),
     topic: text,
-    actor: fc.record({ revision: safeNumber, login: serviceLogin }),
+    actor: fc.record({ revision: safeNumber, identity: serviceLogin }),
   }),
   fc.record({
     kind: fc.constant("change-access"),
@@ -360,7 +360,7 @@ const alarmCommand: fc.Arbitrary<Command> = fc.oneof(
         position: safeNumber,
         sinceMs: safeNumber,
         countedFromMs: safeNumber,
-        verdict: fc.constantFrom(...VERDICTS),
+        verdict: fc.constantFrom(...ALARM_VERDICTS),
         value: text,
       }),
       few,
@@ -432,7 +432,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     ),
     weight: 1,
   },
-  { arbitrary: fc.record({ kind: fc.constant("adopt-behaviour"), behaviour: safeNumber }), weight: 1 },
+  { arbitrary: fc.record({ kind: fc.constant("adopt-behaviour"), clusterVersion: safeNumber }), weight: 1 },
   { arbitrary: fc.record({ kind: fc.constant("correct-dates"), offsetMs: fc.maxSafeInteger() }), weight: 1 },
   {
     arbitrary: fc.record({

@@ -1,7 +1,7 @@
 /** Which commands are taken while the disk is full: those that make room or end something. */
 import { describe, expect, test } from "vitest";
 import type { Command, OutgoingMessage, PublishCommand } from "../../../src/state-machine/command.js";
-import { needsRoom } from "../../../src/state-machine/disk-space.js";
+import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
 import { delayOf } from "../state-machine/delay-script.js";
 import { open } from "../state-machine/session-script.js";
 import { publishOf } from "./arbitrary-command.js";
@@ -29,7 +29,7 @@ describe("with a full disk", () => {
     { kind: "cancel-delay", topic: "t", key: "k" },
     { kind: "genesis", streamTag: "abcd" },
   ])("$kind is taken", (command) => {
-    expect(needsRoom(command)).toBe(false);
+    expect(needsDiskSpace(command)).toBe(false);
   });
 
   test.each<Command>([
@@ -39,15 +39,15 @@ describe("with a full disk", () => {
     open("a"),
     delayOf("t", "k"),
   ])("$kind is refused", (command) => {
-    expect(needsRoom(command)).toBe(true);
+    expect(needsDiskSpace(command)).toBe(true);
   });
 
   test("a retained message can be deleted, and nothing be published beside", () => {
     const [empty, full] = [new Uint8Array(0), new Uint8Array(1)];
-    expect(needsRoom(publishing({ payload: empty, retain: true }))).toBe(false);
-    expect(needsRoom(publishing({ payload: empty, retain: false }))).toBe(true);
-    expect(needsRoom(publishing({ payload: empty, retain: true }, { payload: full, retain: true }))).toBe(
-      true,
-    );
+    expect(needsDiskSpace(publishing({ payload: empty, retain: true }))).toBe(false);
+    expect(needsDiskSpace(publishing({ payload: empty, retain: false }))).toBe(true);
+    expect(
+      needsDiskSpace(publishing({ payload: empty, retain: true }, { payload: full, retain: true })),
+    ).toBe(true);
   });
 });

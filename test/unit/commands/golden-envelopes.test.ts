@@ -199,7 +199,7 @@ const CASES = { ...SINCE_1, ...SINCE_2 };
 
 /** Each has its line in test/unit/golden/envelopes-v3.txt: what the leader does for all. */
 const SINCE_3: Record<string, Envelope> = {
-  adopt: envelopeOf({ kind: "adopt-behaviour", behaviour: 2 }),
+  adopt: envelopeOf({ kind: "adopt-behaviour", clusterVersion: 2 }),
   end: envelopeOf({
     kind: "end-topics",
     topics: [
@@ -255,24 +255,24 @@ const INFLIGHT = {
 const SINCE_4: Record<string, Envelope> = {
   "listing-beside-upkeep": envelopeOf(progress(1, 2, { source: 5, inflight: INFLIGHT }), {
     kind: "adopt-behaviour",
-    behaviour: 3,
+    clusterVersion: 3,
   }),
 };
 
 const SINCE_5: Record<string, Envelope> = {
   access: envelopeOf(change(...EVERY_KIND)),
   "login-beside-listing": envelopeOf(
-    open("c", { login: TOKEN }),
+    open("c", { identity: TOKEN }),
     progress(1, 2, { source: 5, inflight: INFLIGHT }),
   ),
 };
 
 const SINCE_6: Record<string, Envelope> = {
   actors: envelopeOf(
-    { kind: "delete-topic", topic: "a", actor: { revision: 7, login: TOKEN } },
-    { kind: "delete-topic", topic: "b", actor: { revision: 7, login: TOKEN } },
-    { kind: "delete-topic", topic: "c", actor: { revision: 8, login: { ...TOKEN, cookie: "k" } } },
-    { kind: "tick", actor: { revision: 8, login: null } },
+    { kind: "delete-topic", topic: "a", actor: { revision: 7, identity: TOKEN } },
+    { kind: "delete-topic", topic: "b", actor: { revision: 7, identity: TOKEN } },
+    { kind: "delete-topic", topic: "c", actor: { revision: 8, identity: { ...TOKEN, cookie: "k" } } },
+    { kind: "tick", actor: { revision: 8, identity: null } },
   ),
   "log-out": envelopeOf({ kind: "log-out", user: "a", cookie: "k", expiresAtMs: 1_790_000_000_000 }),
   delay: envelopeOf(
@@ -281,7 +281,7 @@ const SINCE_6: Record<string, Envelope> = {
       ...delayOf("a", "l", { delayMs: 0, atMs: 1_790_000_000_000, expirySeconds: 0, clientId: "c" }),
       publisher: 3,
       receipt: { epoch: 2, packetId: 7 },
-      actor: { revision: 7, login: TOKEN },
+      actor: { revision: 7, identity: TOKEN },
     },
     { kind: "cancel-delay", topic: "a", key: "k" },
   ),

@@ -15,14 +15,14 @@ function pollOf(earliestMs: number, more: Partial<ClockPoll> = {}): ClockPoll {
 }
 
 function newLog() {
-  return { timeMs: START_MS - 1, lagMs: 0, offsetMs: 0, behaviour: 9, delays: { nextNumber: 7 } };
+  return { timeMs: START_MS - 1, lagMs: 0, offsetMs: 0, clusterVersion: 9, delays: { nextNumber: 7 } };
 }
 
 describe("a log clock", () => {
   let own: ManualClock;
   let uptimeGainMs: number;
   let log: ReturnType<typeof newLog>;
-  let leads: boolean;
+  let isReadyLeader: boolean;
   let jumps: number[];
   let clock: LogClock;
 
@@ -31,7 +31,7 @@ describe("a log clock", () => {
       clock: own,
       uptimeMs: () => own.monotonicMs() + uptimeGainMs,
       applied: () => log,
-      leads: () => leads,
+      isReadyLeader: () => isReadyLeader,
       hasCalendar: () => true,
       setBackMs: () => setBackMs,
       onJump: (jumpMs) => jumps.push(jumpMs),
@@ -46,7 +46,7 @@ describe("a log clock", () => {
     own = new ManualClock(START_MS);
     uptimeGainMs = 0;
     log = newLog();
-    leads = true;
+    isReadyLeader = true;
     jumps = [];
     clock = create();
   });
@@ -111,15 +111,15 @@ describe("a log clock", () => {
     );
 
     it.each([
-      { stepMs: HOUR_MS, afterMs: 30_000, behaviour: 9, runningMs: null, counts: true },
-      { stepMs: 30_000, afterMs: 30_000, behaviour: 9, runningMs: null, counts: false },
-      { stepMs: HOUR_MS, afterMs: 2 * HOUR_MS, behaviour: 9, runningMs: null, counts: false },
-      { stepMs: HOUR_MS, afterMs: 30_000, behaviour: 8, runningMs: null, counts: false },
-      { stepMs: HOUR_MS, afterMs: 30_000, behaviour: 9, runningMs: START_MS, counts: false },
+      { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 9, runningMs: null, counts: true },
+      { stepMs: 30_000, afterMs: 30_000, clusterVersion: 9, runningMs: null, counts: false },
+      { stepMs: HOUR_MS, afterMs: 2 * HOUR_MS, clusterVersion: 9, runningMs: null, counts: false },
+      { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 8, runningMs: null, counts: false },
+      { stepMs: HOUR_MS, afterMs: 30_000, clusterVersion: 9, runningMs: START_MS, counts: false },
     ])(
       "decides whether a correction is downtime: %j",
-      ({ stepMs, afterMs, behaviour, runningMs, counts }) => {
-        log.behaviour = behaviour;
+      ({ stepMs, afterMs, clusterVersion, runningMs, counts }) => {
+        log.clusterVersion = clusterVersion;
         clock.polled(pollOf(START_MS, { runningMs }));
         own.advance(afterMs);
         expect(clock.missedDowntime(clock.correction(pollOf(own.nowMs() + stepMs))!)).toEqual(
@@ -169,7 +169,7 @@ describe("a log clock", () => {
   });
 
   it.each(["an entry", "a report"])("counts a suspension once when %s tells of it first", (how) => {
-    leads = false;
+    isReadyLeader = false;
     suspend(8 * HOUR_MS);
     if (how === "an entry") log.timeMs = own.nowMs();
     else clock.follow({ timeMs: own.nowMs(), lagMs: 0, ...pollOf(own.nowMs()) });
@@ -253,7 +253,7 @@ class Trio {
       applied: () => ({ ...newLog(), timeMs: this.logMs }),
       hasCalendar: () => true,
       setBackMs: () => 0,
-      leads: () => this.leader === at,
+      isReadyLeader: () => this.leader === at,
       onJump: () => undefined,
     });
   }

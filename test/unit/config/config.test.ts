@@ -12,7 +12,7 @@ import { settingsHelp } from "../../../src/config/help.js";
 import { isLoopback } from "../../../src/config/hosts.js";
 import { nearestWord } from "../../../src/config/nearest.js";
 import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.js";
-import { formatBytes, formatDurationMs, parseBytes, readDuration } from "../../../src/config/units.js";
+import { formatDurationMs, formatExactBytes, parseBytes, readDuration } from "../../../src/config/units.js";
 import { also, other } from "./values.js";
 
 /** Files by path; others do not exist. */
@@ -330,7 +330,7 @@ describe("units", () => {
   });
 
   test.each([1, 1023, 1024, 1025, 65_536, 3 * 1024 ** 3])("a size of %i reads back", (bytes) => {
-    expect(parseBytes(formatBytes(bytes))).toBe(bytes);
+    expect(parseBytes(formatExactBytes(bytes))).toBe(bytes);
   });
 
   test.each([1, 1_000, 1_001, 86_400_000, 172_800_000, 604_800_001])("a time of %i reads back", (ms) => {

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
 import { letterOf } from "../../../src/services/consumers/dead-letter.js";
-import type { Job } from "../../../src/state-machine/consumers/consumer-view.js";
+import type { ConsumerJob } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import {
   buildMessageProperties,
@@ -23,7 +23,7 @@ it("letters about letters keep the publisher's properties, and do not grow witho
     } as StoredMessage;
     ({ properties } = letterOf(
       { message, id: "1-0-abcd" },
-      { attempt: 1, reason: "no" } as Job,
+      { attempt: 1, reason: "no" } as ConsumerJob,
       new Calendar(),
     )!);
     const { responseTopic, userProperties } = readMessageProperties(properties);

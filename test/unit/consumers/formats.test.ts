@@ -71,7 +71,7 @@ it("a consumer's record keeps its bytes, and a part of it stops the node", () =>
 
   // With behaviour 7 its jobs move into pages, and go on.
   driver.restart();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 7 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   driver.apply({ kind: "ack", consumer, acks: [answer({ number: 3, lease: 1 }, "done")] });
   const hash = driver.machine.stateHash();
   driver.checkpoint();

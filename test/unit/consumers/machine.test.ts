@@ -1,7 +1,7 @@
 /** Consumers in the state machine. */
 import { describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import type { Acknowledgement, Command, ConsumerSettings } from "../../../src/state-machine/command.js";
+import type { Command, ConsumerSettings, JobAcknowledgement } from "../../../src/state-machine/command.js";
 import type { Applied, Lease } from "../../../src/state-machine/effects.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
 import { change, grant, revoke, user } from "../access/changes.js";
@@ -32,7 +32,7 @@ function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions
     send: (...topics: string[]) => driver.apply(...topics.map((topic) => publish(`jobs/${topic}`))),
     pull: (max = 100) => (driver.result(pullOf(max)) as { leases: readonly Lease[] }).leases,
     /** The places of the stale ones. */
-    ack: (...acks: Acknowledgement[]) =>
+    ack: (...acks: JobAcknowledgement[]) =>
       (driver.result({ kind: "ack", consumer, acks }) as { stale: readonly number[] }).stale,
     pass(ms: number) {
       driver.timeMs += ms;
@@ -54,7 +54,7 @@ const given = ({ effects }: Applied) =>
 describe("a consumer", () => {
   it("is refused before every member knows consumers", () => {
     const driver = new Driver();
-    driver.apply({ kind: "adopt-behaviour", behaviour: 5 });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: 5 });
     expect(driver.result(put(driver.machine, "c"))).toMatchObject({ code: "upgrade_pending" });
   });
 
@@ -354,7 +354,7 @@ describe("the user of a consumer", () => {
     const { revision } = driver.machine.access;
     const by = (name: string): Command => {
       const login = { by: "password", user: name, groups: [], issuer: "", revision, expiresAtMs: 0 } as const;
-      return { ...pullOf(1), actor: { revision, login } };
+      return { ...pullOf(1), actor: { revision, identity: login } };
     };
     driver.apply(change(revoke("bob", "read", "jobs/#"), grant("bob", "read", "jobs/a")));
     send("a");

@@ -4,7 +4,7 @@ import { expect } from "vitest";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { ConsumerService } from "../../../src/services/consumers/consumer-service.js";
-import type { Answer, Delivery } from "../../../src/services/consumers/consumers.js";
+import type { AckRequest, JobDelivery } from "../../../src/services/consumers/consumers.js";
 import type { RunBridge } from "../../../src/services/consumers/pusher.js";
 import type { Push, PushOutcome } from "../../../src/services/consumers/sender.js";
 import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/state-machine/command.js";
@@ -66,7 +66,7 @@ export class Node {
         spareBytes: () => this.spareBytes,
         hasMessages: () => this.hasMessages,
         self: () => ({ node: "1", incarnation: 1 }),
-        leads: () => this.leads,
+        isLeader: () => this.leads,
         clock: this.clock,
         logger: silentLogger,
       },
@@ -109,11 +109,11 @@ export class Node {
     return (await Promise.all([work, this.run()]))[0];
   }
 
-  pull(max = 100): Promise<readonly Delivery[]> {
+  pull(max = 100): Promise<readonly JobDelivery[]> {
     return this.settled(this.service.pulls.pull(this.consumer, { max, waitMs: 0 }).deliveries);
   }
 
-  ack(...answers: Answer[]): Promise<readonly string[]> {
+  ack(...answers: AckRequest[]): Promise<readonly string[]> {
     return this.settled(this.service.pulls.ack(this.consumer, answers));
   }
 
@@ -141,5 +141,5 @@ export class Node {
   }
 }
 
-export const short = (all: readonly Pick<Delivery, "id" | "attempt">[]) =>
+export const short = (all: readonly Pick<JobDelivery, "id" | "attempt">[]) =>
   all.map(({ id, attempt }) => `${id.slice(3)}#${attempt}`).join(" ");

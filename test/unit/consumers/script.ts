@@ -1,10 +1,10 @@
 /** Commands about consumers, written short. */
 
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import {
-  type Acknowledgement,
   type Command,
   type ConsumerSettings,
+  type JobAcknowledgement,
   NO_PROPERTIES,
   type PutConsumerCommand,
 } from "../../../src/state-machine/command.js";
@@ -25,9 +25,12 @@ const SETTINGS: ConsumerSettings = {
 
 export const LETTER = { payload: Buffer.from("letter"), contentType: "", properties: NO_PROPERTIES };
 
-export function started(options: MachineOptions = {}, behaviour = NEWEST_BEHAVIOUR): Driver {
+export function started(options: MachineOptions = {}, behaviour = NEWEST_CLUSTER_VERSION): Driver {
   const driver = new Driver(options);
-  driver.apply({ kind: "adopt-behaviour", behaviour }, { kind: "genesis", streamTag: "test" });
+  driver.apply(
+    { kind: "adopt-behaviour", clusterVersion: behaviour },
+    { kind: "genesis", streamTag: "test" },
+  );
   return driver;
 }
 
@@ -53,8 +56,8 @@ export function put(
 
 export function answer(
   { number, lease }: Pick<Lease, "number" | "lease">,
-  outcome: Acknowledgement["outcome"],
-  more: Partial<Acknowledgement> = {},
-): Acknowledgement {
+  outcome: JobAcknowledgement["outcome"],
+  more: Partial<JobAcknowledgement> = {},
+): JobAcknowledgement {
   return { job: number, lease, outcome, afterMs: null, reason: "", ...more };
 }

@@ -3,7 +3,12 @@
  */
 import fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
-import { EMPTY_HARD_STATE, type Entry, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
+import {
+  EMPTY_HARD_STATE,
+  EntryKind,
+  type RaftEntry,
+  type SnapshotMeta,
+} from "../../../cluster/base/types.js";
 import type { LogAppend, LogStore, RecoveredLog } from "../../../cluster/log/log-store.js";
 
 /** One place where a log is kept, which can be opened again and again. */
@@ -13,7 +18,7 @@ export interface LogPlace {
   remove(): Promise<void>;
 }
 
-export function entry(index: number, term: number, data: string | Uint8Array = `entry ${index}`): Entry {
+export function entry(index: number, term: number, data: string | Uint8Array = `entry ${index}`): RaftEntry {
   return { index, term, kind: EntryKind.Command, data: typeof data === "string" ? Buffer.from(data) : data };
 }
 
@@ -29,7 +34,7 @@ export function marker(index: number, term: number): SnapshotMeta {
 }
 
 /** Entries as plain values, to compare. */
-export function plain(entries: readonly Entry[]): unknown[] {
+export function plain(entries: readonly RaftEntry[]): unknown[] {
   return entries.map(({ index, term, kind, data }) => ({
     index,
     term,
@@ -38,8 +43,8 @@ export function plain(entries: readonly Entry[]): unknown[] {
   }));
 }
 
-export function readAll(log: LogStore): readonly Entry[] {
-  const all: Entry[] = [];
+export function readAll(log: LogStore): readonly RaftEntry[] {
+  const all: RaftEntry[] = [];
   for (let lo = log.firstIndex(); lo <= log.lastIndex(); ) {
     const some = log.entries(lo, log.lastIndex() + 1, 1000);
     all.push(...some);
@@ -125,7 +130,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
 
     it("gives back what was appended, before and after it is opened again", async () => {
       const { log, again } = await bootstrapped();
-      const change: Entry = { index: 4, term: 2, kind: EntryKind.ConfChange, data: Buffer.from("{}") };
+      const change: RaftEntry = { index: 4, term: 2, kind: EntryKind.ConfChange, data: Buffer.from("{}") };
       await log.append({ entries: [entry(2, 1), entry(3, 2, "")] });
       await log.append({ entries: [change], hardState: { term: 2, vote: "2", commit: 3 } });
       const expected = plain([entry(2, 1), entry(3, 2, ""), change]);
@@ -323,7 +328,7 @@ async function runAgainstModel(place: LogPlace, steps: readonly Step[]): Promise
   await log.open();
   let base = 1;
   let term = 1;
-  let entries: Entry[] = [];
+  let entries: RaftEntry[] = [];
   await log.append(BOOTSTRAP);
   for (const step of steps) {
     const last = base + entries.length;

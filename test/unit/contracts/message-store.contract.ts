@@ -1,6 +1,6 @@
 /** What every message store promises, whichever it is. */
 import { describe, expect, it } from "vitest";
-import type { MessageStore, PastQuery } from "../../../src/store/message-store.js";
+import type { HistoryStartQuery, MessageStore } from "../../../src/store/message-store.js";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -74,9 +74,9 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       const { store } = await opened();
       const stream = await fillInTurns(store);
       store.append([stream.message(1, { expiresAtMs: 9_500 }), stream.message(3)]);
-      const found = async (parts: Partial<PastQuery>): Promise<number[]> => {
+      const found = async (parts: Partial<HistoryStartQuery>): Promise<number[]> => {
         const past = { ...query(), last: Infinity, sinceMs: 0, nowMs: 0, ...parts };
-        const after = await store.startOfPast(past);
+        const after = await store.startOfHistory(past);
         return positions(await readAll(store, { topics: past.topics, through: past.through, after }));
       };
       const first = { topics: { ids: [1] } };
@@ -92,7 +92,7 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       store.forget(3);
       await store.retain(policy({ nowMs: 6_500, topic: () => ({ ...FOREVER, ageMs: 0 }) }));
       expect(await found({ last: 5 })).toEqual([7, 8, 9]);
-      const after = await store.startOfPast({ ...query(first), last: 5, sinceMs: 0, nowMs: 0 });
+      const after = await store.startOfHistory({ ...query(first), last: 5, sinceMs: 0, nowMs: 0 });
       expect(store.trimmedThrough(first.topics, after)).toBe(0);
     });
 

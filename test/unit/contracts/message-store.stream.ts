@@ -119,7 +119,12 @@ export async function rewriteAll(
     return work(mark);
   };
   for (let total = 0; ; ) {
-    const { writtenBytes } = await store.rewrite({ roomBytes: 1e12, bytesMax: 0, atCheckpoint, ...limits });
+    const { writtenBytes } = await store.rewrite({
+      freeSpaceBytes: 1e12,
+      bytesMax: 0,
+      atCheckpoint,
+      ...limits,
+    });
     total += writtenBytes;
     if (writtenBytes === 0 || !store.wantsRound) return total;
   }

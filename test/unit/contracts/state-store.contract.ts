@@ -1,6 +1,6 @@
 /** What every state store promises, whichever it is. */
 import { describe, expect, it } from "vitest";
-import type { StateChange, StateStore, StateView } from "../../../src/store/state/state-store.js";
+import type { StateStore, StateStoreChange, StateView } from "../../../src/store/state/state-store.js";
 
 export interface StateStoreUnderTest {
   /** A store on what the one before it left; the first is empty. */
@@ -12,8 +12,8 @@ interface Entry {
   readonly value: Uint8Array;
 }
 
-const put = (key: string, value: string): StateChange => ({ key, value: Buffer.from(value) });
-const remove = (key: string): StateChange => ({ key, value: null });
+const put = (key: string, value: string): StateStoreChange => ({ key, value: Buffer.from(value) });
+const remove = (key: string): StateStoreChange => ({ key, value: null });
 const read = (entries: Iterable<Entry>): string[] =>
   [...entries].map(({ key, value }) => `${key}=${Buffer.from(value)}`);
 

@@ -1,6 +1,6 @@
 /** The options of `startBroker` against the table of settings. */
 import { expect, it } from "vitest";
-import type { Kind } from "../../../src/config/kinds.js";
+import type { SettingKind } from "../../../src/config/kinds.js";
 import { SETTINGS, settingKeys } from "../../../src/config/settings.js";
 import { configOfOptions, optionOf, withOptionNames } from "../../../src/embed/config.js";
 
@@ -28,7 +28,7 @@ const TYPES: Record<string, string> = {
   FILTERS: LIST,
 };
 
-function typeOf(key: string, { placeholder, expected }: Kind<unknown>): string {
+function typeOf(key: string, { placeholder, expected }: SettingKind<unknown>): string {
   if (key === "nodeId") return "number | string";
   const words = expected.startsWith("one of") ? placeholder.split("|").map((word) => `"${word}"`) : [];
   const type = TYPES[placeholder] ?? words.join(" | ");
@@ -46,7 +46,7 @@ function comment(text: string): string {
 it("writes src/embed/settings.ts (vitest run FILE --update writes it anew)", async () => {
   const defaults = configOfOptions({}, () => undefined);
   const fields = settingKeys().map((key) => {
-    const { name, kind, help } = SETTINGS[key] as { name: string; kind: Kind<unknown>; help: string };
+    const { name, kind, help } = SETTINGS[key] as { name: string; kind: SettingKind<unknown>; help: string };
     const byDefault = key === "dataDir" ? "a temporary folder" : kind.format(defaults[key]);
     const unit = kind.expected.includes("whole seconds") ? "seconds" : "milliseconds";
     const sentences = [

@@ -1,6 +1,9 @@
 /** Which edges an upgrade has to wait for. */
 import { expect, it } from "vitest";
-import { EdgeBehaviours, type EdgeBehavioursOptions } from "../../../src/replica/feed/edge-behaviours.js";
+import {
+  EdgeClusterVersions,
+  type EdgeClusterVersionsOptions,
+} from "../../../src/replica/feed/edge-behaviours.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const RETURN_MS = 5_000;
@@ -15,15 +18,15 @@ function clusterOf(...ids: string[]) {
   const handlers = new Map<string, () => Promise<unknown>>();
   const [leader] = ids.map(
     (id) =>
-      new EdgeBehaviours({
+      new EdgeClusterVersions({
         feeds: {
-          behaviours: () =>
+          clusterVersions: () =>
             [...fed].filter(([, edge]) => edge.member === id).map(([name, edge]) => [name, edge.behaviour]),
         },
         calls: {
           handle: (_method: string, handler: () => Promise<unknown>) => void handlers.set(id, handler),
           call: (peer: string) => handlers.get(peer)?.() ?? Promise.reject(new Error("no answer")),
-        } as unknown as EdgeBehavioursOptions["calls"],
+        } as unknown as EdgeClusterVersionsOptions["calls"],
         peers: () => ids.filter((other) => other !== id),
         nodesUp: () => Array.from(up, (node) => ({ node })),
         isStarting: () => starting.has(id),

@@ -35,7 +35,10 @@ function proposalOf(payload: Uint8Array): readonly Uint8Array[] {
 /** A member whose log has one entry, of term 1. */
 function member(behaviour = EDGES_SINCE, value = new Uint8Array(1)) {
   const driver = new Driver();
-  driver.apply({ kind: "genesis", streamTag: "abcd" }, { kind: "adopt-behaviour", behaviour });
+  driver.apply(
+    { kind: "genesis", streamTag: "abcd" },
+    { kind: "adopt-behaviour", clusterVersion: behaviour },
+  );
   const { machine } = driver;
   const clock = new ManualClock();
   const proposed: Uint8Array[] = [];
@@ -63,7 +66,7 @@ function member(behaviour = EDGES_SINCE, value = new Uint8Array(1)) {
     store: {
       read: unused,
       readRecent: unused,
-      startOfPast: unused,
+      startOfHistory: unused,
       trimmedThrough: () => 0,
       lastPosition: 0,
     },

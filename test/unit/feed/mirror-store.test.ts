@@ -1,7 +1,7 @@
 /** An edge that is behind gets its member's floors before the messages that they made room for. */
 import { expect, it, vi } from "vitest";
 import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
-import { encodePage } from "../../../src/replica/feed/protocol.js";
+import { encodeFeedPage } from "../../../src/replica/feed/protocol.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "../state-machine/driver.js";
 
@@ -11,7 +11,7 @@ it.each([
   { floor: 5, positions: [], calls: 1 },
 ])("of two messages and with the floor at $floor, a read calls the member $calls times", async (expected) => {
   const driver = new Driver();
-  const ask = vi.fn(async () => ({ params: { next: 2, trimmedThrough: 2 }, bytes: encodePage([]) }));
+  const ask = vi.fn(async () => ({ params: { next: 2, trimmedThrough: 2 }, bytes: encodeFeedPage([]) }));
   const store = new MirrorStore({ machine: () => driver.machine, ask, recentBytesMax: 2 ** 22 });
   const messages = appended(driver.apply(publishOf("a", "1"), publishOf("a", "2")));
   const { id } = messages[0]!.topic;

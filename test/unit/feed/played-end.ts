@@ -15,7 +15,7 @@ export const LIMITS: FeedLimits = {
   memberSilenceBeats: 6,
   edgeSilenceBeats: 10,
   queueBytesMax: 1_000,
-  patienceMs: 2_000,
+  timeoutMs: 2_000,
   recentBytesMax: 1_000,
 };
 

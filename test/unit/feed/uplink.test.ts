@@ -8,7 +8,7 @@ import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
 import { entriesFrame } from "../../../src/replica/feed/protocol.js";
 import { Uplink } from "../../../src/replica/feed/uplink.js";
 import { encodeRecords } from "../../../src/replica/state-file.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { documentOf, patchOf } from "../../support/patches.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
@@ -58,7 +58,7 @@ class Edge {
       return this.member;
     },
     isWorker: false,
-    behaviour: NEWEST_BEHAVIOUR,
+    clusterVersion: NEWEST_CLUSTER_VERSION,
     facts: () => FACTS,
     mirror: this.mirror,
     store: this.store,
@@ -117,7 +117,7 @@ describe("an edge", () => {
   it("applies small entries with large effects in steps, and takes later frames after them", async () => {
     const edge = await fed();
     const commands = [
-      { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR } as const,
+      { kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION } as const,
       documentOf("d", 2 * LIMITS.queueBytesMax),
       ...Array.from({ length: 4 }, () => patchOf("d")),
     ];
@@ -143,8 +143,8 @@ describe("an edge", () => {
   it("fails all reads that wait, when no member has answered the first ones", async () => {
     const edge = await fed();
     const query = { topics: { ids: [1] }, through: 0, last: 1, sinceMs: 0, nowMs: 0, isWanted: () => true };
-    const searches = Promise.allSettled(Array.from({ length: 50 }, () => edge.store.startOfPast(query)));
-    await edge.pass(LIMITS.patienceMs);
+    const searches = Promise.allSettled(Array.from({ length: 50 }, () => edge.store.startOfHistory(query)));
+    await edge.pass(LIMITS.timeoutMs);
     expect(new Set((await searches).map(({ status }) => status))).toEqual(new Set(["rejected"]));
   });
 
@@ -164,7 +164,7 @@ describe("an edge", () => {
   });
 
   const adoption = encodeEnvelope({
-    ...envelopeOf({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR + 1 }),
+    ...envelopeOf({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION + 1 }),
     sequence: 1,
   });
   it.each([

@@ -1,12 +1,12 @@
 import { once } from "node:events";
 import { Socket } from "node:net";
 import { expect, it } from "vitest";
-import { WaitingRoom } from "../../../src/replica/feed/net/waiting-room.js";
+import { UnauthenticatedSockets } from "../../../src/replica/feed/net/waiting-room.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function roomOfTwo() {
   const clock = new ManualClock();
-  const room = new WaitingRoom(clock, { socketsMax: 2, waitMsMax: 100 });
+  const room = new UnauthenticatedSockets(clock, { socketsMax: 2, waitMsMax: 100 });
   const sockets: Socket[] = [];
   const arrive = () => {
     const socket = new Socket();

@@ -2,8 +2,8 @@
  * The scanner of release 1.0.0, which searched a payload once for each path. Alarms are replicated
  * decisions, so the present scanner must give the same results. Do not change this file.
  */
-import { ANALYSED_CHARACTERS_MAX, numberOf } from "../../../common/fields.js";
-import type { Condition, FieldPath } from "../../../src/base/fields/syntax.js";
+import { ANALYSED_CHARACTERS_MAX, parseNumericValue } from "../../../common/fields.js";
+import type { FieldCondition, FieldPath } from "../../../src/base/fields/syntax.js";
 import { limits } from "../../../src/base/limits/limits.js";
 
 const codeOf = (character: string): number => character.charCodeAt(0);
@@ -51,19 +51,19 @@ export function numberAt(payload: Uint8Array, path: FieldPath): number | null {
   const at = placeOf(payload, path);
   if (at === NOWHERE) return null;
   const end = path.length === 0 ? payload.length : afterValue(payload, at);
-  return shortDecimal(payload, at, end) ?? numberOf(textOf(payload, at, path) ?? "");
+  return shortDecimal(payload, at, end) ?? parseNumericValue(textOf(payload, at, path) ?? "");
 }
 
 /** `null` if the payload has no value there that can be compared. */
-export function holds(payload: Uint8Array, condition: Condition): boolean | null {
+export function holds(payload: Uint8Array, condition: FieldCondition): boolean | null {
   return compared(textAt(payload, condition.path), condition);
 }
 
 /** As `holds`, for the text that `textAt` has found. */
-function compared(text: string | null, wanted: Condition): boolean | null {
+function compared(text: string | null, wanted: FieldCondition): boolean | null {
   if (text === null) return null;
   const { operator, number: limit } = wanted;
-  const number = limit === null ? null : numberOf(text);
+  const number = limit === null ? null : parseNumericValue(text);
   if (operator === "=" || operator === "!=") {
     const isSame =
       text === wanted.text || (number !== null && number === limit && isExactly(text, wanted.text));

@@ -26,6 +26,6 @@ it.each(["with", "without"])("a packed segment of version 2 is read whole, %s it
   expect(home.packed()).toHaveLength(1);
   const sinceMs = stream.all[7]!.timestampMs;
   expect(
-    await home.store.startOfPast({ topics: { ids: [] }, through: 41, last: Infinity, sinceMs, nowMs: 0 }),
+    await home.store.startOfHistory({ topics: { ids: [] }, through: 41, last: Infinity, sinceMs, nowMs: 0 }),
   ).toBe(7);
 });

@@ -6,9 +6,9 @@ import type { FastifyRequest } from "fastify";
 import { expect, it } from "vitest";
 import * as z from "zod";
 import { limits } from "../../../src/base/limits/limits.js";
-import { AnswerText } from "../../../src/protocols/http/answer-text.js";
+import { ResponseText } from "../../../src/protocols/http/answer-text.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
-import { bodyOf } from "../../../src/protocols/http/request/json-body.js";
+import { parseJsonBody } from "../../../src/protocols/http/request/json-body.js";
 import { RequestQueue } from "../../../src/protocols/http/request-queue.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
@@ -16,7 +16,7 @@ const response = (): ServerResponse => new ServerResponse(new IncomingMessage(ne
 
 function parsed(json: unknown, schema: z.ZodType, spareBytes = 2 ** 30): unknown {
   const request = { body: Buffer.from(JSON.stringify(json)), headers: {} } as FastifyRequest;
-  return bodyOf(request, schema, { entries: undefined, spareHeapBytes: () => spareBytes });
+  return parseJsonBody(request, schema, { entries: undefined, spareHeapBytes: () => spareBytes });
 }
 
 it("users take turns, so a flood does not keep another user waiting", async () => {
@@ -57,7 +57,7 @@ it("an answer in pieces is the text of JSON.stringify", () => {
   fc.assert(
     fc.property(fc.jsonValue(), fc.boolean(), (value, isLong) => {
       const answer = { missing: undefined, value, rows: isLong ? long : [undefined, Number.NaN] };
-      const whole = new AnswerText().addJson(answer).whole();
+      const whole = new ResponseText().addJson(answer).whole();
       expect([Buffer.isBuffer(whole), String(whole)]).toEqual([isLong, JSON.stringify(answer)]);
     }),
   );

@@ -3,7 +3,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
-import { BatchBuffer, chunkOf, NO_BYTES } from "../../../src/protocols/http/stream/chunked.js";
+import { BatchBuffer, chunkOf, EMPTY_SHARED_BYTES } from "../../../src/protocols/http/stream/chunked.js";
 import { createStreamFormats } from "../../../src/protocols/http/stream/stream-formats.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
@@ -122,8 +122,8 @@ describe("a batch", () => {
 
   it("with nothing to say is no chunk at all: an empty one would end the response", () => {
     const gone = formats.raw.encoder.encode([stored(1, "x", { expiresAtMs: 1 })], EVERYTHING);
-    expect(gone).toEqual({ ...NO_BYTES, messages: 0, end: null });
-    expect(chunkOf("")).toBe(NO_BYTES);
+    expect(gone).toEqual({ ...EMPTY_SHARED_BYTES, messages: 0, end: null });
+    expect(chunkOf("")).toBe(EMPTY_SHARED_BYTES);
   });
 
   it("does not share its bytes with the next one", () => {

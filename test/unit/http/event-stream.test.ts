@@ -10,7 +10,7 @@ import {
   idOnly,
   retryField,
   writePayload,
-  writeRecord,
+  writeRecordEvent,
 } from "../../../src/protocols/http/stream/stream-formats.js";
 import { anyText } from "../../support/any-text.js";
 
@@ -93,8 +93,8 @@ describe("a payload as an event", () => {
 describe("the broker's own events", () => {
   it("a record is one line of data", () => {
     const json = JSON.stringify({ payload: "a\r\nb\u2028" });
-    expect(written((writer) => writeRecord(writer, "1", json))).toBe(`id: 1\ndata: ${json}\n\n`);
-    expect(written((writer) => writeRecord(writer, null, json))).toBe(`data: ${json}\n\n`);
+    expect(written((writer) => writeRecordEvent(writer, "1", json))).toBe(`id: 1\ndata: ${json}\n\n`);
+    expect(written((writer) => writeRecordEvent(writer, null, json))).toBe(`data: ${json}\n\n`);
   });
 
   it("a gap moves the last id to where it resumes", () => {

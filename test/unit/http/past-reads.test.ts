@@ -3,7 +3,7 @@ import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it } from "vitest";
-import { PastReads } from "../../../src/protocols/http/past/past-reads.js";
+import { HistoryReads } from "../../../src/protocols/http/past/past-reads.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 /** The pages that each user gets in `ms`. A reader asks again at once, and each of its pages takes `pageMs`. */
@@ -15,7 +15,7 @@ async function pagesOf(
 ) {
   const clock = new ManualClock();
   const broker = { head: 0 };
-  const reads = new PastReads(broker, clock, 1);
+  const reads = new HistoryReads(broker, clock, 1);
   const read = (user: string, pageMs: number): Promise<void> =>
     reads.run(
       user,

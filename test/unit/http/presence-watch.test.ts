@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
-import { findUnanswered } from "../../../src/base/runtime/tcp-table.js";
+import { findUnresponsivePeers } from "../../../src/base/runtime/tcp-table.js";
 import { PresenceWatch } from "../../../src/protocols/http/stream/presence-watch.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
@@ -25,7 +25,7 @@ it.each([
     const read = async (): Promise<string> => text ?? Promise.reject(new Error("no such file"));
     const request = { headers: {}, socket: { localPort: 8_080, remoteAddress, remotePort: 50_000 } };
     const stream = { renew: vi.fn(), lost: vi.fn() };
-    const watch = new PresenceWatch(clock, () => findUnanswered(read));
+    const watch = new PresenceWatch(clock, () => findUnresponsivePeers(read));
     const cancel = watch.add(request as IncomingMessage, {} as ServerResponse, stream);
     clock.advance(15_000);
     await nextTurn();

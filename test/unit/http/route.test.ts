@@ -69,7 +69,7 @@ it("types the handler and describes the route", () => {
     params: { id: z.string() },
     query: { limit: query.limit.describe("How many.") },
     body: z.strictObject({ text: z.string() }).optional(),
-    answer,
+    response: answer,
     handle({ query, body }) {
       expectTypeOf(query).toEqualTypeOf<{ readonly limit: number }>();
       expectTypeOf(body).toEqualTypeOf<{ text: string } | undefined>();
@@ -77,7 +77,7 @@ it("types the handler and describes the route", () => {
     },
   });
   // @ts-expect-error The answer does not fit its schema.
-  route({ ...THING, answer, handle: () => ({ size: "3" }) });
+  route({ ...THING, response: answer, handle: () => ({ size: "3" }) });
 
   const { paths, components } = JSON.parse(openApiText([declared]));
   const { parameters, requestBody, responses } = paths["/things/{id}"].put;
@@ -103,6 +103,6 @@ it("types the handler and describes the route", () => {
 
 it("refuses two different schemas of one name", () => {
   const other = { ...answer, body: z.string().meta({ id: "Thing" }) };
-  const operations = [answer, other].map((one) => ({ ...THING, answers: [one] }));
+  const operations = [answer, other].map((one) => ({ ...THING, responses: [one] }));
   expect(() => openApiText(operations)).toThrow("two schemas have the id Thing");
 });

@@ -1,9 +1,9 @@
 /** The tree over a sorted list, compared with one that is built level by level; and the reuse of large selections. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { ALL_RIGHTS, Rights } from "../../../src/base/access/rights.js";
+import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/rights.js";
 import { outlineOf } from "../../../src/protocols/http/tree/outline.js";
-import { Selection } from "../../../src/protocols/http/tree/selection.js";
+import { TopicSelection } from "../../../src/protocols/http/tree/selection.js";
 import { Selections } from "../../../src/protocols/http/tree/selections.js";
 import type { ListedTopic } from "../../../src/replica/broker.js";
 import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.js";
@@ -45,7 +45,7 @@ it("gives the rows of a plain tree, from any offset and with any folding", async
       const isOpen = (name: string): boolean =>
         !closed.includes(name) && open.some((one) => `${one}/`.startsWith(`${name}/`));
       const expected = plainRows(names, "", isOpen);
-      const outline = await outlineOf(new Selection(listed(names)), "", {
+      const outline = await outlineOf(new TopicSelection(listed(names)), "", {
         open,
         closed: new Set(closed),
         unfold: 0,
@@ -97,7 +97,7 @@ it("a search over many topics lets other work go on", async () => {
     ticker = setImmediate(tick);
   });
   const { topics } = await new Selections({ inOrder: async () => all }, new ManualClock()).of(
-    ALL_RIGHTS,
+    ALL_PERMISSIONS,
     "29999",
     false,
   );
@@ -110,15 +110,15 @@ it("reuses a large selection for a short time, only where that is allowed, and n
   const clock = new ManualClock();
   let all = fleet(20_000);
   const selections = new Selections({ inOrder: async () => all }, clock);
-  const count = async (rights: Rights, mayBeStale: boolean): Promise<number> =>
+  const count = async (rights: Permissions, mayBeStale: boolean): Promise<number> =>
     (await selections.of(rights, "fleet", mayBeStale)).topics.length;
-  expect(await count(ALL_RIGHTS, true)).toBe(20_000);
+  expect(await count(ALL_PERMISSIONS, true)).toBe(20_000);
   all = all.slice(1);
   for (let device = 1; device < 20; device += 1)
-    expect(await count(new Rights([`fleet/1999${device % 10}`, `x${device}`], []), true)).toBe(1);
-  expect(await count(ALL_RIGHTS, true)).toBe(20_000);
-  expect(await count(ALL_RIGHTS, false)).toBe(19_999);
+    expect(await count(new Permissions([`fleet/1999${device % 10}`, `x${device}`], []), true)).toBe(1);
+  expect(await count(ALL_PERMISSIONS, true)).toBe(20_000);
+  expect(await count(ALL_PERMISSIONS, false)).toBe(19_999);
   all = all.slice(1);
   clock.advance(1_000);
-  expect(await count(ALL_RIGHTS, true)).toBe(19_998);
+  expect(await count(ALL_PERMISSIONS, true)).toBe(19_998);
 });

@@ -31,7 +31,7 @@ it("begins again with each packet, without a timer for each", () => {
   const { clock, keepAlive, silences } = create(2);
   for (let i = 0; i < 10; i += 1) {
     clock.advance(1_000);
-    keepAlive.heard();
+    keepAlive.recordActivity();
   }
   clock.advance(100_000);
   expect(silences).toEqual([13_000]);

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { AckType } from "../../../src/protocols/mqtt/packets/acknowledgement.js";
 import { LEVEL_3_1_1, LEVEL_5, PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
 import { Reason } from "../../../src/protocols/mqtt/packets/reason-codes.js";
-import { type PublishAnswer, PublishWindow } from "../../../src/protocols/mqtt/publish-window.js";
+import { type PublishAck, PublishWindow } from "../../../src/protocols/mqtt/publish-window.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { collect } from "../../support/garbage.js";
 
@@ -24,7 +24,7 @@ const { Puback, Pubrec, Pubcomp } = PacketType;
 function create(
   publishesMax = 10,
   bytesMax = 1_000,
-  answer: PublishAnswer | null | (() => PublishAnswer) = null,
+  answer: PublishAck | null | (() => PublishAck) = null,
 ): { window: PublishWindow; refused: [number, string][]; asked: () => number } {
   const refused: [number, string][] = [];
   let asked = 0;
@@ -107,7 +107,7 @@ describe("of QoS 2", () => {
     const { window } = create();
     window.open(Pubrec, 1, 3)({ ...PUBLISHED, replayed: true });
     const first = window.open(Pubrec, 2, 3);
-    window.answer(Pubrec, 2);
+    window.ack(Pubrec, 2);
     expect(window.flush()).toMatchObject({ acknowledgements: Buffer.from([0x50, 2, 0, 1]), messages: 0 });
     first(PUBLISHED);
     expect(window.flush().acknowledgements?.toString("hex")).toBe("50020002" + "50020002");
@@ -115,7 +115,7 @@ describe("of QoS 2", () => {
 });
 
 describe("of MQTT 5", () => {
-  it.each<[string, AckType, PublishAnswer, string]>([
+  it.each<[string, AckType, PublishAck, string]>([
     ["a reason", Puback, { reason: Reason.QuotaExceeded, reasonString: "" }, "4003000997"],
     [
       "a reason and words",
@@ -135,7 +135,7 @@ describe("of MQTT 5", () => {
 });
 
 it("holds no answer that was given, though a publish is always under way", async () => {
-  const given: WeakRef<PublishAnswer>[] = [];
+  const given: WeakRef<PublishAck>[] = [];
   const { window } = create(10, 1_000, () => {
     const answer = { reason: Reason.QuotaExceeded, reasonString: "" };
     given.push(new WeakRef(answer));
@@ -159,13 +159,13 @@ describe("ceilings", () => {
   it("in number: full at the ceiling, room at half of it", () => {
     const { window } = create(4);
     const settles = [1, 2, 3, 4].map((id) => window.open(Puback, id, 0));
-    expect([window.isFull, window.hasRoom]).toEqual([true, false]);
+    expect([window.isFull, window.hasCapacity]).toEqual([true, false]);
     settles[0]?.(DONE);
     window.flush();
-    expect([window.isFull, window.hasRoom]).toEqual([false, false]);
+    expect([window.isFull, window.hasCapacity]).toEqual([false, false]);
     settles[1]?.(DONE);
     window.flush();
-    expect(window.hasRoom).toBe(true);
+    expect(window.hasCapacity).toBe(true);
   });
 
   it("in bytes: full at the ceiling, room at half of it", () => {
@@ -173,10 +173,10 @@ describe("ceilings", () => {
     const first = window.open(Puback, 1, 6);
     expect(window.isFull).toBe(false);
     window.open(Puback, 2, 4);
-    expect([window.isFull, window.hasRoom]).toEqual([true, false]);
+    expect([window.isFull, window.hasCapacity]).toEqual([true, false]);
     first(DONE);
     window.flush();
-    expect([window.isFull, window.hasRoom]).toEqual([false, true]);
+    expect([window.isFull, window.hasCapacity]).toEqual([false, true]);
   });
 });
 

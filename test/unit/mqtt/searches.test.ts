@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
-import { Searches } from "../../../src/protocols/mqtt/searches.js";
+import { HistorySearches } from "../../../src/protocols/mqtt/searches.js";
 
 it("a long search waits only for its user's long ones, also if they fail", async () => {
-  const lanes = new Searches();
+  const lanes = new HistorySearches();
   const begun = new Map<string, (error: Error) => void>();
   const run = (user: string, last: number): Promise<number> =>
     lanes.run(user, last, () => new Promise((_, fail) => begun.set(`${user} ${last}`, fail)));

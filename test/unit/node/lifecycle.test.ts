@@ -23,16 +23,16 @@ test("a node that starts is not ready, and takes what its own parts submit", () 
 
 test("an election is waited for; a group without a majority is not", () => {
   lifecycle.phase = "serving";
-  lifecycle.leaderIs("2");
+  lifecycle.setLeader("2");
   clock.advance(60_000);
   expect([lifecycle.refusal(), lifecycle.readiness()]).toEqual([null, { ready: true }]);
-  lifecycle.leaderIs("");
+  lifecycle.setLeader("");
   clock.advance(limits.leaderlessMsMax);
   expect([lifecycle.refusal(), lifecycle.readiness()]).toEqual([null, { ready: true }]);
   clock.advance(1);
   expect(lifecycle.refusal()).toBe("no_leader");
   expect(lifecycle.readiness()).toEqual({ ready: false, reason: "the cluster has no leader", canRead: true });
-  lifecycle.leaderIs("3");
+  lifecycle.setLeader("3");
   expect([lifecycle.refusal(), lifecycle.readiness()]).toEqual([null, { ready: true }]);
 });
 
@@ -45,16 +45,16 @@ test("a node that never knew a leader is without one from its start on", () => {
 test("each time without a leader is counted from its own beginning", () => {
   lifecycle.phase = "serving";
   for (let nth = 0; nth < 5; nth += 1) {
-    lifecycle.leaderIs("");
+    lifecycle.setLeader("");
     clock.advance(limits.leaderlessMsMax - 1);
     expect(lifecycle.refusal()).toBeNull();
-    lifecycle.leaderIs("1");
+    lifecycle.setLeader("1");
     clock.advance(1_000);
   }
 });
 
 test("a node that is leaving is not ready, and takes what its clients have begun", () => {
-  lifecycle.leaderIs("1");
+  lifecycle.setLeader("1");
   lifecycle.phase = "leaving";
   expect(lifecycle.readiness()).toEqual({ ready: false, reason: "the node is stopping", canRead: false });
   expect(lifecycle.refusal()).toBeNull();
@@ -62,7 +62,7 @@ test("a node that is leaving is not ready, and takes what its clients have begun
 
 test("a node that stops refuses, whoever leads, and a failure stops it", async () => {
   lifecycle.phase = "serving";
-  lifecycle.leaderIs("1");
+  lifecycle.setLeader("1");
   const first = new Error("the disk is gone");
   lifecycle.fail(first);
   lifecycle.fail(new Error("and so is everything else"));

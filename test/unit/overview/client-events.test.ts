@@ -3,15 +3,15 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { TRANSPORT_ERRORS } from "../../../src/base/errors.js";
 import { adviceOn, diagnose } from "../../../src/services/overview/clients/advice.js";
 import {
+  type ClientEventInput,
   ClientEvents,
   EVENTS_PER_KIND_MAX,
-  type Happening,
 } from "../../../src/services/overview/clients/events.js";
 
 const BYTES_MAX = 400_000;
-const ARRIVED: Happening = { kind: "connected" };
-const WRONG: Happening = { kind: "connect_refused", code: "login_failed", cause: "wrong_password" };
-const left = (code: string): Happening => ({ kind: "disconnected", code });
+const ARRIVED: ClientEventInput = { kind: "connected" };
+const WRONG: ClientEventInput = { kind: "connect_refused", code: "login_failed", cause: "wrong_password" };
+const left = (code: string): ClientEventInput => ({ kind: "disconnected", code });
 
 let nowMs: number;
 let events: ClientEvents;
@@ -20,7 +20,7 @@ beforeEach(() => {
   events = new ClientEvents({ nowMs: () => nowMs }, BYTES_MAX);
 });
 
-function note(id: string, happening: Happening, host = "10.0.0.1"): void {
+function note(id: string, happening: ClientEventInput, host = "10.0.0.1"): void {
   nowMs += 1;
   events.note({ id, edge: "mqtt", user: "u", address: `${host}:${nowMs}` }, happening);
 }

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { Inquiry, type NodeLinks } from "../../../src/services/overview/inquiry.js";
+import { type NodeLinks, NodeQuery } from "../../../src/services/overview/inquiry.js";
 
 it("gathers the answers, and names the nodes that fail or answer in another shape", async () => {
   let served = (_question: unknown): Promise<unknown> => Promise.reject(new Error("nothing is served"));
@@ -15,12 +15,12 @@ it("gathers the answers, and names the nodes that fail or answer in another shap
       return node === "odd" ? "text" : served(question);
     },
   };
-  const inquiry = new Inquiry(
+  const inquiry = new NodeQuery(
     links,
     { name: "double", question: z.number(), answer: z.number() },
     async (n) => 2 * n,
   );
-  const { answers, unanswered } = await inquiry.atAll(21);
-  expect([Object.fromEntries(answers), unanswered]).toEqual([{ self: 42, peer: 42 }, ["older", "odd"]]);
+  const { responses, unanswered } = await inquiry.atAll(21);
+  expect([Object.fromEntries(responses), unanswered]).toEqual([{ self: 42, peer: 42 }, ["older", "odd"]]);
   await expect(served("21")).rejects.toThrow();
 });

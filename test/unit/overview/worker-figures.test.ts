@@ -4,7 +4,7 @@ import { createMetrics } from "../../../src/base/runtime/metrics.js";
 import type { NodeLinks } from "../../../src/services/overview/inquiry.js";
 import { NodeMetrics } from "../../../src/services/overview/node-metrics.js";
 import { silenceProblems } from "../../../src/services/overview/problems.js";
-import { type Figures, WorkerTally } from "../../../src/services/overview/worker-tally.js";
+import { type ProcessStats, WorkerTally } from "../../../src/services/overview/worker-tally.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function stage() {
@@ -23,7 +23,7 @@ function stage() {
       return JSON.parse(JSON.stringify(await answers.get(node)?.(question)));
     },
   });
-  const tallyAt = (self: string, read: () => Figures) =>
+  const tallyAt = (self: string, read: () => ProcessStats) =>
     new WorkerTally({ links: linksOf(self), clock, name: "figures", read: async () => read() });
   const worker = (name: string, sent: number) => {
     running.add(name);

@@ -107,7 +107,10 @@ describe("a presence", () => {
     step(0, "1", change(user("root", "@admins"), user("ann"), grant("ann", "write", "p/%u")));
     const { revision } = driver.machine.access;
     const login = { by: "password", user: "ann", groups: [], issuer: "", revision, expiresAtMs: 0 } as const;
-    const byAnn = (hold: number): Command => ({ ...holdOf("p/ann", hold), actor: { revision, login } });
+    const byAnn = (hold: number): Command => ({
+      ...holdOf("p/ann", hold),
+      actor: { revision, identity: login },
+    });
     expect(step(0, "1", byAnn(1))).toMatchObject([{ user: "ann", info: null }]);
     step(0, "1", change(revoke("ann", "write", "p/%u")), releaseOf(1));
     expect(step(0, "1", byAnn(2))).toEqual([""]);
@@ -116,7 +119,11 @@ describe("a presence", () => {
 
   it("waits for the upgrade, as the announcements do", () => {
     const driver = new Driver();
-    const { results } = driver.apply({ kind: "adopt-behaviour", behaviour: 5 }, holdOf("p", 1), ANNOUNCE);
+    const { results } = driver.apply(
+      { kind: "adopt-behaviour", clusterVersion: 5 },
+      holdOf("p", 1),
+      ANNOUNCE,
+    );
     expect(results.slice(1)).toMatchObject([{ code: "upgrade_pending" }, { code: "upgrade_pending" }]);
   });
 });

@@ -1,12 +1,12 @@
 /** A node's holds, against a log whose answers the test gives. */
 
 import { expect, it, vi } from "vitest";
-import { OPEN_LOGIN } from "../../../src/base/access/model.js";
+import { OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import type { AccessListener } from "../../../src/replica/broker.js";
 import type { Done } from "../../../src/replica/submitter.js";
-import { Presences } from "../../../src/services/presences.js";
+import { PresenceService } from "../../../src/services/presences.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { user } from "../access/changes.js";
@@ -16,7 +16,7 @@ function setUp(refusal?: ErrorCode) {
   const [clock, state, ended] = [new ManualClock(), new Machine(), vi.fn()];
   const pending: [string, Done][] = [];
   const listeners: AccessListener[] = [];
-  const presences = new Presences({
+  const presences = new PresenceService({
     broker: {
       state,
       submit: ({ kind }, done) =>
@@ -27,7 +27,14 @@ function setUp(refusal?: ErrorCode) {
     clock,
     logger: silentLogger,
   });
-  const hold = presences.hold({ topic: "p", info: null, graceMs: 0, login: OPEN_LOGIN, clientId: "", ended });
+  const hold = presences.hold({
+    topic: "p",
+    info: null,
+    graceMs: 0,
+    identity: OPEN_IDENTITY,
+    clientId: "",
+    ended,
+  });
   /** Answers the commands that wait, and names them. */
   const answer = (code?: ErrorCode) =>
     pending.splice(0).map(([kind, done]) => {

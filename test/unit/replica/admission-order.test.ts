@@ -4,7 +4,7 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { DiskStatus } from "../../../src/replica/admission/check.js";
 import type { Reservation } from "../../../src/replica/admission/ledger.js";
-import { DiskShares } from "../../../src/replica/disk-shares.js";
+import { DiskQuotas } from "../../../src/replica/disk-shares.js";
 import { Submitter } from "../../../src/replica/submitter.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Failed } from "../../../src/state-machine/effects.js";
@@ -25,7 +25,11 @@ it("reports the first of several shortages, and exempts the node's own commands 
   const shortages: [string, string, Parameters<typeof admissionOf>[1]][] = [
     ["too_many_topics", "no_leader", { topicsMax: 0 }],
     ["not_ready", "no_leader", { unreadMs: () => 60_000 }],
-    ["disk_full", "no_leader", { diskShares: new DiskShares({ machine: () => machine, room: () => room }) }],
+    [
+      "disk_full",
+      "no_leader",
+      { diskQuotas: new DiskQuotas({ machine: () => machine, freeSpace: () => room }) },
+    ],
     ["memory_full", "no_leader", { limitBytes: 1 }],
     ["no_leader", "no_leader", { unavailability: () => "no_leader" }],
     ["disk_full", "disk_full", { disk: () => FULL }],
@@ -64,7 +68,7 @@ it.each(["apply", "restore", "abandon", "timeout apply", "timeout restore", "tim
       origin: "9",
       incarnation: () => 1,
       propose: (payload) => proposed.push(payload) > 0,
-      leads: () => true,
+      isLeader: () => true,
       publishSeconds: { observe: () => undefined },
       admission,
       ledger,
@@ -78,7 +82,7 @@ it.each(["apply", "restore", "abandon", "timeout apply", "timeout restore", "tim
     submitter.onceDrained(() => events.push("drained"));
     expect([submitter.saturated, ledger.demandOf("ana", "topics")]).toEqual([true, 1]);
     for (const step of steps.split(" ")) {
-      if (step === "timeout") clock.advance(2 * limits.submitPatienceMs);
+      if (step === "timeout") clock.advance(2 * limits.submitTimeoutMs);
       else if (step === "apply") submitter.applied(machine.apply(decodeEnvelope(proposed[0]!), 99));
       else if (step === "restore") submitter.restored(1, 1);
       else submitter.abandon("shutting_down");

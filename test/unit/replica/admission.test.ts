@@ -1,13 +1,13 @@
 /** What a node admits, through the front that the edges use, over a real machine. */
 import { describe, expect, it } from "vitest";
-import type { Login } from "../../../src/base/access/model.js";
+import type { Identity } from "../../../src/base/access/model.js";
 import { canHold, chargedBytesOf, memoryLimitOf } from "../../../src/base/limits/limits.js";
 import { Reservation } from "../../../src/replica/admission/ledger.js";
-import { DiskShares } from "../../../src/replica/disk-shares.js";
+import { DiskQuotas } from "../../../src/replica/disk-shares.js";
 import { LocalBroker, type LocalBrokerOptions } from "../../../src/replica/local-broker.js";
 import { Replica } from "../../../src/replica/replica.js";
 import type { Done } from "../../../src/replica/submitter.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { Machine } from "../../../src/state-machine/machine.js";
@@ -26,13 +26,17 @@ const MIB = 2 ** 20;
 const LIMIT = 8 * MIB;
 const payload = new Uint8Array(100_000);
 
-function node(behaviour = NEWEST_BEHAVIOUR, more: Partial<LocalBrokerOptions> = {}, limitBytes = LIMIT) {
+function node(
+  behaviour = NEWEST_CLUSTER_VERSION,
+  more: Partial<LocalBrokerOptions> = {},
+  limitBytes = LIMIT,
+) {
   const driver = started({}, behaviour);
   driver.apply(RULES);
   const { machine } = driver;
   const room = { spareBytes: 1e12, sharedBytes: 30 * MIB, processes: 1, waitingBytes: 0 };
-  const diskShares = new DiskShares({ machine: () => machine, room: () => room });
-  const { admission, ledger } = admissionOf(() => machine, { limitBytes, diskShares });
+  const diskShares = new DiskQuotas({ machine: () => machine, freeSpace: () => room });
+  const { admission, ledger } = admissionOf(() => machine, { limitBytes, diskQuotas: diskShares });
   const broker = new LocalBroker({
     admission,
     replica: { machine },
@@ -41,11 +45,11 @@ function node(behaviour = NEWEST_BEHAVIOUR, more: Partial<LocalBrokerOptions> = 
     wallMs: () => driver.timeMs,
     ...more,
   } as LocalBrokerOptions);
-  function submit(command: Command, login?: Login): string {
+  function submit(command: Command, identity?: Identity): string {
     const results: CommandResult[] = [];
-    const waiting = Object.assign(new Reservation(login?.user ?? null), { bytes: room.waitingBytes });
+    const waiting = Object.assign(new Reservation(identity?.user ?? null), { bytes: room.waitingBytes });
     ledger.add(waiting);
-    broker.submit(command, (result) => results.push(result), login);
+    broker.submit(command, (result) => results.push(result), identity);
     ledger.dequeue(waiting);
     return results.map((result) => (result.kind === "failed" ? result.code : result.kind)).join();
   }
@@ -70,7 +74,7 @@ describe("a user with 250 grants", () => {
       },
     };
     const { driver, machine, submit, ledger } = node(
-      NEWEST_BEHAVIOUR,
+      NEWEST_CLUSTER_VERSION,
       { submitter } as Partial<LocalBrokerOptions>,
       limitBytes,
     );
@@ -101,9 +105,9 @@ describe("a user with 250 grants", () => {
     await replica.open();
     const transactions = [1, 2, 3, 4, 5].map((round) => ({
       ...tinyDelays(1_000, round),
-      actor: { revision: 1, login: GRANTED },
+      actor: { revision: 1, identity: GRANTED },
     }));
-    const envelope = envelopeOf({ kind: "adopt-behaviour", behaviour: 7 }, RULES, ...transactions);
+    const envelope = envelopeOf({ kind: "adopt-behaviour", clusterVersion: 7 }, RULES, ...transactions);
     replica.apply([{ index: 1, term: 1, data: encodeEnvelope({ ...envelope, sequence: 1 }) }]);
     await replica.rest();
     expect([replica.machine.delays.messages, replica.durableIndex]).toEqual([5_000, 1]);
@@ -112,7 +116,7 @@ describe("a user with 250 grants", () => {
   it("has delays from an earlier release, which start in less memory than their records take", () => {
     const { driver } = node(7);
     for (const round of [1, 2])
-      driver.apply({ ...tinyDelays(1_000, round), actor: { revision: 1, login: GRANTED } });
+      driver.apply({ ...tinyDelays(1_000, round), actor: { revision: 1, identity: GRANTED } });
     driver.checkpoint();
     const given = { heapBytes: 80 * MIB, totalBytes: 64 * MIB };
     const loaded = Machine.load(driver.records(), {}, given);
@@ -129,17 +133,17 @@ describe("a user with 250 grants", () => {
   });
 });
 
-it.each<[string, (n: number) => Command[], Login?]>([
+it.each<[string, (n: number) => Command[], Identity?]>([
   [
     "retained wills of one client that takes itself over",
-    (n) => [open("c", { login: PLAIN, will: willOf(`w/${1_000 + n}`, { retain: true, payload }) })],
+    (n) => [open("c", { identity: PLAIN, will: willOf(`w/${1_000 + n}`, { retain: true, payload }) })],
   ],
-  ["sessions with many groups", (n) => [open(`c${n}`, { login: GROUPED })]],
+  ["sessions with many groups", (n) => [open(`c${n}`, { identity: GROUPED })]],
   ["schedules that retain", (n) => [everyOf(`t/${n}`, "k", 1_000, { retain: true, payload })], PLAIN],
-])("%s do not take a node beyond its memory", (_, make, login) => {
+])("%s do not take a node beyond its memory", (_, make, identity) => {
   const { driver, machine, submit } = node();
   let rounds = 0;
-  while (rounds < 2_000 && !make(rounds).some((command) => submit(command, login) === "memory_full"))
+  while (rounds < 2_000 && !make(rounds).some((command) => submit(command, identity) === "memory_full"))
     rounds += 1;
   driver.timeMs += 2_000;
   driver.apply({
@@ -173,7 +177,7 @@ describe("the last room on a disk", () => {
     room.spareBytes -= MIB;
     expect(submit(small, GRANTED)).toBe("disk_full");
     const connect = open("reader", {
-      login: GRANTED,
+      identity: GRANTED,
       cleanStart: true,
       expirySeconds: 0,
       will: willOf("t/a"),
@@ -239,7 +243,7 @@ describe("two delays with one key in a transaction", () => {
     delayOf("a", "k"),
   ]);
 
-  it.each([7, NEWEST_BEHAVIOUR])("are refused by the node under behaviour %i", (behaviour) => {
+  it.each([7, NEWEST_CLUSTER_VERSION])("are refused by the node under behaviour %i", (behaviour) => {
     const { machine, submit } = node(behaviour);
     expect([submit(twice, PLAIN), machine.head]).toEqual(["invalid_request", 0]);
     expect(submit(transactionOf([delayOf("a", "k"), delayOf("b", "k")]), PLAIN)).toBe("published");

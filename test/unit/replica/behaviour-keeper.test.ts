@@ -1,7 +1,7 @@
 /** The leader lets the group adopt what every member and edge knows, once. */
 import { beforeEach, expect, it, vi } from "vitest";
 import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
-import { BehaviourKeeper } from "../../../src/replica/behaviour-keeper.js";
+import { ClusterVersionUpgrader } from "../../../src/replica/behaviour-keeper.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
@@ -29,15 +29,15 @@ beforeEach(() => {
 });
 
 function start(logger: Logger = silentLogger): void {
-  new BehaviourKeeper({
+  new ClusterVersionUpgrader({
     clock,
     submit: (command, done) => {
       submitted.push(command);
-      if (command.kind === "adopt-behaviour") behaviour = command.behaviour;
+      if (command.kind === "adopt-behaviour") behaviour = command.clusterVersion;
       done({ kind: "done" });
     },
     isLeader: () => isLeader,
-    behaviour: () => behaviour,
+    clusterVersion: () => behaviour,
     newest: behaviour + 1,
     common: async () => known,
     edgesLacking: async () => edges,
@@ -49,7 +49,7 @@ function start(logger: Logger = silentLogger): void {
 it("a lone node does not wait for the first period", async () => {
   start();
   await new Promise((resolve) => setImmediate(resolve));
-  expect(submitted).toEqual([{ kind: "adopt-behaviour", behaviour: 2 }]);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
 });
 
 it("as soon as all say that they know it, and never again", async () => {
@@ -61,7 +61,7 @@ it("as soon as all say that they know it, and never again", async () => {
   expect(submitted).toEqual([]);
   known = 2;
   await pass(5);
-  expect(submitted).toEqual([{ kind: "adopt-behaviour", behaviour: 2 }]);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
 });
 
 it("no other node does", async () => {
@@ -88,7 +88,7 @@ it("waits for older edges, and names them when they change and every ten minutes
   ]);
   edges = [];
   await pass(2);
-  expect(submitted).toEqual([{ kind: "adopt-behaviour", behaviour: 7 }]);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 7 }]);
 });
 
 it("a new cluster, which has no edges yet, does not wait for any", async () => {

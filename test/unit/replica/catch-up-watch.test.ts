@@ -1,13 +1,13 @@
 /** A node's own account of its catching up. */
 import { expect, test, vi } from "vitest";
-import type { CatchUp } from "../../../cluster/catch-ups.js";
+import type { MemberCatchUp } from "../../../cluster/catch-ups.js";
 import { CatchUpWatch } from "../../../src/replica/catch-up-watch.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 test("logs the progress every five seconds, and the end only when a leader reports it", async () => {
   const [clock, matches, lines] = [new ManualClock(), vi.fn(), [] as string[]];
   const watch = new CatchUpWatch({ matches }, "2", { info: (_facts, text) => lines.push(text) });
-  const report = (catchUp?: CatchUp) => new Map([["2", { matchIndex: 5, alive: true, catchUp }]]);
+  const report = (catchUp?: MemberCatchUp) => new Map([["2", { matchIndex: 5, alive: true, catchUp }]]);
   const pass = async (ms: number): Promise<void> => {
     clock.advance(ms);
     await new Promise(setImmediate);

@@ -10,7 +10,7 @@ function setUp(isAlone = false) {
   const clock = new ManualClock();
   const lifecycle = Object.assign(new Lifecycle(clock), { phase: "serving", onCutOff: vi.fn() });
   const ticks: Done[] = [];
-  lifecycle.leaderIs("2");
+  lifecycle.setLeader("2");
   new ContactWatch({
     logMs: () => clock.nowMs(),
     barrier: () => Promise.reject(new Error("too slow")),

@@ -1,7 +1,7 @@
 /** What a node does that was started on a copy of its directory. */
 import { describe, expect, it } from "vitest";
 import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
-import { settleCopy } from "../../../src/replica/copied-directory.js";
+import { handleCopiedDirectory } from "../../../src/replica/copied-directory.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 
 interface Told {
@@ -15,7 +15,7 @@ async function started(members: readonly string[], isCopy = true, refusals = 0):
   const told = { settled: false, renewed: [] as string[], warned: [] as string[] };
   const machine = { streamTag: "old1" };
   const logger: Logger = { ...silentLogger, warn: (_facts, text) => void told.warned.push(text) };
-  await settleCopy({
+  await handleCopiedDirectory({
     directory: {
       isCopy,
       keepSettled: async () => {

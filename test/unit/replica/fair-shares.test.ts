@@ -20,9 +20,9 @@ type Make = (user: string, n: number) => Command;
 const topic: Make = (user, n) => publish(`${user}/${n}`);
 const retained: Make = (user, n) => publish(`${user}/${n}`, { retain: true, payload });
 const delayed: Make = (user, n) => delayOf(user, `${n}`, {}, { payload });
-const session: Make = (user, n) => open(`${user}${n}`, { login: loginOf(user) });
+const session: Make = (user, n) => open(`${user}${n}`, { identity: loginOf(user) });
 const will: Make = (user, n) =>
-  open(`${user}${n}`, { login: loginOf(user), expirySeconds: 0, will: willOf("wills", { payload }) });
+  open(`${user}${n}`, { identity: loginOf(user), expirySeconds: 0, will: willOf("wills", { payload }) });
 const filter: Make = (user, n) =>
   subscribe(user === "greedy" ? 1 : 2, 1, { filter: `${n}`.padEnd(900, "x") });
 
@@ -88,7 +88,7 @@ describe("the memory", () => {
     const { driver, small, memory } = watched();
     const burst = Array.from({ length: 1_000 }, (_, n) => by("greedy", topic("greedy", n)));
     driver.apply(...burst.filter((command) => isAdmitted(small, command)));
-    expect([memory.hasRoomFor("greedy"), memory.hasRoomFor("ana")]).toEqual([false, true]);
+    expect([memory.hasCapacityFor("greedy"), memory.hasCapacityFor("ana")]).toEqual([false, true]);
   });
 
   it("is not filled by one large command at each member", () => {
@@ -104,7 +104,7 @@ describe("the memory", () => {
       driver.apply(...commands.filter((it) => isAdmitted(member(), it)));
     }
     expect(chargedBytesOf(driver.machine.size)).toBeGreaterThan(LIMIT / 2);
-    expect(member().memory.hasRoomFor("ana")).toBe(true);
+    expect(member().memory.hasCapacityFor("ana")).toBe(true);
   });
 
   it("refuses one command that is larger than all of it", () => {
@@ -139,7 +139,7 @@ it("a user at its shares resumes a session with a will, and stores a slightly lo
   const { driver, pools } = watched({ topicsMax: 100, retainedBytesMax: 100_000 });
   fill(driver, pools, "greedy", retained);
   driver.apply(by("ana", retained("ana", 0)), by("ana", retained("ana", 1)));
-  const connect = (id: string) => open(id, { login: loginOf("greedy"), will: willOf("new") });
+  const connect = (id: string) => open(id, { identity: loginOf("greedy"), will: willOf("new") });
   const store = (bytes: number) => publish("greedy/0", { retain: true, payload: new Uint8Array(bytes) });
   const commands = [connect("greedy-1"), store(1_010), connect("another"), store(2_000)];
   const kinds = commands.map((command) => pools.admission.reserve(command, loginOf("greedy")).kind);

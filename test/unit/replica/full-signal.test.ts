@@ -4,7 +4,7 @@ import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { DiskStatus } from "../../../src/replica/admission/check.js";
 import { FullSignal } from "../../../src/replica/admission/full-signal.js";
-import { DiskShares } from "../../../src/replica/disk-shares.js";
+import { DiskQuotas } from "../../../src/replica/disk-shares.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { admissionOf } from "../../support/admission.js";
@@ -32,7 +32,7 @@ function node(behaviour = 9) {
     refuses: "nothing" as DiskStatus["refuses"],
   };
   const parts = {
-    diskShares: new DiskShares({ machine, room: () => space }),
+    diskQuotas: new DiskQuotas({ machine, freeSpace: () => space }),
     disk: (): DiskStatus => ({ ...space, isPaused: false }),
   };
   const lines: object[] = [];

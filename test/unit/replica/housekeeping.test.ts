@@ -1,6 +1,6 @@
 /** When retention has its rounds, and what they are told. */
 import { expect, it } from "vitest";
-import { Housekeeping, type SessionLoss } from "../../../src/services/retention/housekeeping.js";
+import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/housekeeping.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
 import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -21,7 +21,7 @@ class Home {
     lostMessages: 0,
     lost: new Map(),
   });
-  readonly housekeeping: Housekeeping;
+  readonly maintenance: ReplicaMaintenance;
   checkpoints = 0;
   replayBytes = 0;
 
@@ -33,7 +33,7 @@ class Home {
       this.rounds.push(policy);
       return this.round(policy);
     };
-    this.housekeeping = new Housekeeping({
+    this.maintenance = new ReplicaMaintenance({
       replica: {
         get machine() {
           return driver.machine;
@@ -62,7 +62,7 @@ class Home {
         isLeader: () => true,
         submit: (command) => void driver.apply(command),
       }),
-      postponement: NOT_POSTPONED,
+      gracePeriod: NOT_POSTPONED,
       onSessionLoss: (loss) => this.losses.push(loss),
       onFailed: (error) => this.failures.push(error),
     });
@@ -81,12 +81,12 @@ it("under traffic a checkpoint waits for enough log, enough records or its age, 
   const home = new Home();
   const busyFor = async (seconds: number) => {
     for (let i = 0; i < seconds; i += 1) {
-      home.housekeeping.applied();
+      home.maintenance.applied();
       await home.pass(1);
     }
     return home.checkpoints;
   };
-  await home.housekeeping.start();
+  await home.maintenance.start();
   expect(await busyFor(29)).toBe(0);
   expect(await busyFor(1)).toBe(1);
   home.replayBytes = 999;
@@ -102,7 +102,7 @@ it("under traffic a checkpoint waits for enough log, enough records or its age, 
 
 it("retention has a round at the start and one every period; after a long one it rests ten times as long, up to half a minute", async () => {
   const home = new Home();
-  await home.housekeeping.start();
+  await home.maintenance.start();
   expect(home.rounds).toHaveLength(1);
   await home.pass(30);
   expect(home.rounds).toHaveLength(4);
@@ -123,13 +123,13 @@ it("retention has a round at the start and one every period; after a long one it
   while (home.rounds.length === 6) await home.pass(1);
   await home.pass(41);
   expect(home.rounds).toHaveLength(8);
-  await home.housekeeping.stop();
+  await home.maintenance.stop();
   expect(home.failures).toEqual([]);
 });
 
 it("nobody is asked what he needs when there is no session; a loss is told, with the sessions that have it", async () => {
   const home = new Home();
-  await home.housekeeping.start();
+  await home.maintenance.start();
   expect(home.rounds[0]).toMatchObject({ bytesMax: 1_000, heldBytesMax: 2_000 });
   expect(home.rounds[0]).not.toHaveProperty("holds");
   home.driver.apply(open("me"), open("other"), publishOf("a", "x"));
@@ -162,13 +162,13 @@ it("a topic with its own retention is protected, and early removals add up in th
     ]);
     return { lostMessages: 0, lost: new Map() };
   };
-  await home.housekeeping.reclaim(0);
-  await home.housekeeping.reclaim(0);
+  await home.maintenance.reclaim(0);
+  await home.maintenance.reclaim(0);
   expect([1, 2].map((id) => home.rounds[0]?.topic(id))).toMatchObject([
     { ageMs: 60_000, isProtected: false },
     { ageMs: 5, isProtected: true },
   ]);
-  expect(home.housekeeping.report()).toMatchObject({
+  expect(home.maintenance.report()).toMatchObject({
     early: { node: { messages: 6, bytes: 60 }, topic: { messages: 2, bytes: 10 } },
     latest: [{ topic: "b" }, { topic: "a" }],
   });

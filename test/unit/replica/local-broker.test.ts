@@ -172,7 +172,7 @@ it.each([
     const results: unknown[] = [];
     home.wallOffsetMs = offsetMs;
     broker.submit(delayOf("t", "k"), (result) => results.push(result));
-    driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
     broker.submit(delayOf("t", "k"), (result) => results.push(result));
     expect(results).toMatchObject([{ code: "upgrade_pending" }, { dueMs: driver.timeMs + afterMs }]);
   },
@@ -183,7 +183,7 @@ it("submits no command that an older member could not read", () => {
   const results: unknown[] = [];
   const logOut = { kind: "log-out", user: "ann", cookie: "c", expiresAtMs: 1 } as const;
   broker.submit(logOut, (result) => results.push(result));
-  driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
   broker.submit(logOut, (result) => results.push(result));
   expect(results).toEqual([{ kind: "failed", code: "upgrade_pending" }, { kind: "done" }]);
 });

@@ -1,8 +1,8 @@
 /** node.json: what it says is what was written, or it is damaged; a flipped bit is neither a newer release nor another node. */
 import { expect, it } from "vitest";
-import { encodeIdentity, type Identity, parseIdentity } from "../../../src/replica/node-identity.js";
+import { encodeIdentity, type NodeIdentity, parseIdentity } from "../../../src/replica/node-identity.js";
 
-const IDENTITY: Identity = {
+const IDENTITY: NodeIdentity = {
   version: 2,
   nodeId: "1",
   tag: "00ff00ff00ff00ff",

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import type { ErrorCode } from "../../../src/base/errors.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { NodeLiveness, type NodeUp } from "../../../src/replica/node-liveness.js";
+import { type LiveNode, NodeLiveness } from "../../../src/replica/node-liveness.js";
 import type { Done } from "../../../src/replica/submitter.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -12,13 +12,13 @@ describe("liveness", () => {
   /** Those whose outcome the test decides. */
   let waiting: Done[];
   let refusals: ErrorCode[];
-  let up: NodeUp[];
+  let up: LiveNode[];
   let alive: Set<string>;
   let isLeader: boolean;
   let dueMs: number;
   let liveness: NodeLiveness;
 
-  const nodeUp = (node: string, mqtt = ""): NodeUp => ({ node, incarnation: 7, mqtt });
+  const nodeUp = (node: string, mqtt = ""): LiveNode => ({ node, incarnation: 7, mqtt });
 
   beforeEach(() => {
     clock = new ManualClock();

@@ -1,10 +1,10 @@
 /** A member through many starts with other settings and clocks: its note, its rounds and its store together. */
 import { describe, expect, it } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
-import { Housekeeping } from "../../../src/services/retention/housekeeping.js";
-import { Postponement, type PostponementOptions } from "../../../src/services/retention/postponement.js";
+import { ReplicaMaintenance } from "../../../src/services/retention/housekeeping.js";
+import { GracePeriod, type GracePeriodOptions } from "../../../src/services/retention/postponement.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Calendar } from "../../../src/state-machine/stream/calendar.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -19,7 +19,7 @@ import { opened } from "../store/store-on-disk.js";
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
 const YEAR = 365 * DAY;
-type Settings = PostponementOptions["settings"];
+type Settings = GracePeriodOptions["settings"];
 const USUAL: Settings = { ageMs: DAY, bytes: 1e9, heldBytes: 1e9 };
 const MONTH = { ageMs: 30 * DAY };
 
@@ -30,15 +30,15 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
   const { machine } = driver;
   const resolve = (id: number) => machine.topics.byId(id)?.ref;
   const store = await opened(new SimulatedDisk(), EMPTY_MARK, { segmentBytes: 2_000, resolve });
-  let life: { postponement: Postponement; housekeeping: Housekeeping };
+  let life: { gracePeriod: GracePeriod; maintenance: ReplicaMaintenance };
   const home = {
     note: "",
     restoredFrom: "",
-    needsRoom: false,
+    needsFreeSpace: false,
     isNoteFailing: false,
     warnings: [] as string[],
     get notice() {
-      return life.postponement.notice;
+      return life.gracePeriod.notice;
     },
     get kept() {
       return store.stats(machine.topics.byName("heat")!.id).messages;
@@ -47,23 +47,23 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
       calendar.advance(driver.timeMs, Math.max(driver.timeMs + 1, clock.nowMs()));
       driver.timeMs = clock.nowMs();
       store.append(appended(driver.apply(...commands)));
-      life.postponement.saw(machine.timeMs);
+      life.gracePeriod.saw(machine.timeMs);
       await store.sync();
     },
     publish: (topic = "heat") => home.apply(publishOf(topic, "x".repeat(500))),
     /** The clock is put right, by so much. */
     correct: (byMs: number) => calendar.correct(clock.nowMs(), calendar.offsetMs + byMs),
-    goAhead: () => life.postponement.goAhead(),
+    goAhead: () => life.gracePeriod.goAhead(),
     async run(ms = 0): Promise<void> {
       clock.advance(ms);
       await home.apply({ kind: "tick" });
-      await life.housekeeping.reclaim(0);
+      await life.maintenance.reclaim(0);
     },
     /** `meanwhile` stands for what the member catches up with. */
     async start(given: Partial<Settings>, downMs = 0, meanwhile?: () => Promise<void>): Promise<void> {
       clock.advance(downMs);
       const defaults = { ...USUAL, ...given };
-      const postponement = new Postponement({
+      const postponement = new GracePeriod({
         settings: defaults,
         directory: {
           restoredFrom: home.restoredFrom,
@@ -76,7 +76,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
         machine: () => ({ timeMs: machine.timeMs, calendar }),
         currentAtMs: () => clock.nowMs(),
         storedBytes: () => store.bytes(),
-        needsRoom: () => home.needsRoom,
+        needsFreeSpace: () => home.needsFreeSpace,
         clock,
         logger: { info: () => undefined, warn: (_facts, text) => void home.warnings.push(text) },
       });
@@ -91,7 +91,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
         isLeader: () => false,
         submit: () => undefined,
       });
-      const housekeeping = new Housekeeping({
+      const housekeeping = new ReplicaMaintenance({
         replica: {
           machine,
           replayBytes: 0,
@@ -101,14 +101,14 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
         store,
         clock,
         rules,
-        postponement,
+        gracePeriod: postponement,
         checkpointPeriodMs: 500,
         checkpointAt: { logBytes: 1, records: 1, ageMs: 1 },
         retentionPeriodMs: 10_000,
         onSessionLoss: () => undefined,
         onFailed: (error) => expect.fail(error.message),
       });
-      life = { postponement, housekeeping };
+      life = { gracePeriod: postponement, maintenance: housekeeping };
       await postponement.open();
       await meanwhile?.();
       await home.run();
@@ -116,7 +116,7 @@ async function homeWith(settings: Partial<Settings>, ...first: Command[]) {
     pass: (ms: number) => clock.advance(ms),
   };
   await home.start(settings);
-  await home.apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, ...first);
+  await home.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, ...first);
   for (let day = 0; day < 21; day += 1) {
     await home.run(DAY + 1);
     await home.publish();
@@ -149,7 +149,7 @@ describe.each([
     await home.start(wrong);
     expect(home.kept).toBe(21);
     expect(home.notice?.leftMs).toBeLessThan(HOUR);
-    home.needsRoom = end === "a full disk";
+    home.needsFreeSpace = end === "a full disk";
     if (end === "an operator") expect(await home.goAhead()).toMatchObject({ messages: expect.any(Number) });
     await home.run(end === "its day" ? HOUR : 0);
     expect(home.kept).toBeLessThan(8);

@@ -41,7 +41,7 @@ describe("A proposer whose proposals get lost", () => {
         if (hasLeader) sent.push(payload);
         return hasLeader;
       },
-      leads: () => isLeader,
+      isLeader: () => isLeader,
       ...admissionOf(() => machine),
       clock,
       publishSeconds: { observe: () => undefined },
@@ -50,7 +50,7 @@ describe("A proposer whose proposals get lost", () => {
         proposalsInFlightMax: 3,
         submitBytesMax: 10_000,
         submitCommandsMax: 1_000,
-        submitPatienceMs: 3_000,
+        submitTimeoutMs: 3_000,
       },
     });
   }

@@ -1,7 +1,7 @@
 /** The messages that a replay holds in memory before the store has written them. */
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Replica } from "../../../src/replica/replica.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
@@ -35,7 +35,7 @@ it("waits for the store when a schedule has published many empty messages", asyn
   };
   const schedule = everyOf("t", "key", 1_000, { payload: new Uint8Array(0) });
   const messages = Array(5_000).fill(schedule.messages[0]);
-  apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, { ...schedule, messages });
+  apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, { ...schedule, messages });
 
   for (let round = 0; round < 22; round += 1) {
     const occurrences = [...replica.machine.delayed()].map(({ number, dueMs }) => ({

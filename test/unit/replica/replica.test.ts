@@ -2,7 +2,7 @@
 import { beforeEach, expect, it } from "vitest";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { Replica } from "../../../src/replica/replica.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
@@ -99,7 +99,9 @@ it("a checkpoint lets entries be applied between its slices, and stores the stat
 
 it("counts a patch by the document that it stores: for its rests, and for the checkpoint that bounds a replay", async () => {
   const replica = await start();
-  replica.apply([entry(1, { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, documentOf("d", 1e6))]);
+  replica.apply([
+    entry(1, { kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, documentOf("d", 1e6)),
+  ]);
   expect(replica.rest()).toBeNull();
   let rests = 0;
   for (let index = 2; index < 152; index += 1) {

@@ -3,7 +3,7 @@
  * number. The machine, the leader's keeper and retention by age, with a clock that runs as fast as they do.
  */
 import { expect, it } from "vitest";
-import { TopicKeeper } from "../../../src/replica/topic-keeper.js";
+import { EmptyTopicRemover } from "../../../src/replica/topic-keeper.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "../state-machine/driver.js";
@@ -23,8 +23,8 @@ class Day {
 
   constructor() {
     const { driver } = this;
-    driver.apply({ kind: "adopt-behaviour", behaviour: 2 });
-    new TopicKeeper({
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
+    new EmptyTopicRemover({
       clock: this.#clock,
       submit: (command, done) => done(driver.result(command)),
       isLeader: () => true,

@@ -2,10 +2,10 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
-import { Housekeeping } from "../../../src/services/retention/housekeeping.js";
+import { ReplicaMaintenance } from "../../../src/services/retention/housekeeping.js";
 import { ruleProblems } from "../../../src/services/retention/problems.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command, RetentionChange } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
@@ -44,7 +44,7 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
     isLeader: () => true,
     submit: apply,
   });
-  const housekeeping = new Housekeeping({
+  const housekeeping = new ReplicaMaintenance({
     replica: {
       machine,
       replayBytes: 0,
@@ -57,11 +57,11 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
     checkpointPeriodMs: 500,
     checkpointAt: { logBytes: 1, records: 1, ageMs: 1 },
     retentionPeriodMs: 10_000,
-    postponement: NOT_POSTPONED,
+    gracePeriod: NOT_POSTPONED,
     onSessionLoss: () => expect.fail("a session lost messages"),
     onFailed: (error) => expect.fail(error.message),
   });
-  apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, ...changes);
+  apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION }, ...changes);
   const offsets = async (topic: string): Promise<number[]> =>
     (await readAll(store, { topics: { ids: [machine.topics.byName(topic)!.id] } })).messages.map(
       ({ offset }) => offset,
@@ -71,7 +71,7 @@ async function memberWith(segmentBytes: number, changes: readonly Command[]) {
     store,
     clock,
     rules,
-    housekeeping,
+    maintenance: housekeeping,
     apply,
     offsets,
     counts: (...topics: string[]) => Promise.all(topics.map(async (topic) => (await offsets(topic)).length)),
@@ -95,7 +95,7 @@ describe.each([
   const member = (...changes: Command[]) => memberWith(segmentBytes, changes);
 
   it("a budget keeps its newest messages, and neither takes from the node's limit nor gives to it", async () => {
-    const { write, round, counts, offsets, rules, housekeeping } = await member(
+    const { write, round, counts, offsets, rules, maintenance } = await member(
       setRule("dev/+", { bytes: 200_000 }),
     );
     await write(20, "other");
@@ -109,7 +109,7 @@ describe.each([
     expect(kept.length).toBeGreaterThan(80);
     expect(kept.length).toBeLessThanOrEqual(100);
     expect(rules.latest()).toMatchObject([{ state: "ok", topics: 2 }]);
-    expect(housekeeping.report().early.rule.messages).toBe(0);
+    expect(maintenance.report().early.rule.messages).toBe(0);
     await write(300, "other");
     await round();
     expect((await counts("other"))[0]).toBeLessThan(100);
@@ -237,7 +237,7 @@ it("a round spares the topics whose rule changes meanwhile", async () => {
 });
 
 it("a budget that is too small for its age is a problem before it removes anything, and one that suffices is none", async () => {
-  const { write, round, rules, counts, housekeeping } = await memberWith(20_000, [
+  const { write, round, rules, counts, maintenance } = await memberWith(20_000, [
     setRule("long", { ageMs: 10 * HOUR_MS, bytes: 80_000 }),
     setRule("short", { ageMs: HOUR_MS, bytes: 80_000 }),
   ]);
@@ -250,7 +250,7 @@ it("a budget that is too small for its age is a problem before it removes anythi
   expect(await problemsAfter(30)).toEqual(["rule_filling long"]);
   expect([await counts("long"), rules.latest()[0]?.reachMs]).toEqual([[50], 49 * 60_000]);
   expect(await problemsAfter(50)).toEqual(["rule_cut_short long"]);
-  expect(housekeeping.report().early.rule.messages).toBe(100 - (await counts("long"))[0]!);
+  expect(maintenance.report().early.rule.messages).toBe(100 - (await counts("long"))[0]!);
 });
 
 it("a preview warns of what cannot be honoured", async () => {

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
 import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
-import { NEWEST_BEHAVIOUR, PAST_SINCE } from "../../../src/state-machine/behaviour.js";
+import { HISTORY_SINCE, NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { put } from "../consumers/script.js";
@@ -73,11 +73,11 @@ describe("a kept session holds back what it has not got", () => {
 
   it("also of the past that it asked for", async () => {
     const story = new Story();
-    story.apply({ kind: "adopt-behaviour", behaviour: PAST_SINCE });
+    story.apply({ kind: "adopt-behaviour", clusterVersion: HISTORY_SINCE });
     story.publish("a", "a", "b", "a");
     const { session, epoch } = story.open("one");
     const subscriptions = [optionsOf({ filter: "a" }), optionsOf({ filter: "b", qos: 0 })];
-    story.apply({ kind: "subscribe", session, epoch, subscriptions, pastAfter: 1 });
+    story.apply({ kind: "subscribe", session, epoch, subscriptions, historyAfter: 1 });
     expect(await story.above({ a: 4, b: 3 })).toEqual({ a: 1 });
     story.apply(progress(session, epoch, { source: 1, through: 2 }));
     expect(await story.above({ a: 4 })).toEqual({ a: 2 });
@@ -181,7 +181,7 @@ describe("those who lose something are counted", () => {
 
 it("holds QoS 0 messages only for consumers, and charges no session for them", async () => {
   const story = new Story();
-  story.apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
+  story.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   story.offline("viewer", { filter: "cam/#" });
   story.apply(put(story.driver.machine, "archive", { filters: ["cam/picture"] }));
   story.publish("cam/event", "cam/picture");

@@ -69,7 +69,7 @@ describe("Submitter", () => {
         if (takes) proposed.push(payload);
         return takes;
       },
-      leads: () => false,
+      isLeader: () => false,
       isAlone: () => isAlone,
       ...control,
       clock,
@@ -77,7 +77,7 @@ describe("Submitter", () => {
       limits: {
         proposalBytesTarget: 1_000,
         proposalsInFlightMax: 2,
-        submitPatienceMs: 10_000,
+        submitTimeoutMs: 10_000,
         ...queueLimits,
       },
     });
@@ -95,7 +95,7 @@ describe("Submitter", () => {
   function submitAs(submitter: Submitter, command: Command, user: string | null, causedBytes: number): void {
     const reservation = new Reservation(user);
     const needs = Object.assign(new Needs(), { causedBytes });
-    if (checkQueue({ command, login: undefined, user: user ?? "", needs, reservation }, control) === null)
+    if (checkQueue({ command, identity: undefined, user: user ?? "", needs, reservation }, control) === null)
       submitter.submit(command, () => undefined, reservation);
   }
 

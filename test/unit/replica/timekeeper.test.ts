@@ -11,7 +11,7 @@ const HOUR_MS = 3_600_000;
 
 let own: ManualClock;
 let appliedMs: number;
-let isLeader: boolean;
+let isReadyLeader: boolean;
 let majorityMs: () => number | null;
 let voterMs: number | null;
 let hasOlderVoter: boolean;
@@ -25,7 +25,7 @@ let keeper: Timekeeper;
 beforeEach(() => {
   own = new ManualClock(START_MS);
   appliedMs = START_MS;
-  isLeader = true;
+  isReadyLeader = true;
   majorityMs = () => own.nowMs();
   voterMs = null;
   hasOlderVoter = false;
@@ -36,10 +36,10 @@ beforeEach(() => {
   clock = new LogClock({
     clock: own,
     uptimeMs: () => own.monotonicMs(),
-    applied: () => ({ timeMs: appliedMs, lagMs: 0, behaviour: 7, delays: { nextNumber: 1 } }),
+    applied: () => ({ timeMs: appliedMs, lagMs: 0, clusterVersion: 7, delays: { nextNumber: 1 } }),
     hasCalendar: () => false,
     setBackMs: () => 0,
-    leads: () => isLeader,
+    isReadyLeader: () => isReadyLeader,
     onJump: () => undefined,
   });
   keeper = new Timekeeper({
@@ -50,7 +50,7 @@ beforeEach(() => {
       done({ kind: "done" });
     },
     appliedMs: () => appliedMs,
-    isLeader: () => isLeader,
+    isReadyLeader: () => isReadyLeader,
     poll: async (onLogTime) => {
       asked += 1;
       if (voterMs !== null) onLogTime({ timeMs: voterMs + own.monotonicMs(), lagMs: 0, ageMs: 0, term: 0 });
@@ -85,7 +85,7 @@ it("asks at once, every ten seconds, and when its wall clock is set, whether or 
   expect(asked).toBe(1);
   await pass(25);
   expect(asked).toBe(3);
-  isLeader = false;
+  isReadyLeader = false;
   voterMs = START_MS;
   await pass(30);
   expect(asked).toBe(6);
@@ -126,7 +126,7 @@ it("brings the time once a minute where nobody else does", async () => {
 });
 
 it("a follower that starts waits for the leader's time, and does not take its wall clock's", async () => {
-  isLeader = false;
+  isReadyLeader = false;
   own.jump(HOUR_MS);
   const started = keeper.start(() => true);
   await pass(5);
@@ -138,7 +138,7 @@ it("a follower that starts waits for the leader's time, and does not take its wa
 });
 
 it("a follower among older releases takes the time from the log, which may lag behind the wall clocks", async () => {
-  isLeader = false;
+  isReadyLeader = false;
   hasOlderVoter = true;
   own.jump(HOUR_MS);
   olderLeaderMs = START_MS + 42_000;

@@ -7,7 +7,11 @@ import { Driver } from "../state-machine/driver.js";
 
 it("a topic that ended inside a snapshot does not count as deleted", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 2 }, publishOf("ends", "m"), publishOf("deleted", "m"));
+  driver.apply(
+    { kind: "adopt-behaviour", clusterVersion: 2 },
+    publishOf("ends", "m"),
+    publishOf("deleted", "m"),
+  );
   driver.checkpoint();
   const before = Machine.load(driver.records());
   driver.apply(

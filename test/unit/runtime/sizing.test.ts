@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { memoryBounds, memoryLimitOf } from "../../../src/base/limits/limits.js";
 import { guardMemory } from "../../../src/base/runtime/memory-guard.js";
-import { sizedStart } from "../../../src/base/runtime/sized-start.js";
+import { tuneStartupOptions } from "../../../src/base/runtime/sized-start.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const MIB = 2 ** 20;
@@ -25,16 +25,16 @@ it.each([
   ],
   [8_192, 64, 99, "--max-semi-space-size=16 --v8-pool-size=4"],
 ])("%i MiB and %i cores on Node %i", (mib, cores, major, flags) => {
-  const start = sizedStart(BARE, container(mib), cores, major);
+  const start = tuneStartupOptions(BARE, container(mib), cores, major);
   expect(start.execArgv.join(" ")).toBe(flags);
   // Otherwise the process would replace itself for ever.
-  expect(sizedStart(start, container(mib), cores, major)).toEqual(start);
+  expect(tuneStartupOptions(start, container(mib), cores, major)).toEqual(start);
 });
 
 it("keeps an operator's choices, however they are spelt", () => {
   const env = { NODE_OPTIONS: "--max_old_space_size=200", MALLOC_ARENA_MAX: "8" };
   const own = ["--v8-pool-size=3", "--allocation-site-pretenuring"];
-  const start = sizedStart({ execArgv: own, env }, container(256), 2, 24);
+  const start = tuneStartupOptions({ execArgv: own, env }, container(256), 2, 24);
   expect(start).toMatchObject({ execArgv: ["--max-semi-space-size=2", ...own], env });
 });
 

@@ -5,7 +5,7 @@ import { nextOccurrence } from "../../../src/services/schedules/cron.js";
 import { CronTimes } from "../../../src/services/schedules/cron-times.js";
 import { ScheduleKeeper } from "../../../src/services/schedules/schedule-keeper.js";
 import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
-import { needsRoom } from "../../../src/state-machine/disk-space.js";
+import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
 import { DONE, type StoredMessage } from "../../../src/state-machine/effects.js";
 import { readMessageProperties } from "../../../src/state-machine/message-properties.js";
 import { loggerInto } from "../../integration/tls/support.js";
@@ -49,14 +49,14 @@ function leading(...first: Command[]) {
     },
     submit(command, done) {
       node.proposals += 1;
-      if (node.isFull && needsRoom(command)) return done({ kind: "failed", code: "disk_full" });
+      if (node.isFull && needsDiskSpace(command)) return done({ kind: "failed", code: "disk_full" });
       apply(command);
       done(DONE);
     },
   });
   keeper.start();
   const users = change(user("root"), user("ann"), grant("@everyone", "write", "#"));
-  apply({ kind: "adopt-behaviour", behaviour: 8 }, users, ...first);
+  apply({ kind: "adopt-behaviour", clusterVersion: 8 }, users, ...first);
   const of = (name: string): StoredMessage[] => messages.filter(({ topic }) => topic.name === name);
   const secondsOf = (name: string): number[] =>
     of(name).map(({ timestampMs }) => Math.floor((timestampMs - START_MS) / 1_000));
@@ -77,7 +77,10 @@ function leading(...first: Command[]) {
   return { clock, driver, node, searches, apply, of, secondsOf, outage, told };
 }
 
-const byAnn = (command: Command): Command => ({ ...command, actor: { revision: 1, login: loginOf("ann") } });
+const byAnn = (command: Command): Command => ({
+  ...command,
+  actor: { revision: 1, identity: loginOf("ann") },
+});
 const manyOfAnn = (length: number, everyMs: number): Command[] =>
   Array.from({ length }, (_, nth) => byAnn(everyOf("ann", `k${nth}`, everyMs)));
 const BOTH = [everyOf("every", "k", 10_000), cronOf("cron", "k", "*/10 * * * * *", START_MS + 10_000)];

@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { placeholderWarnings } from "../../../src/base/access/filters.js";
-import { loginLimits } from "../../../src/base/limits/limits.js";
+import { authenticationLimits } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { loginServiceProblems } from "../../../src/services/overview/problems.js";
 import type { LoginQuestion } from "../../../src/services/security/login-question.js";
@@ -11,7 +11,7 @@ import {
   LoginService,
   type LoginServiceOptions,
 } from "../../../src/services/security/service/login-service.js";
-import { ServiceLogins } from "../../../src/services/security/service/service-logins.js";
+import { ServiceAuthenticator } from "../../../src/services/security/service/service-logins.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
@@ -256,10 +256,10 @@ describe("guessing", () => {
     const { outcome, asked, clock } = staged(byPassword);
     await outcome();
     await Promise.all(many(1_000, (nth) => outcome({ password: `guess${nth}` })));
-    expect(asked.length).toBeLessThanOrEqual(1 + loginLimits.guessesMax + 24);
+    expect(asked.length).toBeLessThanOrEqual(1 + authenticationLimits.guessesMax + 24);
     expect(await outcome()).toBe("rate_limited");
     expect([await outcome({ user: "rui" }), await outcome({ address: "192.0.2.2" })]).toEqual(["rui", "ana"]);
-    clock.advance(34 * loginLimits.guessPeriodMs);
+    clock.advance(34 * authenticationLimits.guessPeriodMs);
     expect(await outcome()).toBe("ana");
   });
 
@@ -278,7 +278,7 @@ describe("guessing", () => {
   });
 
   it("by a stranger behind the same proxy locks out no long token, and no long password of another name", async () => {
-    const right = "r".repeat(loginLimits.unguessableLength);
+    const right = "r".repeat(authenticationLimits.unguessableLength);
     const { outcome } = staged(({ password, token }) => (password || token) === right && { user: "in" });
     const ways = (secret: string, user: string) => [
       outcome({ user: "", password: "", token: secret }),
@@ -296,7 +296,7 @@ describe("guessing", () => {
     async (padding) => {
       const { outcome, asked } = staged(byPassword);
       for (let nth = 0; nth < 200; nth += 1) await outcome({ password: `guess${nth}${padding}` });
-      expect(asked).toHaveLength(loginLimits.guessesMax);
+      expect(asked).toHaveLength(authenticationLimits.guessesMax);
     },
   );
 });
@@ -306,11 +306,11 @@ it("a cluster with an old member asks no service, says why, and begins by itself
   const state = new Machine();
   const { access } = state;
   let isOld = true;
-  const submit: ConstructorParameters<typeof ServiceLogins>[1]["submit"] = (command, done) => {
+  const submit: ConstructorParameters<typeof ServiceAuthenticator>[1]["submit"] = (command, done) => {
     if (!isOld && command.kind === "change-access") access.advance(command.changes);
     done(isOld ? { kind: "failed", code: "upgrade_pending" } : { kind: "done" });
   };
-  const logins = new ServiceLogins(service, { state, submit }, clock, silentLogger);
+  const logins = new ServiceAuthenticator(service, { state, submit }, clock, silentLogger);
   await expect(logins.logIn(QUESTION)).rejects.toMatchObject({
     code: "not_ready",
     message: /finish the upgrade/,

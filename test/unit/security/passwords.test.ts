@@ -1,14 +1,14 @@
 import fc from "fast-check";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { LOCAL_LOGIN } from "../../../src/base/access/model.js";
-import { loginLimits } from "../../../src/base/limits/limits.js";
+import { LOCAL_IDENTITY } from "../../../src/base/access/model.js";
+import { authenticationLimits } from "../../../src/base/limits/limits.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { createAuthCache } from "../../../src/services/security/auth-cache.js";
 import { writeCookie } from "../../../src/services/security/cookies.js";
 import { sourceOf } from "../../../src/services/security/guesses.js";
 import { HashThread } from "../../../src/services/security/hash-thread.js";
 import { newLocalSecret } from "../../../src/services/security/local-secret.js";
-import { LoginQueue } from "../../../src/services/security/login-queue.js";
+import { AuthenticationQueue } from "../../../src/services/security/login-queue.js";
 import { PasswordChecker } from "../../../src/services/security/password-checker.js";
 import { generatePassword, isPasswordHash, parseHash } from "../../../src/services/security/passwords.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -84,8 +84,8 @@ describe("hashes", () => {
     const bad = thread.digest({ ...job, recipe: { ...recipe, scheme: "pbkdf2", rounds: 0 } });
     await expect(bad).rejects.toMatchObject({ code: "not_ready" });
     expect(Buffer.from(await thread.digest(job))).toEqual(digest);
-    expect(clock.nextTimerMs).toBe(loginLimits.hashThreadIdleMs);
-    clock.advance(loginLimits.hashThreadIdleMs);
+    expect(clock.nextTimerMs).toBe(authenticationLimits.hashThreadIdleMs);
+    clock.advance(authenticationLimits.hashThreadIdleMs);
     expect(Buffer.from(await thread.digest(job))).toEqual(digest);
     thread.close();
     await expect(thread.digest(job)).rejects.toMatchObject({ code: "not_ready" });
@@ -110,7 +110,7 @@ describe("many logins", () => {
     );
     const attempt = () => checker.fits("a", HASHES["2.0"], Buffer.from(PASSWORD), "::1");
     const all = Promise.all(numbers(100).map(attempt));
-    clock.advance(loginLimits.hashWaitMs);
+    clock.advance(authenticationLimits.hashWaitMs);
     await expect(all).rejects.toMatchObject({ code: "overloaded" });
     expect(jobs).toHaveLength(1);
     jobs[0]!(parseHash(HASHES["2.0"])!.digest);
@@ -119,10 +119,10 @@ describe("many logins", () => {
   });
 
   it("from one source leave room and turns to another", async () => {
-    const queue = new LoginQueue(1);
+    const queue = new AuthenticationQueue(1);
     let order = "";
     const run = (source: string) =>
-      queue.run(source, 1, loginLimits.waitingBytesMax / 8, async () => {
+      queue.run(source, 1, authenticationLimits.waitingBytesMax / 8, async () => {
         order += source;
       });
     const flood = numbers(5).map(() => run("a"));
@@ -134,7 +134,7 @@ describe("many logins", () => {
 
   it("push out of memory only entries that are not in use", () => {
     const recent = createAuthCache<number>();
-    for (const number of numbers(loginLimits.rememberedMax + 10)) {
+    for (const number of numbers(authenticationLimits.rememberedMax + 10)) {
       recent.set(String(number), number);
       recent.get("0");
     }
@@ -208,13 +208,13 @@ describe("a cookie", () => {
     ]) {
       expect(await show(two, bad)).toContain("log in again");
     }
-    two.clock.advance(loginLimits.cookieMs);
+    two.clock.advance(authenticationLimits.cookieMs);
     expect(await show(two, value)).toContain("log in again");
   });
 
   it("does not outlive its login, nor exceed what a browser keeps", () => {
     const { authenticator, clock } = node("key");
-    const login = { ...LOCAL_LOGIN, expiresAtMs: clock.nowMs() + 5 };
+    const login = { ...LOCAL_IDENTITY, expiresAtMs: clock.nowMs() + 5 };
     expect(authenticator.cookieOf(login).expiresAtMs).toBe(login.expiresAtMs);
     expect(() => authenticator.cookieOf({ ...login, groups: Array(500).fill("@group") })).toThrow(
       "too many groups",
@@ -223,8 +223,8 @@ describe("a cookie", () => {
 
   it("is neither made nor taken without a key", async () => {
     const stage = new Stage();
-    expect(() => stage.authenticator.cookieOf(LOCAL_LOGIN)).toThrow("first user");
-    expect(await show(stage, writeCookie({ ...LOCAL_LOGIN, expiresAtMs: 9e12 }, ""))).toContain(
+    expect(() => stage.authenticator.cookieOf(LOCAL_IDENTITY)).toThrow("first user");
+    expect(await show(stage, writeCookie({ ...LOCAL_IDENTITY, expiresAtMs: 9e12 }, ""))).toContain(
       "log in again",
     );
   });
@@ -233,8 +233,8 @@ describe("a cookie", () => {
 it("the local secret counts as a token and as a password, at its own node", async () => {
   const stage = new Stage();
   expect([stage.bearer(stage.localSecret), stage.password("any", stage.localSecret)]).toEqual([
-    LOCAL_LOGIN,
-    LOCAL_LOGIN,
+    LOCAL_IDENTITY,
+    LOCAL_IDENTITY,
   ]);
   expect(await outcome(() => stage.bearer(newLocalSecret()))).toContain("another node or an earlier start");
 });

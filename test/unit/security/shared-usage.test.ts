@@ -4,7 +4,7 @@ import { NO_LIMITS, type UserLimits } from "../../../src/base/access/model.js";
 import { limits as ceilings } from "../../../src/base/limits/limits.js";
 import { UsageLedger } from "../../../src/services/security/shared/usage-ledger.js";
 import { UsageReporter } from "../../../src/services/security/shared/usage-reporter.js";
-import { ACCOUNTS_KEPT, Usage } from "../../../src/services/security/usage.js";
+import { ACCOUNTS_CACHED, UsageTracker } from "../../../src/services/security/usage.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const ONE = { connections: 1, subscriptions: 0 };
@@ -14,7 +14,7 @@ function nodeWith(count: number) {
   const state = { dead: new Set<string>(), isCut: false, rounds: 0 };
   const ledger = new UsageLedger(clock, (name) => !state.dead.has(name));
   const workers = Array.from({ length: count }, (_, at) => {
-    const usage = new Usage(clock);
+    const usage = new UsageTracker(clock);
     usage.sharing = new UsageReporter({
       clock,
       limited: () => [],
@@ -26,7 +26,7 @@ function nodeWith(count: number) {
       },
     });
     return usage;
-  }) as [Usage, Usage, ...Usage[]];
+  }) as [UsageTracker, UsageTracker, ...UsageTracker[]];
   const pass = async (ms: number, each = (): void => undefined): Promise<void> => {
     for (let passed = 0; passed < ms; passed += 5) {
       each();
@@ -36,11 +36,11 @@ function nodeWith(count: number) {
     }
   };
   /** Whether each of these workers gets a connection, when all ask at once. */
-  const connect = async (asking: readonly Usage[], limits: UserLimits): Promise<boolean[]> => {
+  const connect = async (asking: readonly UsageTracker[], limits: UserLimits): Promise<boolean[]> => {
     const verdicts = asking.map((usage) =>
-      usage.withRoom("ann", limits, ONE, () => {
+      usage.withCapacity("ann", limits, ONE, () => {
         const account = usage.of("ann", limits);
-        const hasRoom = account.hasRoom("connections", 1);
+        const hasRoom = account.hasCapacity("connections", 1);
         if (hasRoom) account.connections += 1;
         return hasRoom;
       }),
@@ -53,7 +53,7 @@ function nodeWith(count: number) {
 
 it("a user without limits causes no report, and waits for nothing", async () => {
   const { state, workers, pass } = nodeWith(2);
-  expect(workers[0].withRoom("ann", NO_LIMITS, ONE, () => "at once")).toBe("at once");
+  expect(workers[0].withCapacity("ann", NO_LIMITS, ONE, () => "at once")).toBe("at once");
   const account = workers[0].of("ann", NO_LIMITS);
   account.connections += 1;
   account.subscriptions += 3;
@@ -88,7 +88,7 @@ describe("connections", () => {
 
   it("room that was wanted and not taken is free again", async () => {
     const { workers, connect } = nodeWith(2);
-    void workers[0].withRoom("ann", one, ONE, () => "the client has left");
+    void workers[0].withCapacity("ann", one, ONE, () => "the client has left");
     expect(await connect([workers[1]], one)).toEqual([true]);
   });
 
@@ -115,7 +115,7 @@ describe("connections", () => {
     const { workers, connect } = nodeWith(2);
     await connect([workers[0]], one);
     const second = connect([workers[1]], one);
-    for (let at = 0; at <= ACCOUNTS_KEPT; at += 1) workers[1].of(`user ${at}`, NO_LIMITS);
+    for (let at = 0; at <= ACCOUNTS_CACHED; at += 1) workers[1].of(`user ${at}`, NO_LIMITS);
     expect(await second).toEqual([false]);
   });
 });

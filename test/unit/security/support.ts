@@ -1,6 +1,6 @@
 /** An authenticator over rules and a clock that the test moves. */
 import { onTestFinished } from "vitest";
-import type { AccessChange, Login } from "../../../src/base/access/model.js";
+import type { AccessChange, Identity } from "../../../src/base/access/model.js";
 import { AccessRules } from "../../../src/base/access/rules.js";
 import { JangadaError } from "../../../src/base/errors.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -42,11 +42,11 @@ export class Stage {
     onTestFinished(() => this.authenticator.close());
   }
 
-  password(user: string, password: string, address = "192.0.2.1"): Login | Promise<Login> {
+  password(user: string, password: string, address = "192.0.2.1"): Identity | Promise<Identity> {
     return this.authenticator.verify({ kind: "password", user, password: Buffer.from(password) }, address);
   }
 
-  bearer(token: string): Login | Promise<Login> {
+  bearer(token: string): Identity | Promise<Identity> {
     return this.authenticator.verify({ kind: "bearer", token }, "192.0.2.1");
   }
 }
@@ -56,7 +56,7 @@ export function user(name: string, password: string): AccessChange {
 }
 
 /** The user's name, or the code and message of the refusal. */
-export async function outcome(attempt: () => Login | Promise<Login>): Promise<string> {
+export async function outcome(attempt: () => Identity | Promise<Identity>): Promise<string> {
   try {
     return (await attempt()).user;
   } catch (error) {

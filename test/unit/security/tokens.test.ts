@@ -7,7 +7,7 @@ import { rootCertificates } from "node:tls";
 import { brotliCompressSync, gzipSync } from "node:zlib";
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { AccessChange } from "../../../src/base/access/model.js";
-import { loginLimits } from "../../../src/base/limits/limits.js";
+import { authenticationLimits } from "../../../src/base/limits/limits.js";
 import { checkIssuer, keysOfFile, withoutSecrets } from "../../../src/services/security/issuers.js";
 import { ALGORITHMS } from "../../../src/services/security/token-keys.js";
 import { HASHES, outcome, Stage, user } from "./support.js";
@@ -226,7 +226,7 @@ describe("a JWKS address", () => {
     expect(stage.bearer(oldToken)).toMatchObject({ user: "zoë" });
     expect(provider.fetches).toBe(2);
     provider.answer = listing(newKey);
-    stage.clock.advance(loginLimits.jwksFreshMs);
+    stage.clock.advance(authenticationLimits.jwksFreshMs);
     expect(await show(oldToken)).toContain("fits none");
   });
 
@@ -243,14 +243,14 @@ describe("a JWKS address", () => {
     const { provider, stage, show } = await start(listing(oldKey));
     await show(oldToken);
     provider.answer = (response) => response.writeHead(503).end();
-    stage.clock.advance(loginLimits.jwksFreshMs);
+    stage.clock.advance(authenticationLimits.jwksFreshMs);
     expect(await show(token())).toBe("zoë");
     expect(await show(newToken)).toMatch(/^not_ready/);
     expect(provider.fetches).toBe(2);
-    stage.clock.advance(loginLimits.jwksOutageMs);
+    stage.clock.advance(authenticationLimits.jwksOutageMs);
     expect(await show(oldToken)).toMatch(/^not_ready/);
     provider.answer = listing(newKey);
-    stage.clock.advance(loginLimits.jwksPauseMs);
+    stage.clock.advance(authenticationLimits.jwksPauseMs);
     expect(await show(newToken)).toBe("zoë");
   });
 
@@ -258,8 +258,11 @@ describe("a JWKS address", () => {
     ["redirects", (response) => response.writeHead(302, { location: "/other" }).end()],
     ["not JSON", (response) => response.end("<html>")],
     ["no list", (response) => response.end("null")],
-    ["more than 1048576 bytes", (response) => response.end(Buffer.alloc(loginLimits.jwksBytesMax + 1))],
-    ["no answer within 5 s", (_, stage) => stage.clock.advance(loginLimits.jwksTimeoutMs)],
+    [
+      "more than 1048576 bytes",
+      (response) => response.end(Buffer.alloc(authenticationLimits.jwksBytesMax + 1)),
+    ],
+    ["no answer within 5 s", (_, stage) => stage.clock.advance(authenticationLimits.jwksTimeoutMs)],
   ])("that fails is logged: %s", async (reason, answer) => {
     const { stage, show } = await start(answer);
     expect(await show(oldToken)).toMatch(/^not_ready/);

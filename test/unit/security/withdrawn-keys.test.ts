@@ -1,12 +1,12 @@
 import http from "node:http";
 import { expect, it, vi } from "vitest";
-import type { Login } from "../../../src/base/access/model.js";
-import { loginLimits } from "../../../src/base/limits/limits.js";
+import type { Identity } from "../../../src/base/access/model.js";
+import { authenticationLimits } from "../../../src/base/limits/limits.js";
 import { eventually } from "../../support/eventually.js";
 import { EC, type Provider, RSA, startProvider } from "./provider.js";
 import { outcome, Stage } from "./support.js";
 
-const { jwksFreshMs, jwksPauseMs, issuerKeysMax } = loginLimits;
+const { jwksFreshMs, jwksPauseMs, issuerKeysMax } = authenticationLimits;
 const token = await RSA.sign();
 
 function stageOf({ jwksUrl }: Provider, algorithms = ["RS256"]): Stage {
@@ -92,7 +92,7 @@ it("a cookie lasts as long as its key, also at a node that has not seen the toke
   const provider = await startProvider([RSA]);
   const node = (): Stage => stageOf(provider, ["RS256", "ES256"]);
   const [first, behind] = [node(), node()];
-  const cookieOf = (login: Login): string => first.authenticator.cookieOf(login).value;
+  const cookieOf = (login: Identity): string => first.authenticator.cookieOf(login).value;
   const isEndedAt = async ({ authenticator }: Stage, value: string) =>
     authenticator.withdrawals?.isWithdrawn(await authenticator.verify({ kind: "cookie", value }, ""));
   const older = cookieOf(await first.bearer(token));

@@ -74,7 +74,7 @@ class House {
         this.scans += pages.length;
         return pages;
       },
-      startOfLast: (last, through) => store.startOfPast({ topics, last, through, sinceMs: 0, nowMs: 0 }),
+      startOfLast: (last, through) => store.startOfHistory({ topics, last, through, sinceMs: 0, nowMs: 0 }),
       hasLost: (after, through) => store.trimmedThrough(topics, after, through) > 0,
     };
     const [sinceMs, beforeMs] = this.range(asked).map((minutes) => minutes * MINUTE_MS) as [number, number];
@@ -91,7 +91,7 @@ class House {
         leastStepMs: MINUTE_MS,
       },
       ...{ nowMs: nowMs + shiftMs, lastMs: nowMs, holdMs: (asked.hold ?? Infinity) * MINUTE_MS },
-      after: await store.startOfPast({
+      after: await store.startOfHistory({
         topics,
         last: Infinity,
         through,
@@ -176,12 +176,12 @@ class House {
 }
 
 it("equals a plain computation, with late readings, packed or not, cached or not, and after removals", async () => {
-  const seen = { points: 0, readsSaved: 0, packedBytes: 0, scans: 0 };
+  const seen = { points: 0, readsSaved: 0, compressedBytes: 0, scans: 0 };
   const property = fc.asyncProperty(fc.array(round, { minLength: 5, maxLength: 5 }), async (rounds) => {
     const house = new House(
       await new PackedStore({
         segmentBytes: 6_000,
-        packSizes: { groupBytesMax: 4_000, pieceBytes: 100 },
+        compressionSizes: { groupBytesMax: 4_000, pieceBytes: 100 },
       }).start(),
     );
     const { stream, home, cache } = house;
@@ -199,7 +199,7 @@ it("equals a plain computation, with late readings, packed or not, cached or not
       if (deed === "trim") await home.store.retain(policy({ topic: () => ({ ...FOREVER, last: 50 }) }));
       if (deed === "delete") home.store.forget(house.topicId++);
       if (deed === "correct") house.shift += 3;
-      seen.packedBytes += home.store.figures.packedBytes;
+      seen.compressedBytes += home.store.figures.compressedBytes;
       const history = (await readAll(home.store, { topics: { ids: [house.topicId] } })).messages;
       for (const asked of asks) {
         house.reads = 0;

@@ -13,10 +13,10 @@ import { close, open, subscribe, willOf } from "./session-script.js";
 
 function driverWith(...changes: AccessChange[]): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 4 }, change(...changes));
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 4 }, change(...changes));
   return driver;
 }
-const login = loginOf("a");
+const identity = loginOf("a");
 const stretches = ({ machine }: Driver) =>
   machine.sessions.byNumber(1)?.subscriptions.map(({ since, until, within }) => [since, until, within]);
 
@@ -34,7 +34,7 @@ it("a command is taken whole or not at all, and not before behaviour 4", () => {
 
 it("a gain widens a subscription from its position on; a loss also ends the connection", () => {
   const driver = driverWith(user("a"), grant("a", "read", "x"));
-  driver.apply(open("c", { login }), subscribe(1, 1, { filter: "#" }), publishOf("x", "m"));
+  driver.apply(open("c", { identity }), subscribe(1, 1, { filter: "#" }), publishOf("x", "m"));
   expect(story(driver.apply(change(grant("@users", "read", "y")), publishOf("x", "m")))).toBe("[x@2]");
   expect(story(driver.apply(change(revoke("a", "read", "x"))))).toBe("session-displaced 1");
   expect(stretches(driver)).toEqual([
@@ -47,7 +47,7 @@ it("a gain widens a subscription from its position on; a loss also ends the conn
 it("a session that is away is out of a share while it may not read it, and its delayed will is dropped", () => {
   const driver = driverWith(user("a", "@g"), grant("@g", "read", "x"), grant("@g", "write", "w"));
   driver.apply(
-    open("c", { login, will: willOf("w", { delaySeconds: 1 }) }),
+    open("c", { identity, will: willOf("w", { delaySeconds: 1 }) }),
     subscribe(1, 1, { filter: "x", share: "s" }),
     close(1, 1, { withWill: true }),
   );
@@ -66,19 +66,19 @@ it("a session that is away is out of a share while it may not read it, and its d
 it("a message of a share goes to another member, also when the revoked one comes back in the same entry", () => {
   const driver = driverWith(user("a"), user("b", "@admins"), grant("a", "read", "x"));
   const share = { filter: "x", share: "s" };
-  driver.apply(open("c", { login }), subscribe(1, 1, share), publishOf("x", "m"));
-  driver.apply(open("d", { login: loginOf("b") }), subscribe(2, 1, share));
-  driver.apply(change(revoke("a", "read", "x")), open("c", { login }));
+  driver.apply(open("c", { identity }), subscribe(1, 1, share), publishOf("x", "m"));
+  driver.apply(open("d", { identity: loginOf("b") }), subscribe(2, 1, share));
+  driver.apply(change(revoke("a", "read", "x")), open("c", { identity }));
   expect(driver.machine.sessions.page(0, 2).map(({ shared }) => shared.length)).toEqual([0, 1]);
 });
 
 it("a new password ends the connection and a login under way, and keeps the session; removing the user ends that too", () => {
   const driver = driverWith(user("a"), grant("a", "read", "x"));
-  driver.apply(open("c", { login }), subscribe(1, 1, { filter: "x" }));
+  driver.apply(open("c", { identity }), subscribe(1, 1, { filter: "x" }));
   expect(story(driver.apply(change({ op: "set-user", name: "a", password: "new" })))).toBe(
     "session-displaced 1",
   );
-  expect(driver.result(open("c", { login }))).toMatchObject({ code: "login_failed" });
+  expect(driver.result(open("c", { identity }))).toMatchObject({ code: "login_failed" });
   expect(stretches(driver)).toEqual([[0, Infinity, undefined]]);
   driver.apply(change({ op: "remove-user", name: "a" }));
   expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
@@ -89,7 +89,10 @@ it("wildcards that each stand for many grants have a ceiling", () => {
     grant("a", "read", `${String(i).padEnd(1_000, "x")}/#`),
   );
   const driver = driverWith(user("a"), ...grants);
-  driver.apply(open("c", { login }), subscribe(1, 1, ...[1, 2, 3, 4, 5].map((i) => ({ filter: `+/${i}` }))));
+  driver.apply(
+    open("c", { identity }),
+    subscribe(1, 1, ...[1, 2, 3, 4, 5].map((i) => ({ filter: `+/${i}` }))),
+  );
   expect(stretches(driver)).toHaveLength(4);
 });
 
@@ -99,7 +102,7 @@ it("the records are what they were, and give the state that they were written fr
   driver.apply(publishOf("d/t/x", "m", {}, { retain: true }));
   driver.apply(
     change({ op: "remove-user", name: "gone" }),
-    open("c", { login: TOKEN }),
+    open("c", { identity: TOKEN }),
     subscribe(1, 1, { filter: "#" }),
   );
   driver.checkpoint();
@@ -108,7 +111,7 @@ it("the records are what they were, and give the state that they were written fr
   const loaded = Machine.load(golden.reverse());
   expect(loaded.stateHash()).toBe(driver.machine.stateHash());
   expect(loaded.sessions.byNumber(1)).toMatchObject({
-    login: TOKEN,
+    identity: TOKEN,
     passes: [{ subscriptions: [{ within: ["d/t/#"] }] }],
   });
   expect(loaded.access.user("zoë")).toMatchObject({ groups: ["@admins", "@g"], revision: 1 });

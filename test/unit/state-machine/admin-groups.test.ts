@@ -1,7 +1,7 @@
 /** One group of one issuer as administrators, in the state machine. */
 
 import { expect, it } from "vitest";
-import type { AccessChange, Login } from "../../../src/base/access/model.js";
+import type { AccessChange, Identity } from "../../../src/base/access/model.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
@@ -20,17 +20,20 @@ const issuer = (name: string, adminGroup?: string): AccessChange => ({
 const MAP = change(issuer("idp", "@ops"));
 const ANA = loginOf("ana", { by: "token", issuer: "idp", groups: ["@ops"] });
 /** The revision is not the present one, so the machine checks the right. */
-const by = (login: Login, command: Command): Command => ({ ...command, actor: { revision: 0, login } });
+const by = (identity: Identity, command: Command): Command => ({
+  ...command,
+  actor: { revision: 0, identity },
+});
 
 function mapped(): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 8 }, MAP);
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 8 }, MAP);
   return driver;
 }
 
 it("is refused before behaviour 8, while other issuers are taken", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 7 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   expect(driver.machine.supports(MAP)).toBe(false);
   expect(driver.result(MAP)).toMatchObject({ code: "upgrade_pending" });
   for (const settings of ["{}", "null", "no JSON", '{"adminGroup":1}'])
@@ -42,7 +45,8 @@ it("counts only in a token of that issuer, and only from the token itself", () =
   const driver = mapped();
   const joined: AccessChange = { op: "set-user", name: "bo", groups: ["@ops", "@admins"] };
   driver.apply(change(issuer("other"), joined, user("root", "@admins"), user("pat", "@ops")));
-  const isAdmin = (more: Partial<Login>) => driver.machine.access.rightsOf({ ...ANA, ...more }, "").isAdmin;
+  const isAdmin = (more: Partial<Identity>) =>
+    driver.machine.access.permissionsOf({ ...ANA, ...more }, "").isAdmin;
   expect(isAdmin({})).toBe(true);
   for (const more of [
     { issuer: "other" },
@@ -52,7 +56,7 @@ it("counts only in a token of that issuer, and only from the token itself", () =
     { user: "bo", groups: [] },
     { user: "root" },
     { user: "pat", by: "password" },
-  ] satisfies Partial<Login>[])
+  ] satisfies Partial<Identity>[])
     expect(isAdmin(more), JSON.stringify(more)).toBe(false);
   driver.apply(change({ op: "set-user", name: "ana", blocked: true }));
   expect(isAdmin({})).toBe(false);
@@ -70,7 +74,7 @@ it.each([
   "an issuer %s takes the rights from commands on their way, sessions that are away and delays",
   (_, changes) => {
     const driver = mapped();
-    driver.apply(open("c", { login: ANA }), subscribe(1, 1, { filter: "#" }), close(1, 1));
+    driver.apply(open("c", { identity: ANA }), subscribe(1, 1, { filter: "#" }), close(1, 1));
     expect(driver.result(by(ANA, delayOf("later", "k"))).kind).not.toBe("failed");
     expect(driver.result(by(ANA, change(user("rui")))).kind).toBe("done");
     driver.checkpoint();
@@ -97,5 +101,5 @@ it("the bytes of its command and record are what they were", () => {
   );
   expect(envelope[0]).toBe(8);
   expect(decodeEnvelope(golden.get("change-access")!).commands).toEqual([MAP]);
-  expect(Machine.load(driver.records()).access.rightsOf(ANA, "").isAdmin).toBe(true);
+  expect(Machine.load(driver.records()).access.permissionsOf(ANA, "").isAdmin).toBe(true);
 });

@@ -2,9 +2,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { chargedBytesOf } from "../../../src/base/limits/limits.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
-import { needsRoom } from "../../../src/state-machine/disk-space.js";
+import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
 import { type Applied, bodyBytes } from "../../../src/state-machine/effects.js";
 import { COSTS } from "../../../src/state-machine/footprint.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
@@ -62,8 +62,8 @@ class Measured {
     const after = this.sizes();
     const ownBytes = encodeEnvelope(envelopeOf(command)).byteLength;
     const messages = appended(applied);
-    const isOwed = ENDS_CONNECTIONS.includes(command.kind);
-    const isBooked = isOwed || command.kind === "recur" || command.kind === "announce-clients";
+    const isBrokerInitiated = ENDS_CONNECTIONS.includes(command.kind);
+    const isBooked = isBrokerInitiated || command.kind === "recur" || command.kind === "announce-clients";
     const free =
       SLACK_BYTES + (command.kind === "subscribe" && needs.memory === null ? REPEATED_FILTERS_BYTES : 0);
     const shared = isBooked ? COSTS.sharedHeld * messages.length * driver.machine.shares.size : 0;
@@ -78,9 +78,14 @@ class Measured {
     const bounds = {
       memory: [after.memory - before.memory, memory],
       records: [after.records - before.records, Math.max(memory, ownBytes + needs.causedBytes + SLACK_BYTES)],
-      messages: [isOwed ? 0 : sum(messages.map(bodyBytes)), ownBytes + needs.causedBytes + SLACK_BYTES],
+      messages: [
+        isBrokerInitiated ? 0 : sum(messages.map(bodyBytes)),
+        ownBytes + needs.causedBytes + SLACK_BYTES,
+      ],
       "messages on a full disk": [
-        isOwed || needsRoom(command) ? 0 : sum(messages.map(({ payload }) => payload.byteLength)),
+        isBrokerInitiated || needsDiskSpace(command)
+          ? 0
+          : sum(messages.map(({ payload }) => payload.byteLength)),
         0,
       ],
       "topics that no budget saw": [
@@ -90,7 +95,7 @@ class Measured {
         0,
       ],
       "messages of a refused command": [
-        applied.results[0]?.kind === "failed" && !isOwed ? messages.length : 0,
+        applied.results[0]?.kind === "failed" && !isBrokerInitiated ? messages.length : 0,
         0,
       ],
     };
@@ -117,7 +122,7 @@ describe("a command stores no more than its check has said", () => {
 
   it.each(seeds)("among greedy users, with seed %i", (seed) => {
     const chance = new Chance(seed);
-    const measured = new Measured(started({}, NEWEST_BEHAVIOUR));
+    const measured = new Measured(started({}, NEWEST_CLUSTER_VERSION));
     measured.driver.apply(RULES, put(measured.driver.machine, "bridge", { destination: "mqtt://localhost" }));
     const makers = Object.values(new Greedy(chance, measured.driver.machine).kinds).flatMap(
       (make) => make ?? [],

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
-import { AlarmRule, inQueue, PHASES, Watch } from "../../../src/state-machine/alarms/alarm-rule.js";
+import { AlarmRule, compareWatches, PHASES, Watch } from "../../../src/state-machine/alarms/alarm-rule.js";
 import { ALARMS_SINCE } from "../../../src/state-machine/behaviour.js";
 import { countedPayload } from "../../support/counted-payload.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -14,7 +14,7 @@ const SILENCE = { filter: "#", where: [], when: "", until: "", forMs: 60_000 };
 it("200 rules with a where condition read a payload about as often as one does", () => {
   const readsWith = (rules: number): number => {
     const driver = new Driver();
-    driver.apply({ kind: "adopt-behaviour", behaviour: ALARMS_SINCE });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE });
     for (let id = 0; id < rules; id += 1) {
       const settings = { ...SILENCE, where: ["model = Acurite", `id = ${id}`], when: "t > 8", forMs: 0 };
       driver.apply({ kind: "set-alarm", name: `hot${id}`, settings });
@@ -47,7 +47,7 @@ it("many rules raise the same alarms in the same order as if each were tested al
   fc.assert(
     fc.property(fc.tuple(wheres, wheres), value, value, (revisions, a, b) => {
       const driver = new Driver();
-      driver.apply({ kind: "adopt-behaviour", behaviour: ALARMS_SINCE });
+      driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE });
       const text = `{"a":${a},"b":${b},"t":9}`;
       for (const [revision, rules] of revisions.entries()) {
         const filter = `radio${revision}`;
@@ -97,7 +97,7 @@ it("the queue stays sorted in whatever order watches enter and leave it", () => 
         rule.move(Object.assign(watches[n]!, { heardMs }), phase);
         const queue: number[] = [];
         for (let watch = rule.first; watch !== null; watch = watch.next) queue.push(watch.number);
-        const waiting = watches.filter((watch) => watch.phase === "waiting").sort(inQueue);
+        const waiting = watches.filter((watch) => watch.phase === "waiting").sort(compareWatches);
         expect(queue).toEqual(waiting.map(({ number }) => number));
       }
     }),

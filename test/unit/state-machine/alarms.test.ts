@@ -40,20 +40,20 @@ class Cluster extends Driver {
     since: number;
   }[] = [];
   entries = 0;
-  lacksRoom = false;
+  lacksCapacity = false;
   lagMs = 0;
   #told = 0;
 
   constructor(...commands: Command[]) {
     super();
-    this.apply({ kind: "adopt-behaviour", behaviour: ALARMS_SINCE }, ...commands);
+    this.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE }, ...commands);
   }
 
   override applyEnvelope(envelope: Parameters<Driver["applyEnvelope"]>[0]): Applied {
     const applied = super.applyEnvelope({
       ...envelope,
       lagMs: this.lagMs,
-      ...(this.lacksRoom && { lacksRoom: true }),
+      ...(this.lacksCapacity && { lacksCapacity: true }),
     });
     this.entries += 1;
     for (const { topic, payload } of appended(applied))
@@ -267,9 +267,9 @@ describe("trouble in the cluster", () => {
       cluster.apply(TICK);
     },
     "a full disk"(cluster) {
-      cluster.lacksRoom = true;
+      cluster.lacksCapacity = true;
       for (let n = 0; n < 600; n += 1, cluster.timeMs += 30_000) cluster.apply(TICK);
-      cluster.lacksRoom = false;
+      cluster.lacksCapacity = false;
       cluster.apply(TICK);
     },
   };
@@ -317,9 +317,9 @@ describe("trouble in the cluster", () => {
 
   it("holds messages back while the disk is full", () => {
     const cluster = new Cluster(HOT);
-    cluster.lacksRoom = true;
+    cluster.lacksCapacity = true;
     expect(cluster.news(reports(9))).toEqual([]);
-    cluster.lacksRoom = false;
+    cluster.lacksCapacity = false;
     expect(cluster.stopFor(1).news()).toEqual(["raised d/1"]);
   });
 });
@@ -398,7 +398,7 @@ describe("a rule", () => {
 
   it("counts its topics and their alarms to the user that made them", () => {
     const cluster = new Cluster(RULES, HOT, QUIET);
-    const actor = { revision: cluster.machine.access.revision, login: PLAIN };
+    const actor = { revision: cluster.machine.access.revision, identity: PLAIN };
     cluster.apply({ ...reports(9), actor }, { ...reports(1, "d/2"), actor });
     expect([...cluster.machine.holdings.all()]).toMatchObject([{ user: "plain", topics: 2, retained: 1 }]);
     expect(cluster.machine.holdings.of("plain").topicMemory).toBeGreaterThan(9_000);
@@ -410,7 +410,7 @@ describe("a rule", () => {
 
   it("waits for its behaviour, as do consumers and retention rules of alarms", () => {
     const driver = new Driver();
-    driver.apply({ kind: "adopt-behaviour", behaviour: ALARMS_SINCE - 1 });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: ALARMS_SINCE - 1 });
     for (const command of [
       QUIET,
       put(driver.machine, "c", { filters: ["$alarms/#"] }),
@@ -480,8 +480,8 @@ it.each(Array.from({ length: sample(10, 300) }, (_, n) => n + 1))(
       const batch = Array.from({ length: chance.whole(1, 6) }, () => chance.pick(commands)());
       const [ms, isLost, lacksRoom] = [chance.pick([0, 300, 2_500]), chance.of(0.05), chance.of(0.05)];
       for (const cluster of [running, restarting]) {
-        cluster.lacksRoom = false;
-        cluster.pass(ms).lacksRoom = lacksRoom;
+        cluster.lacksCapacity = false;
+        cluster.pass(ms).lacksCapacity = lacksRoom;
         cluster.apply(...batch);
         if (isLost) cluster.skip();
       }
@@ -534,7 +534,7 @@ describe("the formats", () => {
 
   it("keep the bytes of the records", () => {
     const cluster = new Cluster(HOT);
-    cluster.lacksRoom = true;
+    cluster.lacksCapacity = true;
     cluster.apply(reports(9));
     cluster.checkpoint();
     const records = cluster.records().filter(({ key }) => key.startsWith("w/"));

@@ -1,7 +1,7 @@
 /** The rules that all nodes decide by: they change for all at one entry, and a node that does not know them stops. */
 import { expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -9,13 +9,13 @@ import { Driver } from "./driver.js";
 
 it("a group begins with the first, adopts another for ever, and never goes back", () => {
   const driver = new Driver();
-  expect(driver.machine.behaviour).toBe(1);
-  driver.apply({ kind: "adopt-behaviour", behaviour: 2 });
-  driver.apply({ kind: "adopt-behaviour", behaviour: 1 });
-  expect(driver.machine.behaviour).toBe(2);
+  expect(driver.machine.clusterVersion).toBe(1);
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 1 });
+  expect(driver.machine.clusterVersion).toBe(2);
   driver.checkpoint();
   driver.restart();
-  expect(driver.machine.behaviour).toBe(2);
+  expect(driver.machine.clusterVersion).toBe(2);
 });
 
 it("until then the state has the bytes of the first release", () => {
@@ -27,11 +27,11 @@ it("until then the state has the bytes of the first release", () => {
 
 it("a node that does not know the group's behaviour stops, by the log and by its store", () => {
   const driver = new Driver();
-  const next = NEWEST_BEHAVIOUR + 1;
-  expect(fatalCodeOf(() => driver.apply({ kind: "adopt-behaviour", behaviour: next }))).toBe(
+  const next = NEWEST_CLUSTER_VERSION + 1;
+  expect(fatalCodeOf(() => driver.apply({ kind: "adopt-behaviour", clusterVersion: next }))).toBe(
     "command_version",
   );
-  driver.apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   driver.checkpoint();
   const records = driver.records().map(({ key, value }) => {
     if (key !== "m") return { key, value };
@@ -53,6 +53,6 @@ it("since the second there is more room for retained messages", () => {
     { kind: "published" },
     { kind: "failed", code: "retained_full" },
   ]);
-  driver.apply({ kind: "adopt-behaviour", behaviour: 2 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
   expect(retain("c", 1)).toMatchObject({ kind: "published" });
 });

@@ -16,7 +16,7 @@ const at = (ms: number) => ({ delayMs: 0, atMs: START_MS + ms });
 function waiting(): Driver {
   const driver = new Driver();
   driver.apply(
-    { kind: "adopt-behaviour", behaviour: 8 },
+    { kind: "adopt-behaviour", clusterVersion: 8 },
     delayOf("t", "delay", { delayMs: 10 * MINUTE }),
     delayOf("t", "at", at(10 * MINUTE)),
     everyOf("t", "period", 10 * MINUTE),
@@ -41,7 +41,7 @@ function minutesLeft({ machine }: Driver): Record<string, number> {
 
 it("is refused until its behaviour is adopted", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 7 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   expect(driver.result(correct(HOUR))).toMatchObject({ code: "upgrade_pending" });
 });
 
@@ -68,7 +68,7 @@ it("lets a schedule begin anew after a step back, without an occurrence", () => 
 it("publishes a late message whose properties cannot be read", () => {
   const driver = new Driver();
   driver.apply(
-    { kind: "adopt-behaviour", behaviour: 8 },
+    { kind: "adopt-behaviour", clusterVersion: 8 },
     delayOf("t", "k", {}, { properties: Uint8Array.of(0) }),
   );
   driver.timeMs += MINUTE;
@@ -93,7 +93,7 @@ it("reads and writes the bytes of version 8", () => {
   expect(decodeEnvelope(golden.get("command")!)).toEqual(envelope);
 });
 
-const ADOPT_9: Command = { kind: "adopt-behaviour", behaviour: 9 };
+const ADOPT_9: Command = { kind: "adopt-behaviour", clusterVersion: 9 };
 const DOWNTIME: Command = { kind: "count-downtime", stoppedMs: START_MS, lengthMs: 4 * MINUTE, nextDelay: 7 };
 
 function restart(driver: Driver): void {
@@ -163,10 +163,10 @@ it.each([
   [9, 0],
 ])(
   "at behaviour %i, a schedule that is set back and registered again repeats %i times",
-  (behaviour, repeats) => {
+  (clusterVersion, repeats) => {
     const driver = new Driver();
     const job = cronOf("t", "job", "0 * * * *", START_MS);
-    driver.apply({ kind: "adopt-behaviour", behaviour }, job);
+    driver.apply({ kind: "adopt-behaviour", clusterVersion }, job);
     expect(occur(driver, START_MS + HOUR)).toBe(1);
     driver.apply(correct(-43 * MINUTE), job);
     restart(driver);

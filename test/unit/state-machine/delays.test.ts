@@ -2,7 +2,12 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { type AccessChange, type Login, NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import {
+  type AccessChange,
+  ANONYMOUS_IDENTITY,
+  type Identity,
+  OPEN_IDENTITY,
+} from "../../../src/base/access/model.js";
 import type { Command, DelayCommand } from "../../../src/state-machine/command.js";
 import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
 import { delayedCounts } from "../../support/counts.js";
@@ -13,9 +18,9 @@ import { delayOf } from "./delay-script.js";
 import { appended, Driver, START_MS } from "./driver.js";
 import { open } from "./session-script.js";
 
-function started(options: MachineOptions = {}, behaviour = 6): Driver {
+function started(options: MachineOptions = {}, clusterVersion = 6): Driver {
   const driver = new Driver(options);
-  driver.apply({ kind: "adopt-behaviour", behaviour });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion });
   return driver;
 }
 
@@ -202,8 +207,11 @@ describe("refusals", () => {
 });
 
 describe("rights", () => {
-  const ANN: Login = { ...loginOf("ann"), cookie: "c" };
-  const by = (login: Login, command: Command): Command => ({ ...command, actor: { revision: 1, login } });
+  const ANN: Identity = { ...loginOf("ann"), cookie: "c" };
+  const by = (identity: Identity, command: Command): Command => ({
+    ...command,
+    actor: { revision: 1, identity },
+  });
   const block = (blocked: boolean): AccessChange => ({ op: "set-user", name: "ann", blocked });
   const REMOVE: AccessChange = { op: "remove-user", name: "ann" };
 
@@ -216,7 +224,7 @@ describe("rights", () => {
     return driver;
   }
 
-  it.each<[string, Login, Command, boolean]>([
+  it.each<[string, Identity, Command, boolean]>([
     ["a logout", ANN, { kind: "log-out", user: "ann", cookie: "c", expiresAtMs: 2 * START_MS }, true],
     ["a new password", ANN, change({ op: "set-user", name: "ann", password: "new" }), true],
     ["a block that was lifted", ANN, change(block(true), block(false)), true],
@@ -226,9 +234,9 @@ describe("rights", () => {
     ["a block", ANN, change(block(true)), false],
     ["a new user of the same name", ANN, change(REMOVE, user("ann")), false],
     ["the removal of the issuer", TOKEN, change({ op: "remove-issuer", name: "i" }), false],
-  ])("when it is due, after %s", (_, login, command, isPublished) => {
+  ])("when it is due, after %s", (_, identity, command, isPublished) => {
     const driver = closed();
-    expect(outcome(driver, by(login, delayOf("t", "k")))).toBe("delayed");
+    expect(outcome(driver, by(identity, delayOf("t", "k")))).toBe("delayed");
     driver.checkpoint();
     driver.restart();
     driver.apply(command);
@@ -250,7 +258,7 @@ describe("rights", () => {
     const attempts = [
       by(ANN, delayOf("t", "k", { delayMs: 9_000 })),
       by(ANN, cancel("t", "k")),
-      by(NO_LOGIN, cancel("t", "k")),
+      by(ANONYMOUS_IDENTITY, cancel("t", "k")),
     ];
     expect(attempts.map((command) => outcome(driver, command))).toEqual([
       "login_failed",
@@ -262,7 +270,7 @@ describe("rights", () => {
 
   it("a message from before the first user has the rights of a client without a login", () => {
     const driver = started();
-    const actor = { revision: 0, login: OPEN_LOGIN };
+    const actor = { revision: 0, identity: OPEN_IDENTITY };
     driver.apply({ ...delayOf("public", "1"), actor }, { ...delayOf("private", "2"), actor });
     driver.apply(change(user("root"), grant("@everyone", "write", "public")));
     expect(payloadsAt(driver, 1_000)).toEqual(["1"]);
@@ -284,7 +292,7 @@ describe("records", () => {
   it("keep their bytes", () => {
     const driver = started();
     const delay = delayOf("t", "k", { expirySeconds: 5, clientId: "c" }, { retain: true, contentType: "x" });
-    driver.apply({ ...delay, actor: { revision: 0, login: TOKEN } });
+    driver.apply({ ...delay, actor: { revision: 0, identity: TOKEN } });
     expect(driver.machine.changedCount).toBe(1);
     driver.checkpoint();
     const own = driver.records().filter(({ key }) => key.startsWith("d/"));

@@ -1,9 +1,9 @@
 /** What becomes due while the disks have no room for it, and the leader's mark that says so. */
 import { describe, expect, it } from "vitest";
 import { COPIES } from "../../../cluster/disk-pressure.js";
-import { withoutRoom } from "../../../src/commands/date.js";
+import { markLacksCapacity } from "../../../src/commands/date.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { DueRoom } from "../../../src/replica/due-room.js";
+import { DueMessageGate } from "../../../src/replica/due-room.js";
 import { ADMISSION_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Command, Envelope } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
@@ -26,7 +26,7 @@ function onFullDisk(driver: Driver, ...commands: Command[]): Applied {
     incarnation: 1,
     sequence,
     timeMs: driver.timeMs,
-    lacksRoom: true,
+    lacksCapacity: true,
     commands,
   });
 }
@@ -84,8 +84,8 @@ describe("without room", () => {
 describe("the wills of a node that has started again", () => {
   const names = Array.from({ length: 20 }, (_, n) => `w${n}`);
   const connects = names.map((name) => open(name, { will: willOf(name, { payload: MEGABYTE }) }));
-  function restarted(behaviour: number): Driver {
-    const driver = started({}, behaviour);
+  function restarted(clusterVersion: number): Driver {
+    const driver = started({}, clusterVersion);
     driver.apply(...connects);
     driver.startAgain("1");
     return driver;
@@ -115,24 +115,27 @@ describe("the leader's mark", () => {
   const tick = encodeEnvelope(envelopeOf(TICK));
 
   it("has these bytes, and no older version has it", () => {
-    const marked = withoutRoom(tick);
+    const marked = markLacksCapacity(tick);
     expect(Buffer.from(marked).toString("hex")).toBe(
       "0808010000000300000000000000006c50c4a00100000200000000000000013156",
     );
-    expect(decodeEnvelope(marked)).toEqual({ ...envelopeOf(TICK), lacksRoom: true });
+    expect(decodeEnvelope(marked)).toEqual({ ...envelopeOf(TICK), lacksCapacity: true });
     expect(codeOf(marked.with(0, 7))).toBe("invalid_command");
     const timed: Envelope = { ...envelopeOf(TICK), lagMs: 0, deadline: { atMs: 5, follows: true } };
-    expect(decodeEnvelope(withoutRoom(encodeEnvelope(timed)))).toEqual({ ...timed, lacksRoom: true });
+    expect(decodeEnvelope(markLacksCapacity(encodeEnvelope(timed)))).toEqual({
+      ...timed,
+      lacksCapacity: true,
+    });
   });
 
-  function leader(behaviour: number, freeBytes: number) {
-    const driver = started({}, behaviour);
+  function leader(clusterVersion: number, freeBytes: number) {
+    const driver = started({}, clusterVersion);
     driver.apply(...Array.from({ length: 30 }, (_, n) => delayOf("t", `${n}`, {}, { payload: MEGABYTE })));
     driver.timeMs += 1_000;
     const disk = { freeBytes };
     const lines: string[] = [];
     const log = (_: object, text: string): void => void lines.push(text);
-    const room = new DueRoom({
+    const room = new DueMessageGate({
       machine: () => driver.machine,
       disk: () => ({ refuses: "nothing", isPaused: false, spareBytes: (COPIES * disk.freeBytes) / 2 }),
       isLeader: () => true,
@@ -144,15 +147,15 @@ describe("the leader's mark", () => {
       disk,
       lines,
       room,
-      lacksRoom: () => decodeEnvelope(room.marked(tick)).lacksRoom === true,
+      lacksCapacity: () => decodeEnvelope(room.marked(tick)).lacksCapacity === true,
     };
   }
 
   it("counts the entries that are not applied yet", () => {
-    const { driver, lacksRoom } = leader(ADMISSION_SINCE, 20e6);
-    expect([lacksRoom(), lacksRoom(), lacksRoom()]).toEqual([false, false, true]);
+    const { driver, lacksCapacity } = leader(ADMISSION_SINCE, 20e6);
+    expect([lacksCapacity(), lacksCapacity(), lacksCapacity()]).toEqual([false, false, true]);
     driver.apply(TICK);
-    expect([lacksRoom(), lacksRoom()]).toEqual([false, true]);
+    expect([lacksCapacity(), lacksCapacity()]).toEqual([false, true]);
   });
 
   it("comes with no ticks, and with one line when the wait begins and one when it ends", () => {
@@ -167,6 +170,6 @@ describe("the leader's mark", () => {
   });
 
   it("is not made while a member may be of the older release", () => {
-    expect(leader(7, 0).lacksRoom()).toBe(false);
+    expect(leader(7, 0).lacksCapacity()).toBe(false);
   });
 });

@@ -20,7 +20,7 @@ function fromEdge(driver: Driver, incarnation: number, sequence: number, ...comm
 
 function withEdge(): { driver: Driver; incarnation: number } {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 6 }, admit());
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 }, admit());
   return { driver, incarnation: incarnationOf(driver) };
 }
 

@@ -12,7 +12,7 @@ let driver: Driver;
 
 beforeEach(() => {
   driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 2 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
 });
 
 /** What the leader proposes when no message of these is kept any more. */
@@ -138,7 +138,7 @@ it("of very many that ended the latest are remembered by name, of the others the
 });
 
 it("since behaviour 7 a forgotten name is still told from a new one", () => {
-  driver.apply({ kind: "adopt-behaviour", behaviour: 7 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   const topics = Array.from({ length: 2 * PAST_TOPICS_MAX }, (_, nth) => `answers/${nth}`);
   driver.apply(...topics.map((topic) => publishOf(topic, "x")));
   end(...topics);
@@ -156,7 +156,7 @@ it("the records of forgotten names are what they were, and so are their hashes",
   const golden = readGolden("forgotten-names-v7.txt");
   // The first two share a record.
   const names = ["answers/0", "answers/3017", "sala/é/🌡"];
-  driver.apply({ kind: "adopt-behaviour", behaviour: 7 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 });
   const topics = [...names, ...Array.from({ length: PAST_TOPICS_MAX }, (_, nth) => `later/${nth}`)];
   driver.apply(...topics.map((topic) => publishOf(topic, "x")));
   end(...topics);

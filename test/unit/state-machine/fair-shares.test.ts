@@ -46,9 +46,9 @@ describe("a full table of idempotency keys", () => {
 describe("the shares of all users", () => {
   const join = (driver: Driver): void =>
     void driver.apply(
-      open("g", { login: loginOf("greedy") }),
+      open("g", { identity: loginOf("greedy") }),
       subscribe(1, 1, ...times(20, (n) => ({ filter: "greedy", share: `g${n}` }))),
-      open("a", { login: loginOf("ana") }),
+      open("a", { identity: loginOf("ana") }),
       subscribe(2, 1, { filter: "ana", share: "a" }),
     );
 
@@ -79,7 +79,7 @@ it("counts wills, delayed messages, presences and announcements to the user that
   const driver = withUsers();
   driver.apply(
     { kind: "announce-clients", isOn: true },
-    open("a", { login: loginOf("ana"), will: willOf("will", { retain: true }) }),
+    open("a", { identity: loginOf("ana"), will: willOf("will", { retain: true }) }),
     by("ana", delayOf("later", "k", {}, { retain: true })),
     by("ana", presenceOf("here", 1)),
   );
@@ -118,7 +118,7 @@ it("decides the same after a restart at any point, and its sums stay those of th
     (user, n) => by(user, { kind: "create-topic", topic: `t${n}`, retention: {}, ifMissing: false }),
     (_, n) => ({ kind: "delete-topic", topic: `t${n}` }),
     (user, n) => consumerOf(`t${n}`, { workers: [user] }),
-    (user, n) => open(user, { login: loginOf(user), cleanStart: n === 0, will: willOf(`t${n}`) }),
+    (user, n) => open(user, { identity: loginOf(user), cleanStart: n === 0, will: willOf(`t${n}`) }),
     (user, n, machine) => {
       const { number = 0, epoch = 0 } = machine.sessions.byClientId(user) ?? {};
       return n === 0
@@ -183,7 +183,7 @@ describe("behaviour 6", () => {
       .map((line) => line.split(" "))
       .map(([hex, key]) => ({ key: key!, value: Buffer.from(hex!, "hex") }));
     driver.machine = Machine.load(records);
-    driver.apply({ kind: "adopt-behaviour", behaviour: 7 }, by("ana", publish("a", { retain: true })));
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 }, by("ana", publish("a", { retain: true })));
     expect(driver.result(by("ana", publish("a", { retain: true }, "key")))).toMatchObject({ replayed: true });
     expect(driver.machine.holdings.of("")).toMatchObject({ topics: 3, retained: 1 });
     expect(driver.machine.holdings.of("ana")).toMatchObject({ delayed: 1, retained: 1 });

@@ -3,8 +3,8 @@ import { readdirSync, readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { codeTable } from "../../../src/commands/code-table.js";
-import { ACTOR, NEWEST_VERSION, versionOf } from "../../../src/commands/format.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { ACTOR, envelopeVersionOf, NEWEST_VERSION } from "../../../src/commands/format.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.js";
 import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
@@ -19,17 +19,19 @@ it("the properties of the codec are tried on every command", () => {
 
 describe("the behaviour that a command needs", () => {
   it("gives the versions that earlier releases wrote", () => {
-    expect([1, 2, 3, 4, 5, 6, 7].map(versionOf)).toEqual([2, 3, 4, 5, 5, 6, 7]);
+    expect([1, 2, 3, 4, 5, 6, 7].map(envelopeVersionOf)).toEqual([2, 3, 4, 5, 5, 6, 7]);
   });
 
   it("is supported exactly when a node of that behaviour can read the envelope", () => {
     const driver = new Driver();
-    for (let behaviour = 1; behaviour <= NEWEST_BEHAVIOUR; behaviour += 1) {
-      driver.apply({ kind: "adopt-behaviour", behaviour });
+    for (let clusterVersion = 1; clusterVersion <= NEWEST_CLUSTER_VERSION; clusterVersion += 1) {
+      driver.apply({ kind: "adopt-behaviour", clusterVersion });
       for (const command of COMMANDS) {
         const version = encodeEnvelope(envelopeOf(command))[0]!;
         expect(version).toBeLessThanOrEqual(NEWEST_VERSION);
-        expect(driver.machine.supports(command), command.kind).toBe(version <= versionOf(behaviour));
+        expect(driver.machine.supports(command), command.kind).toBe(
+          version <= envelopeVersionOf(clusterVersion),
+        );
       }
     }
   });

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
@@ -89,7 +89,7 @@ const LOADS: Record<string, (n: number) => Command[]> = {
 
 function started(): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
   return driver;
 }
 

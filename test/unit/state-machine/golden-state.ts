@@ -79,7 +79,7 @@ export function goneDriver(): Driver {
 /** test/unit/golden/state-v4.txt: since behaviour 2, with a topic that was made by name and two that ended. */
 export function upkeptDriver(): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "genesis", streamTag: "k3x9" }, { kind: "adopt-behaviour", behaviour: 2 });
+  driver.apply({ kind: "genesis", streamTag: "k3x9" }, { kind: "adopt-behaviour", clusterVersion: 2 });
   driver.apply({ kind: "create-topic", topic: "made", retention: { bytes: 1024 }, ifMissing: false });
   driver.apply(publishOf("reply/1", "x"), publishOf("reply/2", "y"), publishOf("reply/2", "z"));
   const topics = driver.machine.topics.page("reply/", null, 9);
@@ -107,7 +107,7 @@ export function listedDriver(): Driver {
     subscriptionId: 7,
     received: false,
   } as const;
-  driver.apply({ kind: "adopt-behaviour", behaviour: 3 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 3 });
   driver.apply(progress(1, 1, { inflight: { through: 6, exchanges: [live] } }));
   driver.apply(progress(1, 1, { source: 2, inflight: { through: 2, exchanges: [retained] } }));
   return driver;

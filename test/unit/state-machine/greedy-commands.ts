@@ -1,5 +1,5 @@
 /** For each kind of command, some that fit the state as it is, and that cause as much as they can beyond their own size. */
-import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import {
   type Command,
   type DelayCommand,
@@ -20,8 +20,8 @@ const many = <Item>(count: number, make: (n: number) => Item): Item[] =>
   Array.from({ length: count }, (_, n) => make(n));
 
 /** A user of a login service with 250 grants. */
-export const GRANTED: Login = {
-  ...NO_LOGIN,
+export const GRANTED: Identity = {
+  ...ANONYMOUS_IDENTITY,
   by: "service",
   user: "greedy",
   grants: {
@@ -29,13 +29,13 @@ export const GRANTED: Login = {
     write: ["t/#", ...many(124, (n) => `w/${n}/${"w".repeat(40)}/#`)],
   },
 };
-export const GROUPED: Login = {
-  ...NO_LOGIN,
+export const GROUPED: Identity = {
+  ...ANONYMOUS_IDENTITY,
   by: "certificate",
   user: "grouped",
   groups: many(200, (n) => `@group-${n}`),
 };
-export const PLAIN: Login = { ...NO_LOGIN, by: "password", user: "plain", revision: 1 };
+export const PLAIN: Identity = { ...ANONYMOUS_IDENTITY, by: "password", user: "plain", revision: 1 };
 
 export const RULES: Command = {
   kind: "change-access",
@@ -71,7 +71,7 @@ export class Greedy {
     "delete-topic": () => ({ kind: "delete-topic", topic: this.#topic() }),
     "open-session": () =>
       open(`c${this.#chance.whole(0, 5)}`, {
-        login: this.#login(),
+        identity: this.#login(),
         cleanStart: this.#chance.of(0.2),
         expirySeconds: this.#chance.pick([0, 1e6, 1e6]),
         will: this.#chance.of(0.3) ? null : willOf(this.#topic(), this.#message()),
@@ -212,12 +212,12 @@ export class Greedy {
     return this.#chance.of(0.7) ? `t/${this.#chance.whole(0, 3)}` : `t/new/${this.#next()}`;
   }
 
-  #login(): Login {
+  #login(): Identity {
     return this.#chance.pick([GRANTED, GROUPED, PLAIN]);
   }
 
   #acted(command: Command): Command {
-    return { ...command, actor: { revision: this.#machine.access.revision, login: this.#login() } };
+    return { ...command, actor: { revision: this.#machine.access.revision, identity: this.#login() } };
   }
 
   #connection(): [session: number, epoch: number] {

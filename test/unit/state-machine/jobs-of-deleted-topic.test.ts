@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";
@@ -24,7 +24,10 @@ test("a deleted topic takes its jobs from a consumer whose filters no longer mat
     const sequence = machine.appliedIndex + 1;
     return machine.apply({ origin: "1", incarnation: 1, sequence, timeMs: 1_000, commands }, sequence);
   };
-  apply({ kind: "genesis", streamTag: "k3x9" }, { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
+  apply(
+    { kind: "genesis", streamTag: "k3x9" },
+    { kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION },
+  );
   apply(put("#", 0), publishOf("gone", "1"), publishOf("kept", "2"));
   const { number, revision } = machine.consumers.byName("jobs")!;
   expect(apply(put("kept", revision), { kind: "delete-topic", topic: "gone" }).results).toEqual([

@@ -15,7 +15,7 @@ const isKey = (key: string) => /^[iu]\//.test(key);
 
 it("keys from before behaviour 8 stay where they are, and are forgotten in their turn", () => {
   const driver = withUsers({ idempotencyKeysMax: 2 }, undefined, 7);
-  driver.apply(keyed("ana", 1), { kind: "adopt-behaviour", behaviour: 8 }, keyed("ana", 2));
+  driver.apply(keyed("ana", 1), { kind: "adopt-behaviour", clusterVersion: 8 }, keyed("ana", 2));
   driver.checkpoint();
   const stored = driver.records().filter(({ key }) => isKey(key));
   expect(new Map(stored.map(({ key, value }) => [key, Buffer.from(value)]))).toEqual(

@@ -66,8 +66,8 @@ it.each([
   [9, 60_000, 100_000],
 ])(
   "at behaviour %i with a lag of %i ms, 100 seconds last %i ms of the log's time",
-  (behaviour, lagMs, lastsMs) => {
-    driver = started({}, behaviour);
+  (clusterVersion, lagMs, lastsMs) => {
+    driver = started({}, clusterVersion);
     step("a", TICK, { lagMs });
     step("a", open("c", { expirySeconds: 100 }));
     step("a", close(1, 1));

@@ -32,7 +32,7 @@ interface NaivePass {
 export interface NaiveSession {
   readonly number: number;
   readonly clientId: string;
-  readonly isKept: boolean;
+  readonly isPersistent: boolean;
   epoch: number;
   owner: { node: string; incarnation: number } | null;
   expirySeconds: number;
@@ -117,7 +117,7 @@ export class NaiveSessions {
   refuseReceipt(publisher: number, receipt: { epoch: number; packetId: number }): string | null {
     const session = this.#speaker({ session: publisher, epoch: receipt.epoch });
     if (session === undefined) return "session_displaced";
-    if (!session.isKept) return "invalid_request";
+    if (!session.isPersistent) return "invalid_request";
     return session.incoming.includes(receipt.packetId) ? "done" : null;
   }
 
@@ -178,7 +178,7 @@ export class NaiveSessions {
     const said = command.subscriptions.map((options) => {
       const before = session.subscriptions.findIndex(({ filter }) => filter === options.filter);
       const prefix = before === -1 ? "" : "again ";
-      if (!session.isKept) return `${prefix}invalid_request`;
+      if (!session.isPersistent) return `${prefix}invalid_request`;
       const all = this.all.reduce((sum, { subscriptions }) => sum + subscriptions.length, 0);
       if (before === -1 && all >= SESSION_CEILINGS.subscriptionsMax) return "too_many_subscriptions";
       if (before === -1) session.subscriptions.push(options);
@@ -222,7 +222,7 @@ export class NaiveSessions {
   progress(command: Of<"progress">): string {
     for (const entry of command.entries) {
       const session = this.all.find(({ number }) => number === entry.session);
-      if (session?.epoch !== entry.epoch || !session.isKept) continue;
+      if (session?.epoch !== entry.epoch || !session.isPersistent) continue;
       if (entry.source !== 0) {
         const pass = session.passes.find(({ source }) => source === entry.source);
         if (pass === undefined) continue;
@@ -279,7 +279,7 @@ export class NaiveSessions {
     const session: NaiveSession = {
       number: this.#nextNumber,
       clientId,
-      isKept: expirySeconds > 0,
+      isPersistent: expirySeconds > 0,
       epoch: 0,
       owner: null,
       expirySeconds,

@@ -1,7 +1,7 @@
 /** Subscriptions of kept sessions that begin in the past: their passes, and the bytes of command and record. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { PAST_SINCE } from "../../../src/state-machine/behaviour.js";
+import { HISTORY_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { decodeProgress } from "../../../src/state-machine/sessions/session-records.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";
@@ -15,14 +15,14 @@ function past(pastAfter: number, ...filters: string[]): Command {
     session: 1,
     epoch: 1,
     subscriptions: filters.map((filter) => optionsOf({ filter })),
-    pastAfter,
+    historyAfter: pastAfter,
   };
 }
 
 /** Three messages, of which that of "r" is retained. */
-function connected(behaviour = PAST_SINCE): Driver {
+function connected(clusterVersion = HISTORY_SINCE): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion });
   driver.apply(
     open("c"),
     publishOf("a", "x"),
@@ -36,8 +36,8 @@ function passes(driver: Driver): string[] {
   return driver.machine.sessions
     .byNumber(1)!
     .passes.map(
-      ({ subscriptions, pastAfter, asOf }) =>
-        `${subscriptions.map(({ filter }) => filter)} (${pastAfter}, ${asOf}]`,
+      ({ subscriptions, historyAfter, asOf }) =>
+        `${subscriptions.map(({ filter }) => filter)} (${historyAfter}, ${asOf}]`,
     );
 }
 
@@ -63,10 +63,10 @@ it("UNSUBSCRIBE takes a filter out of its pass, which ends with its progress; a 
 
 it("is refused before its behaviour, and until a session of an old release has an in-flight table", () => {
   const refusal = { kind: "failed", code: "upgrade_pending" };
-  expect(connected(PAST_SINCE - 1).machine.supports(past(0, "a"))).toBe(false);
-  expect(connected(PAST_SINCE - 1).result(past(0, "a"))).toEqual(refusal);
+  expect(connected(HISTORY_SINCE - 1).machine.supports(past(0, "a"))).toBe(false);
+  expect(connected(HISTORY_SINCE - 1).result(past(0, "a"))).toEqual(refusal);
   const driver = connected(2);
-  driver.apply({ kind: "adopt-behaviour", behaviour: PAST_SINCE });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: HISTORY_SINCE });
   expect(driver.result(past(0, "a"))).toEqual(refusal);
   driver.apply(progress(1, 1, { inflight: { through: 0, exchanges: [] } }), past(0, "a"));
   expect(passes(driver)).toEqual(["a (0, 3]"]);

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { NO_LOGIN } from "../../../src/base/access/model.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { bodyBytes } from "../../../src/state-machine/effects.js";
 import { documentOf, patchOf } from "../../support/patches.js";
@@ -8,9 +8,9 @@ import { appended, Driver } from "./driver.js";
 
 const MIB = 1024 * 1024;
 
-function withDocuments(behaviour: number): Driver {
+function withDocuments(clusterVersion: number): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "genesis", streamTag: "abcd" }, { kind: "adopt-behaviour", behaviour });
+  driver.apply({ kind: "genesis", streamTag: "abcd" }, { kind: "adopt-behaviour", clusterVersion });
   driver.apply(documentOf("large", 60_000), documentOf("small", 20));
   return driver;
 }
@@ -19,7 +19,7 @@ function flood(driver: Driver, users: readonly string[]) {
   const { revision } = driver.machine.access;
   const by = (user: string, topic: string): Command => ({
     ...patchOf(topic),
-    actor: { revision, login: { ...NO_LOGIN, user } },
+    actor: { revision, identity: { ...ANONYMOUS_IDENTITY, user } },
   });
   const applied = driver.apply(...users.map((user) => by(user, "large")), by("ana", "small"));
   return {
@@ -31,7 +31,7 @@ function flood(driver: Driver, users: readonly string[]) {
 }
 
 it("refuses the patches of the user that copies most in an envelope, and takes another's", () => {
-  const { bytes, lastTwo } = flood(withDocuments(NEWEST_BEHAVIOUR), Array(400).fill("greedy"));
+  const { bytes, lastTwo } = flood(withDocuments(NEWEST_CLUSTER_VERSION), Array(400).fill("greedy"));
   expect(lastTwo).toEqual(["overloaded", "published"]);
   expect(bytes).toBeGreaterThanOrEqual(8 * MIB);
   expect(bytes).toBeLessThan(9 * MIB);
@@ -39,7 +39,7 @@ it("refuses the patches of the user that copies most in an envelope, and takes a
 
 it("bounds an envelope in which every patch has another user", () => {
   const users = Array.from({ length: 1_000 }, (_, nth) => `user-${nth}`);
-  expect(flood(withDocuments(NEWEST_BEHAVIOUR), users).bytes).toBeLessThan(17 * MIB);
+  expect(flood(withDocuments(NEWEST_CLUSTER_VERSION), users).bytes).toBeLessThan(17 * MIB);
 });
 
 it("decides as before until the behaviour is adopted", () => {

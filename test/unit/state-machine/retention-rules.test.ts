@@ -16,7 +16,7 @@ const FILL = publishOf("audit/a", "x".repeat(1_000));
 
 function setUp(...commands: Command[]) {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: RETENTION_RULES_SINCE }, ...commands);
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: RETENTION_RULES_SINCE }, ...commands);
   const outcomes = (...more: Command[]): string =>
     driver
       .apply(...more)
@@ -32,7 +32,7 @@ function measured(usedBytes: number, addedBytes: number): Command {
 describe("a change", () => {
   it("waits for its behaviour", () => {
     const driver = new Driver();
-    driver.apply({ kind: "adopt-behaviour", behaviour: RETENTION_RULES_SINCE - 1 });
+    driver.apply({ kind: "adopt-behaviour", clusterVersion: RETENTION_RULES_SINCE - 1 });
     expect(driver.machine.supports(AUDIT)).toBe(false);
     expect(driver.result(AUDIT)).toMatchObject({ code: "upgrade_pending" });
   });
@@ -95,7 +95,7 @@ describe("a full budget", () => {
     expect(driver.machine.topics.byName("audit/b")).toBeUndefined();
     driver.checkpoint();
     driver.restart();
-    expect(driver.machine.refusalOf(driver.machine.needsOf(FILL)) !== null).toBe(true);
+    expect(driver.machine.predictFailure(driver.machine.needsOf(FILL)) !== null).toBe(true);
     expect(outcomes(AUDIT, FILL)).toBe("done retention_full");
   });
 
@@ -105,7 +105,7 @@ describe("a full budget", () => {
       publishOf("audit/a", "x", { publisher: 1, receipt: { epoch: 1, packetId } });
     const { driver, outcomes } = setUp(AUDIT, open("c"), keyed, exact(1), FILL);
     expect(
-      [keyed, exact(1)].map((it) => driver.machine.refusalOf(driver.machine.needsOf(it)) !== null),
+      [keyed, exact(1)].map((it) => driver.machine.predictFailure(driver.machine.needsOf(it)) !== null),
     ).toEqual([false, false]);
     expect(outcomes(keyed, exact(1), exact(2), exact(2))).toBe(
       "published done retention_full retention_full",

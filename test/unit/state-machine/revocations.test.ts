@@ -1,7 +1,12 @@
 /** Since behaviour 6: commands whose right is gone, logouts, and the client ids that other users hold. */
 
 import { expect, it } from "vitest";
-import { type AccessChange, type Login, NO_LOGIN, OPEN_LOGIN } from "../../../src/base/access/model.js";
+import {
+  type AccessChange,
+  ANONYMOUS_IDENTITY,
+  type Identity,
+  OPEN_IDENTITY,
+} from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
@@ -14,16 +19,16 @@ import { readGolden } from "../golden/read-golden.js";
 import { Driver, START_MS } from "./driver.js";
 import { close, open, progress, subscribe, willOf } from "./session-script.js";
 
-function driverWith(behaviour: number, ...changes: AccessChange[]): Driver {
+function driverWith(clusterVersion: number, ...changes: AccessChange[]): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour }, change(...changes));
+  driver.apply({ kind: "adopt-behaviour", clusterVersion }, change(...changes));
   return driver;
 }
-const login = loginOf("a");
+const identity = loginOf("a");
 const block = (name: string, blocked = true): AccessChange => ({ op: "set-user", name, blocked });
-const by = (login: Login | null, command: Command): Command => ({
+const by = (identity: Identity | null, command: Command): Command => ({
   ...command,
-  actor: { revision: 1, login },
+  actor: { revision: 1, identity },
 });
 const inSession = (topic: string): Command => by(null, { ...publishOf(topic, "m"), publisher: 1 });
 const outcome = (driver: Driver, command: Command) => {
@@ -41,31 +46,33 @@ it.each<[string, AccessChange, string]>([
   ["the user's removal", { op: "remove-user", name: "a" }, "login_failed"],
 ])("a publish that was taken before %s", (_, one, expected) => {
   const driver = driverWith(6, user("a", "@g"), grant("@g", "write", "x"), grant("a", "write", "y"));
-  driver.apply(open("c", { login }), change(one));
-  expect(outcome(driver, by(login, publishOf("x", "m")))).toBe(expected);
+  driver.apply(open("c", { identity }), change(one));
+  expect(outcome(driver, by(identity, publishOf("x", "m")))).toBe(expected);
   expect(outcome(driver, inSession("x"))).toBe(expected === "login_failed" ? "session_displaced" : expected);
 });
 
 it("a session's publish is judged with its client id, and a visitor's not by the user who took the session", () => {
   const driver = driverWith(6, user("a"), grant("a", "write", "%c"), grant("@anonymous", "write", "c"));
-  driver.apply(open("c", { login: NO_LOGIN }), change(revoke("@anonymous", "write", "c")));
-  driver.apply(open("c", { login }));
+  driver.apply(open("c", { identity: ANONYMOUS_IDENTITY }), change(revoke("@anonymous", "write", "c")));
+  driver.apply(open("c", { identity }));
   expect(outcome(driver, inSession("c"))).toBe("published");
   expect(outcome(driver, inSession("d"))).toBe("not_authorized");
-  expect(outcome(driver, by(NO_LOGIN, inSession("c")))).toBe("not_authorized");
+  expect(outcome(driver, by(ANONYMOUS_IDENTITY, inSession("c")))).toBe("not_authorized");
 });
 
 it("an act of management needs an administrator where it is applied; the first user ends the open login", () => {
   const driver = driverWith(6, user("a", "@admins"), user("b", "@admins"));
   const unblock = change(block("a", false));
   driver.apply(change(block("a")));
-  expect(outcome(driver, by(login, unblock))).toBe("login_failed");
-  expect(outcome(driver, { ...unblock, actor: { revision: 0, login: OPEN_LOGIN } })).toBe("login_required");
+  expect(outcome(driver, by(identity, unblock))).toBe("login_failed");
+  expect(outcome(driver, { ...unblock, actor: { revision: 0, identity: OPEN_IDENTITY } })).toBe(
+    "login_required",
+  );
   expect(outcome(driver, by(loginOf("b"), unblock))).toBe("done");
 });
 
 it("actors and logouts are written in version 6, a repeated actor in one byte", () => {
-  const cookie = { ...login, cookie: "k" };
+  const cookie = { ...identity, cookie: "k" };
   const publish: Command = publishOf("x", "m");
   const logOut: Command = { kind: "log-out", user: "a", cookie: "k", expiresAtMs: START_MS };
   const commands: Command[] = [
@@ -90,16 +97,19 @@ it("actors and logouts are written in version 6, a repeated actor in one byte", 
 it.each([
   [5, 1],
   [6, 0],
-])("at behaviour %i a new password leaves %i wills of the old one, delayed or not", (behaviour, left) => {
-  for (const delaySeconds of [0, 1]) {
-    const driver = driverWith(behaviour, user("a"), grant("a", "write", "w"));
-    driver.apply(open("c", { login, will: willOf("w", { delaySeconds }) }));
-    driver.apply(change({ op: "set-user", name: "a", password: "new" }));
-    driver.timeMs += 2_000;
-    driver.apply({ kind: "tick" });
-    expect(sessionCounts(driver.machine)).toMatchObject({ willsPublished: left, willsDropped: 1 - left });
-  }
-});
+])(
+  "at behaviour %i a new password leaves %i wills of the old one, delayed or not",
+  (clusterVersion, left) => {
+    for (const delaySeconds of [0, 1]) {
+      const driver = driverWith(clusterVersion, user("a"), grant("a", "write", "w"));
+      driver.apply(open("c", { identity, will: willOf("w", { delaySeconds }) }));
+      driver.apply(change({ op: "set-user", name: "a", password: "new" }));
+      driver.timeMs += 2_000;
+      driver.apply({ kind: "tick" });
+      expect(sessionCounts(driver.machine)).toMatchObject({ willsPublished: left, willsDropped: 1 - left });
+    }
+  },
+);
 
 const logOut = (cookie: string, name = "a"): Command => ({
   kind: "log-out",
@@ -110,12 +120,12 @@ const logOut = (cookie: string, name = "a"): Command => ({
 
 it("a logout ends one cookie, survives a restart, and is forgotten after the cookie has expired", () => {
   const driver = driverWith(6, user("a"), grant("a", "write", "x"));
-  const admits = (cookie: string) => driver.machine.access.admits({ ...login, cookie });
+  const admits = (cookie: string) => driver.machine.access.admits({ ...identity, cookie });
   driver.apply(logOut("k"), logOut("k"));
   driver.checkpoint();
   driver.restart();
   expect([admits("k"), admits("l"), driver.machine.access.logouts.size]).toEqual([false, true, 1]);
-  expect(outcome(driver, by({ ...login, cookie: "k" }, publishOf("x", "m")))).toBe("login_failed");
+  expect(outcome(driver, by({ ...identity, cookie: "k" }, publishOf("x", "m")))).toBe("login_failed");
   driver.timeMs += 1_000 + limits.logoutMarginMs;
   driver.apply(logOut("m", "b"));
   driver.checkpoint();
@@ -131,40 +141,42 @@ it("a logout that has no room ends all older cookies of the user, and no newer o
   driver.restart();
   const { access } = driver.machine;
   expect(access.logouts.size).toBe(limits.logoutsPerUserMax);
-  expect(access.admits({ ...login, cookie: "0" })).toBe(false);
-  expect([access.admits({ ...login, cookie: "new", revision: 2 }), access.admits(login)]).toEqual([
+  expect(access.admits({ ...identity, cookie: "0" })).toBe(false);
+  expect([access.admits({ ...identity, cookie: "new", revision: 2 }), access.admits(identity)]).toEqual([
     true,
     true,
   ]);
 });
 
-function occupied(behaviour: number): Driver {
-  const driver = driverWith(behaviour, user("a"), user("dev"), grant("@users", "read", "x"));
+function occupied(clusterVersion: number): Driver {
+  const driver = driverWith(clusterVersion, user("a"), user("dev"), grant("@users", "read", "x"));
   driver.apply(
-    open("dev", { login }),
+    open("dev", { identity }),
     subscribe(1, 1, { filter: "x" }),
-    open("other", { login }),
+    open("other", { identity }),
     close(2, 1),
   );
   return driver;
 }
 
 it("a user takes the client id that is its name, inherits nothing, and keeps it", () => {
-  const device = { login: loginOf("dev") };
+  const device = { identity: loginOf("dev") };
   expect(outcome(occupied(5), open("dev", device))).toBe("not_authorized");
   const driver = occupied(6);
   expect(driver.result(open("dev", device))).toMatchObject({ session: 3, present: false });
   expect(driver.machine.sessions.byNumber(1)).toBeUndefined();
-  expect(outcome(driver, open("dev", { login }))).toBe("not_authorized");
+  expect(outcome(driver, open("dev", { identity }))).toBe("not_authorized");
   expect(outcome(driver, open("other", device))).toBe("not_authorized");
 });
 
 it("a block frees the user's client ids, and a session that was not taken is there after it", () => {
   const driver = occupied(6);
   driver.apply(change(block("a")));
-  expect(driver.result(open("other", { login: loginOf("dev") }))).toMatchObject({ present: false });
+  expect(driver.result(open("other", { identity: loginOf("dev") }))).toMatchObject({ present: false });
   driver.apply(change(block("a", false)));
-  expect(driver.result(open("dev", { login: { ...login, revision: 3 } }))).toMatchObject({ present: true });
+  expect(driver.result(open("dev", { identity: { ...identity, revision: 3 } }))).toMatchObject({
+    present: true,
+  });
 });
 
 it("the sessions without a connection are counted for each user, also after a restart", () => {
@@ -175,13 +187,13 @@ it("the sessions without a connection are counted for each user, also after a re
   driver.checkpoint();
   driver.restart();
   expect(away()).toEqual([0, 2, 0]);
-  driver.apply(open("dev", { login: loginOf("dev") }), close(3, 1), open("other", { login }));
+  driver.apply(open("dev", { identity: loginOf("dev") }), close(3, 1), open("other", { identity }));
   expect(away()).toEqual([0, 0, 1]);
 });
 
 it("the records of behaviour 6 stay as they are: a logout, and a share's member with its window", () => {
   const driver = driverWith(6, user("a"), grant("a", "read", "x"));
-  driver.apply(logOut("k"), open("c", { login }), subscribe(1, 1, { filter: "x", share: "s" }));
+  driver.apply(logOut("k"), open("c", { identity }), subscribe(1, 1, { filter: "x", share: "s" }));
   driver.apply(
     progress(1, 1, { source: driver.machine.sessions.byNumber(1)!.subscriptions[0]!.source, window: 20 }),
   );
@@ -191,5 +203,5 @@ it("the records of behaviour 6 stay as they are: a logout, and a share's member 
   expect(driver.records().map(({ key, value }) => ({ key, value: Buffer.from(value) }))).toEqual(golden);
   const loaded = Machine.load(golden);
   expect(loaded.stateHash()).toBe(driver.machine.stateHash());
-  expect(loaded.access.admits({ ...login, cookie: "k" })).toBe(false);
+  expect(loaded.access.admits({ ...identity, cookie: "k" })).toBe(false);
 });

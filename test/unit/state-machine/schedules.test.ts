@@ -24,7 +24,7 @@ const CANCEL: Command = { kind: "cancel-delay", topic: "t", key: "k" };
 
 function started(...commands: Command[]): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 7 }, ...commands);
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 }, ...commands);
   return driver;
 }
 
@@ -47,7 +47,7 @@ const dueOf = ({ machine }: Driver): number[] => [...machine.delayed()].map(({ d
 
 it("is refused until its behaviour is adopted", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
   for (const command of [EVERY, cron(1), recur(started(EVERY))]) {
     expect(driver.machine.supports(command)).toBe(false);
     expect(driver.result(command)).toMatchObject({ code: "upgrade_pending" });
@@ -138,8 +138,8 @@ it.each([
   [8, 1_000],
 ])(
   "at behaviour %i, a first time that passes before its commit is due at %i, and occurs",
-  (behaviour, dueMs) => {
-    const driver = started({ kind: "adopt-behaviour", behaviour });
+  (clusterVersion, dueMs) => {
+    const driver = started({ kind: "adopt-behaviour", clusterVersion });
     expect([at(driver, 1_013, cron(1_000)), dueOf(driver)]).toEqual([[], [dueMs]]);
     expect(at(driver, 1_020, recur(driver))).toHaveLength(1);
   },

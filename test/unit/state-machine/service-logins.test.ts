@@ -1,7 +1,7 @@
 /** The logins of a login service in the state machine: their own grants count wherever a login is judged again. */
 
 import { expect, it } from "vitest";
-import type { Login } from "../../../src/base/access/model.js";
+import type { Identity } from "../../../src/base/access/model.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
@@ -16,28 +16,31 @@ import { presenceOf } from "./user-script.js";
 
 const USE = change({ op: "use-login-service" });
 const BLOCK = change({ op: "set-user", name: "ana", blocked: true });
-const answered = (read: string[], write: string[] = [], groups: string[] = []): Login =>
+const answered = (read: string[], write: string[] = [], groups: string[] = []): Identity =>
   loginOf("ana", { by: "service", groups, grants: { read, write } });
 const ANA = answered(["in/%u/#"], ["out/%u"], ["@g"]);
 /** The revision is not the present one, so the machine checks the right. */
-const by = (login: Login, command: Command): Command => ({ ...command, actor: { revision: 0, login } });
-const OPENING = [USE, open("c", { login: ANA }), by(ANA, { kind: "delete-topic", topic: "a" })];
+const by = (identity: Identity, command: Command): Command => ({
+  ...command,
+  actor: { revision: 0, identity },
+});
+const OPENING = [USE, open("c", { identity: ANA }), by(ANA, { kind: "delete-topic", topic: "a" })];
 
 function served(): Driver {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 7 }, USE);
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 7 }, USE);
   return driver;
 }
 
 it("before behaviour 7 a login service is refused, and its logins count for nothing", () => {
   const driver = new Driver();
-  driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 6 });
   expect(driver.machine.supports(USE)).toBe(false);
-  expect(driver.machine.supports(open("c", { login: ANA }))).toBe(false);
+  expect(driver.machine.supports(open("c", { identity: ANA }))).toBe(false);
   expect(driver.result(USE)).toMatchObject({ code: "upgrade_pending" });
   expect(driver.machine.access).toMatchObject({ isClosed: false, usesLoginService: false });
   expect(driver.machine.access.admits(ANA)).toBe(false);
-  expect(driver.machine.access.rightsOf(ANA, "").read).toEqual([]);
+  expect(driver.machine.access.permissionsOf(ANA, "").read).toEqual([]);
 });
 
 it("a login service closes the cluster, so that the first user is no administrator by chance", () => {
@@ -52,10 +55,13 @@ it("an answer's grants add to the stored ones, for that login alone, and make no
   const driver = served();
   driver.apply(change(grant("@g", "read", "news"), { op: "set-user", name: "ana", groups: ["@admins"] }));
   const { access } = driver.machine;
-  expect(access.rightsOf(ANA, "")).toMatchObject({ read: ["in/ana/#", "news"], write: ["out/ana"] });
-  expect(access.rightsOf(answered([], [], ["@g"]), "")).toMatchObject({ read: ["news"], write: [] });
-  expect(access.rightsOf(answered([], [], ["@admins"]), "").isAdmin).toBe(false);
-  expect(["x", "y"].map((id) => access.rightsOf(answered(["d/%c"]), id).read)).toEqual([["d/x"], ["d/y"]]);
+  expect(access.permissionsOf(ANA, "")).toMatchObject({ read: ["in/ana/#", "news"], write: ["out/ana"] });
+  expect(access.permissionsOf(answered([], [], ["@g"]), "")).toMatchObject({ read: ["news"], write: [] });
+  expect(access.permissionsOf(answered([], [], ["@admins"]), "").isAdmin).toBe(false);
+  expect(["x", "y"].map((id) => access.permissionsOf(answered(["d/%c"]), id).read)).toEqual([
+    ["d/x"],
+    ["d/y"],
+  ]);
   driver.apply(change(user("ana")));
   expect(access.admits({ ...ANA, revision: access.revision })).toBe(false);
 });
@@ -81,7 +87,7 @@ it("the second check of a publish, a presence and a delay goes by the answer's g
 it("a kept session has its grants across a restart and other changes, and those of the next answer after that", () => {
   const driver = served();
   driver.apply(
-    open("c", { login: ANA, will: willOf("out/ana", { delaySeconds: 1 }) }),
+    open("c", { identity: ANA, will: willOf("out/ana", { delaySeconds: 1 }) }),
     subscribe(1, 1, { filter: "#" }, { filter: "in/ana/jobs", share: "s" }),
     close(1, 1, { withWill: true }),
   );
@@ -92,7 +98,7 @@ it("a kept session has its grants across a restart and other changes, and those 
   driver.apply({ kind: "tick" });
   expect(sessionCounts(driver.machine)).toMatchObject({ willsDropped: 0, willsPublished: 1 });
   expect(driver.machine.shares.size).toBe(1);
-  driver.apply(open("c", { login: answered(["else"]) }));
+  driver.apply(open("c", { identity: answered(["else"]) }));
   expect(driver.machine.shares.size).toBe(0);
   const wide = driver.machine.sessions.byNumber(1)?.subscriptions.filter(({ filter }) => filter === "#");
   expect(wide?.at(-1)?.within).toEqual(["else"]);
@@ -102,7 +108,7 @@ it("a kept session has its grants across a restart and other changes, and those 
 it("the grants of a session count as memory", () => {
   const { machine } = served();
   const many = answered(Array.from({ length: 200 }, (_, nth) => `devices/${nth}/`.padEnd(50, "x")));
-  const bytesOf = (login: Login) => machine.needsOf(open("c", { login })).memory?.bytes ?? 0;
+  const bytesOf = (identity: Identity) => machine.needsOf(open("c", { identity })).memory?.bytes ?? 0;
   expect(bytesOf(many) - bytesOf(answered([]))).toBeGreaterThan(200 * 50);
 });
 
@@ -110,7 +116,7 @@ it("the bytes of commands and records are what they were", () => {
   const golden = readGolden("service-logins-v7.txt");
   const head = { origin: "1", incarnation: 2, sequence: 3, timeMs: 4 };
   const driver = served();
-  driver.apply(open("c", { login: ANA }));
+  driver.apply(open("c", { identity: ANA }));
   driver.checkpoint();
   const written = new Map([
     ...OPENING.map((command) => [command.kind, encodeEnvelope({ ...head, commands: [command] })] as const),
@@ -123,6 +129,6 @@ it("the bytes of commands and records are what they were", () => {
   }
   const loaded = Machine.load(driver.records());
   expect(loaded.stateHash()).toBe(driver.machine.stateHash());
-  expect(loaded.sessions.byNumber(1)?.login).toEqual(ANA);
+  expect(loaded.sessions.byNumber(1)?.identity).toEqual(ANA);
   expect(loaded.access).toMatchObject({ isClosed: true, usesLoginService: true });
 });

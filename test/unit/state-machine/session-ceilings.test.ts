@@ -43,7 +43,7 @@ describe("the ceiling of QoS 2 packet identifiers that are not released", () => 
 
   it("is that of MQTT since behaviour 2", () => {
     const driver = new Driver();
-    driver.apply(open("a"), { kind: "adopt-behaviour", behaviour: 2 });
+    driver.apply(open("a"), { kind: "adopt-behaviour", clusterVersion: 2 });
     driver.apply(...Array.from({ length: limits.unreleasedMax }, (_, at) => publish(at + 1)));
     expect(driver.result(publish(65_535))).toMatchObject({ kind: "published" });
   });
@@ -60,6 +60,6 @@ it("a session has room for more subscriptions since behaviour 2", () => {
     return result.kind === "subscribed" ? result.subscriptions.at(-1)?.refused : result;
   };
   expect(last()).toBe("too_many_subscriptions");
-  driver.apply({ kind: "adopt-behaviour", behaviour: 2 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
   expect(last()).toBeNull();
 });

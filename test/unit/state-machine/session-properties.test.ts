@@ -64,11 +64,11 @@ function pendingOf(session: Session, messages: readonly StoredMessage[]): NaiveD
 
 /** A session of either machine, as both can say it. */
 function plain(session: Session, messages: readonly StoredMessage[]): object {
-  const { number, clientId, epoch, owner, expirySeconds, endsAtMs, will, isKept, incoming } = session;
+  const { number, clientId, epoch, owner, expirySeconds, endsAtMs, will, isPersistent, incoming } = session;
   const queue = pendingOf(session, messages);
   const isPending = new Set(queue.map(({ position }) => position));
   return {
-    ...{ number, clientId, epoch, owner, expirySeconds, endsAtMs, isKept, queue },
+    ...{ number, clientId, epoch, owner, expirySeconds, endsAtMs, isPersistent, queue },
     will: will?.topic,
     received: session.live.received.filter((position) => isPending.has(position)),
     passes: session.passes.map(({ source, asOf, subscriptions, gone }) => ({
@@ -80,9 +80,9 @@ function plain(session: Session, messages: readonly StoredMessage[]): object {
 }
 
 function plainNaive(sessions: NaiveSessions, session: NaiveSession): object {
-  const { number, clientId, epoch, owner, expirySeconds, endsAtMs, will, isKept, incoming } = session;
+  const { number, clientId, epoch, owner, expirySeconds, endsAtMs, will, isPersistent, incoming } = session;
   return {
-    ...{ number, clientId, epoch, owner, expirySeconds, endsAtMs, isKept, queue: session.queue },
+    ...{ number, clientId, epoch, owner, expirySeconds, endsAtMs, isPersistent, queue: session.queue },
     will: will?.topic,
     received: session.received,
     passes: session.passes.map((pass) => ({

@@ -73,11 +73,11 @@ describe("Session Present and Clean Start (MQTT 5.0, 3.1.2.4 and 3.2.2.1.1)", ()
   it("a session is kept when it may outlive its first connection", () => {
     const driver = new Driver();
     driver.apply(open("a", { expirySeconds: 1 }), open("b", { expirySeconds: 0 }));
-    expect(driver.machine.sessions.page(0, 9).map(({ isKept }) => isKept)).toEqual([true, false]);
+    expect(driver.machine.sessions.page(0, 9).map(({ isPersistent }) => isPersistent)).toEqual([true, false]);
     driver.apply(open("a", { expirySeconds: 0 }));
     expect(driver.machine.sessions.byClientId("a")).toMatchObject({
       number: 1,
-      isKept: true,
+      isPersistent: true,
       expirySeconds: 0,
     });
   });

@@ -5,7 +5,7 @@
 
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { SHARE_WINDOWS_SINCE } from "../../../src/state-machine/behaviour.js";
+import { SHARED_WINDOWS_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Applied, SharedItem } from "../../../src/state-machine/effects.js";
 import { sharedCounts } from "../../support/counts.js";
@@ -157,7 +157,7 @@ class World {
       case "publish":
         return op.qos.map((level) => publishOf(op.topic, "x", {}, { qos: level }));
       case "adopt":
-        return [{ kind: "adopt-behaviour", behaviour: SHARE_WINDOWS_SINCE }];
+        return [{ kind: "adopt-behaviour", clusterVersion: SHARED_WINDOWS_SINCE }];
       case "window":
       case "return":
         return this.#ofMember(op);
@@ -190,7 +190,7 @@ class World {
     const held = session.shared.filter((item) => item.source === source);
     const begun = held.filter((_, index) => op.picks.includes(index));
     const isUnsent = (item: SharedItem): boolean => !item.again && !item.received && !begun.includes(item);
-    if (machine.behaviour >= SHARE_WINDOWS_SINCE)
+    if (machine.clusterVersion >= SHARED_WINDOWS_SINCE)
       for (const item of held.filter(isUnsent)) this.#promised.delete(keyOf(item));
     return [progress(number, epoch, { source, window: 0, begun: begun.map(({ position }) => position) })];
   }

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import { RecordBatch } from "../../../src/state-machine/records/record-batch.js";
-import { SharedBacklog, type Waiting } from "../../../src/state-machine/shares/shared-backlog.js";
+import { SharedBacklog, type UnassignedMessage } from "../../../src/state-machine/shares/shared-backlog.js";
 import { decodeWaiting } from "../../../src/state-machine/shares/shared-records.js";
 import { sharedCounts } from "../../support/counts.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
@@ -117,7 +117,7 @@ describe("damaged records of shares", () => {
 });
 
 describe("what waits", () => {
-  const waiting = (position: number): Waiting => ({ position, topicId: 1, qos: 1, holder: 0 });
+  const waiting = (position: number): UnassignedMessage => ({ position, topicId: 1, qos: 1, holder: 0 });
   /** How many come at the end, how many are taken from the front, and which of those come back. */
   const step = fc.record({
     added: fc.nat(300),

@@ -8,9 +8,9 @@ import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { progress } from "./session-script.js";
 import { ShareScript } from "./share-script.js";
 
-function scriptAt(behaviour: number): ShareScript {
+function scriptAt(clusterVersion: number): ShareScript {
   const script = new ShareScript();
-  script.driver.apply({ kind: "adopt-behaviour", behaviour });
+  script.driver.apply({ kind: "adopt-behaviour", clusterVersion });
   script.join("a", { qos: 2 });
   return script;
 }

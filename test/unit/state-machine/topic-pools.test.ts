@@ -1,6 +1,6 @@
 /** The cluster's own topics and the replicated limit of topics. */
 import { describe, expect, it } from "vitest";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
@@ -15,10 +15,10 @@ describe.each<[string, Command[]]>([
 ])("%s", (name, commands) => {
   it.each([
     ["counts against the limit at cluster version 8", 8, ["failed", "failed"]],
-    ["leaves the limit to devices since then", NEWEST_BEHAVIOUR, ["published", "failed"]],
-  ])("%s", (_, behaviour, expected) => {
+    ["leaves the limit to devices since then", NEWEST_CLUSTER_VERSION, ["published", "failed"]],
+  ])("%s", (_, clusterVersion, expected) => {
     const driver = new Driver({ topicsMax: 2 });
-    driver.apply({ kind: "adopt-behaviour", behaviour }, ...commands, publishOf("d/1", "9"));
+    driver.apply({ kind: "adopt-behaviour", clusterVersion }, ...commands, publishOf("d/1", "9"));
     driver.checkpoint();
     driver.restart();
     expect(driver.machine.topics.byName(name)).toBeDefined();

@@ -1,6 +1,6 @@
 /** A machine with users, and their commands in short. */
-import { type Login, NO_LOGIN } from "../../../src/base/access/model.js";
-import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
 import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { delayOf } from "./delay-script.js";
@@ -8,17 +8,22 @@ import { Driver } from "./driver.js";
 import { publish } from "./fleet-commands.js";
 import { open, subscribe, willOf } from "./session-script.js";
 
-export const loginOf = (user: string): Login => ({ ...NO_LOGIN, by: "password", user, revision: 1 });
+export const loginOf = (user: string): Identity => ({
+  ...ANONYMOUS_IDENTITY,
+  by: "password",
+  user,
+  revision: 1,
+});
 export const by = (user: string, command: Command): Command => ({
   ...command,
-  actor: { revision: 1, login: loginOf(user) },
+  actor: { revision: 1, identity: loginOf(user) },
 });
 
 /** Each user may read and write everything. */
 export function withUsers(
   options: MachineOptions = {},
   users = ["greedy", "ana", "rui"],
-  behaviour = NEWEST_BEHAVIOUR,
+  clusterVersion = NEWEST_CLUSTER_VERSION,
 ): Driver {
   const driver = new Driver(options);
   const changes = users.flatMap(
@@ -29,7 +34,7 @@ export function withUsers(
         { op: "grant", to: name, right: "write", filter: "#" },
       ] as const,
   );
-  driver.apply({ kind: "adopt-behaviour", behaviour }, { kind: "change-access", changes });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion }, { kind: "change-access", changes });
   return driver;
 }
 
@@ -61,7 +66,7 @@ export function sixthGoldenDriver(): Driver {
     by("ana", { kind: "create-topic", topic: "named", retention: { bytes: 9 }, ifMissing: false }),
     by("ana", delayOf("later", "k", { idempotency: { key: "key", digest: "00" } })),
     by("rui", presenceOf("here", 1)),
-    open("device", { login: loginOf("rui"), will: willOf("gone") }),
+    open("device", { identity: loginOf("rui"), will: willOf("gone") }),
     subscribe(1, 1, { filter: "#" }, { filter: "a", share: "g" }),
   );
   return driver;

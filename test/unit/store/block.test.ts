@@ -1,7 +1,7 @@
 /** Stored blocks are read for as long as there are any: the bytes of earlier versions, as they were written. */
 import { describe, expect, it } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
-import { decodeBlock, encodeBlock, isSoundBlock, scratch } from "../../../src/store/messages/block.js";
+import { decodeBlock, encodeBlock, isIntactBlock, scratch } from "../../../src/store/messages/block.js";
 import { Stream, show, topicOf } from "../contracts/message-store.stream.js";
 
 const OF_0_1_BEFORE_PROPERTIES =
@@ -35,7 +35,7 @@ function encoded(messages: readonly StoredMessage[]): Buffer {
 
 function decoded(bytes: Buffer): string[] {
   const from = scratch(bytes);
-  expect(isSoundBlock(from, 0, bytes.length)).toBe(true);
+  expect(isIntactBlock(from, 0, bytes.length)).toBe(true);
   const messages: StoredMessage[] = [];
   decodeBlock(from, 0, topicOf(7), 0, Number.MAX_SAFE_INTEGER, (message) => messages.push(message));
   return messages.map(show);

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { threadProgram } from "../../../src/base/runtime/package.js";
-import type { Chores } from "../../../src/store/chores.js";
-import { ChoresThread } from "../../../src/store/chores-thread.js";
+import type { MaintenanceRunner } from "../../../src/store/chores.js";
+import { MaintenanceThread } from "../../../src/store/chores-thread.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, readAll, rewriteAll, show, topicOf } from "../contracts/message-store.stream.js";
 import { fleet } from "./packed-store.js";
@@ -18,8 +18,12 @@ async function filled(before?: (dir: string) => string) {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const deaths: string[] = [];
   const program = `${before?.(dir)};${threadProgram("chores")}`;
-  const thread = new ChoresThread({ program, onDied: ({ message }) => deaths.push(message) });
-  const store = new SegmentStore({ dir, segmentBytes: 1_200_000, ...(before && { chores: thread.run }) });
+  const thread = new MaintenanceThread({ program, onDied: ({ message }) => deaths.push(message) });
+  const store = new SegmentStore({
+    dir,
+    segmentBytes: 1_200_000,
+    ...(before && { runMaintenance: thread.run }),
+  });
   onTestFinished(() => store.close().then(() => rmSync(dir, { recursive: true })));
   store.tolerateDamage({ onSuspect: () => undefined, repaired: async () => undefined });
   await store.open(EMPTY_MARK, topicOf);
@@ -30,14 +34,14 @@ async function filled(before?: (dir: string) => string) {
     readdirSync(pathOf(""))
       .sort()
       .map((name) => `${name} ${readFileSync(pathOf(name)).toString("base64")}`);
-  const pack = (more = {}) => rewriteAll(store, () => undefined, { mayPack: true, ...more });
+  const pack = (more = {}) => rewriteAll(store, () => undefined, { mayCompress: true, ...more });
   return { store, deaths, files, pack, first: pathOf("000000000001.seg") };
 }
 
 async function packedInLine(): Promise<string[]> {
   const { pack, files, store } = await filled();
   await pack();
-  expect(store.figures.packedBytes).toBeGreaterThan(0);
+  expect(store.figures.compressedBytes).toBeGreaterThan(0);
   return files();
 }
 
@@ -72,13 +76,13 @@ async function indexed(before?: (dir: string) => string, harm?: (path: string) =
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const [deaths, kinds] = [[] as Error[], [] as string[]];
   const program = `${before?.(dir)};${threadProgram("chores")}`;
-  const thread = new ChoresThread({ program, onDied: (error) => deaths.push(error) });
+  const thread = new MaintenanceThread({ program, onDied: (error) => deaths.push(error) });
   // Without a result the writer takes the index that it has in memory.
-  const chores: Chores = (kind, job) => {
+  const chores: MaintenanceRunner = (kind, job) => {
     kinds.push(kind);
     return before ? thread.run(kind, job) : Promise.resolve(null as never);
   };
-  const store = new SegmentStore({ dir, segmentBytes: 3_600_000, chores });
+  const store = new SegmentStore({ dir, segmentBytes: 3_600_000, runMaintenance: chores });
   await store.open(EMPTY_MARK, topicOf);
   store.append(sparse.slice(0, 100));
   await store.sync();
@@ -145,17 +149,22 @@ it("unpacks a large group for a reader of all topics, also if the first thread d
     if (kind === "unpack" && !require("node:fs").existsSync(${mark})) require("node:fs").writeFileSync(${mark}, ""), process.exit(1);
   })`;
   const deaths: Error[] = [];
-  const thread = new ChoresThread({
+  const thread = new MaintenanceThread({
     program: `${dying};${threadProgram("chores")}`,
     onDied: (error) => deaths.push(error),
   });
-  const store = new SegmentStore({ dir, segmentBytes: 4_000_000, recentBytesMax: 1_000, chores: thread.run });
+  const store = new SegmentStore({
+    dir,
+    segmentBytes: 4_000_000,
+    recentBytesMax: 1_000,
+    runMaintenance: thread.run,
+  });
   onTestFinished(() => store.close().then(() => rmSync(dir, { recursive: true })));
   const many = fleet(1_000, 110).all;
   await store.open(EMPTY_MARK, topicOf);
   store.append(many);
   await store.sync();
-  await rewriteAll(store, () => undefined, { mayPack: true });
+  await rewriteAll(store, () => undefined, { mayCompress: true });
   expect((await readAll(store)).messages.map(show).join()).toBe(many.map(show).join());
   expect(deaths).toHaveLength(1);
 });

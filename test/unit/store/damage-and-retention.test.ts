@@ -15,7 +15,8 @@ const under = (limits: Partial<RetentionRule>): TopicLimits => ({
 it("a member that has lost a packed file with its index keeps as much within a budget as its peer", async () => {
   const { all } = fleet(6, 400);
   const packSizes = { groupBytesMax: 1 << 20, pieceBytes: 4_000 };
-  const filled = async () => (await PackedStore.filled(all, { segmentBytes: 100_000, packSizes })).pack();
+  const filled = async () =>
+    (await PackedStore.filled(all, { segmentBytes: 100_000, compressionSizes: packSizes })).pack();
   const [home, peer] = [await filled(), await filled()];
   const limits = under({ bytes: Math.ceil(1.2 * peer.store.bytes()) });
   const lost = home.packed()[0]!;

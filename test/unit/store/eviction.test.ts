@@ -88,7 +88,7 @@ describe.each(Object.entries(POOLS))("topics under %s", (_, limitedTo) => {
           expect(isFull).toBe(true);
           for (const rival of rivals) expect(size).toBeGreaterThan(rival.size / 2);
         }
-        await rewriteAll(store, undefined, { mayPack });
+        await rewriteAll(store, undefined, { mayCompress: mayPack });
         expect(store.bytes()).toBeLessThan(capacity + 8_000);
       }
       expect((await readAll(store)).messages.length).toBe(sizes().reduce((sum, it) => sum + it.messages, 0));

@@ -47,7 +47,7 @@ export class PackedStore {
       disk,
       segmentBytes: 12_000,
       recentBytesMax: 0,
-      packSizes,
+      compressionSizes: packSizes,
       ...this.#options,
     });
     store.tolerateDamage({ onSuspect: () => undefined, repaired: async () => undefined });
@@ -69,7 +69,7 @@ export class PackedStore {
     const commit = (mark: StoreMark) => Object.assign(this, { mark });
     for (
       let rounds = 0;
-      (await rewriteAll(this.store, commit, { mayPack: true, ...policy })) > 0;
+      (await rewriteAll(this.store, commit, { mayCompress: true, ...policy })) > 0;
       rounds += 1
     )
       expect(rounds).toBeLessThan(20);
@@ -100,8 +100,8 @@ export class PackedStore {
           await this.store.repairs!.repair(name, {
             sources,
             givesUp,
-            mayPack: true,
-            roomBytes: 1e9,
+            mayCompress: true,
+            freeSpaceBytes: 1e9,
             atCheckpoint,
           })
         ).kind,

@@ -1,6 +1,6 @@
 /** Power cuts while segments are packed and merged, and damage in packed files. */
 import { describe, expect, it } from "vitest";
-import { PACK_SIZES } from "../../../src/store/retention/packer.js";
+import { COMPRESSION_SIZES } from "../../../src/store/retention/packer.js";
 import { sample } from "../../support/effort.js";
 import { FOREVER, policy, readAll } from "../contracts/message-store.stream.js";
 import { fleet, PackedStore } from "./packed-store.js";
@@ -20,7 +20,11 @@ function flip(home: PackedStore, piece: number): void {
 
 it("loses nothing to a kill or a power cut at any step of packing and merging", async () => {
   const { all } = fleet(4, 130);
-  const plain = await PackedStore.filled(all, { segmentBytes: 16_000, packSizes: PACK_SIZES }, 4);
+  const plain = await PackedStore.filled(
+    all,
+    { segmentBytes: 16_000, compressionSizes: COMPRESSION_SIZES },
+    4,
+  );
   let call = 1;
   for (let isCut = true; isCut; call += 1) {
     const home = await plain.twin();
@@ -128,7 +132,11 @@ it.each(["plain", "packed", "packed, with its index"])(
   "gets a large lost file back from a packed peer: %s",
   async (kind) => {
     const { all } = fleet(2_000, 12);
-    const home = await PackedStore.filled(all, { segmentBytes: 2_000_000, packSizes: PACK_SIZES }, 2_000);
+    const home = await PackedStore.filled(
+      all,
+      { segmentBytes: 2_000_000, compressionSizes: COMPRESSION_SIZES },
+      2_000,
+    );
     const peer = await (await home.twin()).pack();
     if (kind !== "plain") await home.pack();
     await home.disk.unlink(peer.packed()[0]!);

@@ -1,7 +1,7 @@
 /** Packing changes the files, and nothing that a reader can see. */
 import { describe, expect, it } from "vitest";
 import type { MessageStore, TopicSelection } from "../../../src/store/message-store.js";
-import { PACK_SIZES } from "../../../src/store/retention/packer.js";
+import { COMPRESSION_SIZES } from "../../../src/store/retention/packer.js";
 import { Chance } from "../../sim/chance.js";
 import { sample } from "../../support/effort.js";
 import { FOREVER, policy, query, readAll, Stream, show } from "../contracts/message-store.stream.js";
@@ -56,7 +56,7 @@ async function answers(
     const all = await readAll(store, asked);
     const sinceMs = chance.of(0.3) ? 0 : chance.pick(stream.all).timestampMs + chance.whole(-1, 1);
     const last = chance.pick([1, 20, Number.POSITIVE_INFINITY]);
-    const start = await store.startOfPast({ topics, through, last, sinceMs, nowMs: stream.timeMs });
+    const start = await store.startOfHistory({ topics, through, last, sinceMs, nowMs: stream.timeMs });
     const past = await readAll(store, { topics, after: start, through });
     // A time may lead to a dead message, whose position no rewritten file knows.
     found.push(page, all.gaps, isWhole && start, store.trimmedThrough(topics, after));
@@ -75,7 +75,10 @@ it.each(Array.from({ length: sample(12, 400) }, (_, seed) => seed))(
       groupBytesMax: chance.pick([1_000, 8_000, 1e6]),
       pieceBytes: chance.pick([20, 400, 12_000]),
     };
-    const home = await new PackedStore({ packSizes, segmentBytes: chance.pick([3_000, 20_000]) }).start();
+    const home = await new PackedStore({
+      compressionSizes: packSizes,
+      segmentBytes: chance.pick([3_000, 20_000]),
+    }).start();
     const stream = new Stream();
     let [isWhole, packedBytes] = [true, 0];
     for (let round = 0; round < 4; round += 1) {
@@ -94,7 +97,7 @@ it.each(Array.from({ length: sample(12, 400) }, (_, seed) => seed))(
       const [during] = await Promise.all([ask(), home.pack()]);
       expect(during).toEqual(before);
       expect(await ask()).toEqual(before);
-      packedBytes += home.store.figures.packedBytes;
+      packedBytes += home.store.figures.compressedBytes;
       if (chance.of(0.3))
         for (const name of home.packed()) await home.disk.unlink(name.replace(".seg", ".idx"));
       await home.start();
@@ -110,16 +113,18 @@ describe("a packed fleet", () => {
   const packSizes = { groupBytesMax: 300_000, pieceBytes: 4_000 };
   let packed: Promise<PackedStore> | undefined;
   const twin = async () => {
-    packed ??= PackedStore.filled(stream.all, { segmentBytes: 700_000, packSizes }, 500).then((it) =>
-      it.pack(),
-    );
+    packed ??= PackedStore.filled(
+      stream.all,
+      { segmentBytes: 700_000, compressionSizes: packSizes },
+      500,
+    ).then((it) => it.pack());
     return (await packed).twin();
   };
 
   it("takes under 20 bytes for a reading, in one file", async () => {
     const home = await twin();
     expect(home.packed()).toHaveLength(1);
-    expect(home.store.figures.packedBytes / 26_000).toBeLessThan(20);
+    expect(home.store.figures.compressedBytes / 26_000).toBeLessThan(20);
     await home.expectToHave(stream.all);
   });
 
@@ -128,10 +133,16 @@ describe("a packed fleet", () => {
     const read = await home.counting("seg");
     read.bytes = 0;
     expect((await readAll(home.store, { topics: { ids: [77] }, through: 20_000 })).messages).toHaveLength(40);
-    expect(read.bytes).toBeLessThan(home.store.figures.packedBytes / 2);
+    expect(read.bytes).toBeLessThan(home.store.figures.compressedBytes / 2);
     const sinceMs = stream.all[12_345]!.timestampMs;
     expect(
-      await home.store.startOfPast({ topics: { ids: [] }, through: 1e9, last: Infinity, sinceMs, nowMs: 0 }),
+      await home.store.startOfHistory({
+        topics: { ids: [] },
+        through: 1e9,
+        last: Infinity,
+        sinceMs,
+        nowMs: 0,
+      }),
     ).toBe(12_345);
     expect(home.store.figures.cacheBytes).toBeLessThan(packSizes.groupBytesMax / 2);
   });
@@ -155,7 +166,7 @@ describe("a packed fleet", () => {
       expect(home.store.figures.cacheBytes).toBeLessThan(4.2 * packSizes.groupBytesMax);
     }
     // A group for each page would be 170 times the file.
-    expect(read.bytes).toBeLessThan(6 * home.store.figures.packedBytes);
+    expect(read.bytes).toBeLessThan(6 * home.store.figures.compressedBytes);
   });
 
   it.each([{ ids: [7, 8] }, { accepts: () => true }])(
@@ -185,7 +196,7 @@ describe("a packed fleet", () => {
 
   it("loses exactly the messages that are too old, also after a start, and frees their room", async () => {
     const home = await twin();
-    const before = home.store.figures.packedBytes;
+    const before = home.store.figures.compressedBytes;
     for (const gone of [1, 777, 800, 20_001]) {
       const nowMs = stream.all[gone]!.timestampMs + 1_000;
       await home.store.retain(policy({ nowMs, topic: () => ({ ...FOREVER, ageMs: 1_000 }) }));
@@ -194,7 +205,7 @@ describe("a packed fleet", () => {
       expect([messages.length, messages[0]!.position, gaps]).toEqual([30_000 - gone, gone + 1, [gone]]);
     }
     await home.pack();
-    expect(home.store.figures.packedBytes).toBeLessThan(before / 2);
+    expect(home.store.figures.compressedBytes).toBeLessThan(before / 2);
     await home.expectToHave(stream.all.slice(20_001));
   });
 });
@@ -202,7 +213,11 @@ describe("a packed fleet", () => {
 it("leaves a segment of pictures as it is, and keeps large messages of either kind among readings", async () => {
   const [chance, stream] = [new Chance(1), new Stream()];
   for (let i = 0; i < 8; i += 1) stream.message(1, { payload: noise(chance, 90_000) });
-  const home = await PackedStore.filled(stream.all, { segmentBytes: 400_000, packSizes: PACK_SIZES }, 1);
+  const home = await PackedStore.filled(
+    stream.all,
+    { segmentBytes: 400_000, compressionSizes: COMPRESSION_SIZES },
+    1,
+  );
   expect((await home.pack()).packed()).toEqual([]);
   for (let i = 0; i < 8; i += 1) {
     const payload = i % 2 === 0 ? noise(chance, 90_000) : "text ".repeat(20_000);
@@ -213,9 +228,9 @@ it("leaves a segment of pictures as it is, and keeps large messages of either ki
 });
 
 it.each([
-  ["before all members can read that", { mayPack: false }],
+  ["before all members can read that", { mayCompress: false }],
   ["for a node that stops", { isWanted: () => false }],
-  ["without room", { roomBytes: 1_000 }],
+  ["without room", { freeSpaceBytes: 1_000 }],
 ])("packs nothing %s, and leaves no file behind", async (_, limits) => {
   const home = await PackedStore.filled(fleet(20, 100).all, { segmentBytes: 100_000 });
   const before = home.disk.paths();

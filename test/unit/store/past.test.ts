@@ -1,7 +1,7 @@
-/** `startOfPast` on real segments: its answers against a naive model, and its reads as the store grows. */
+/** `startOfHistory` on real segments: its answers against a naive model, and its reads as the store grows. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { PastQuery, TopicSelection } from "../../../src/store/message-store.js";
+import type { HistoryStartQuery, TopicSelection } from "../../../src/store/message-store.js";
 import { GROUP_HEADER_BYTES } from "../../../src/store/messages/block.js";
 import { SEGMENT_HEADER_BYTES } from "../../../src/store/messages/segment-format.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
@@ -99,7 +99,7 @@ test("the messages from the start on are those that a look at every message find
       for (const { ids, isPredicate, last, since, through } of questions) {
         const topics = isPredicate ? { accepts: (id: number) => ids.includes(id) } : { ids };
         const sinceMs = since === null ? 0 : (stream.all[at(since)]?.timestampMs ?? nowMs + 1);
-        const past: PastQuery = { topics, last, sinceMs, nowMs, through: at(through) };
+        const past: HistoryStartQuery = { topics, last, sinceMs, nowMs, through: at(through) };
         const kept = stream.all.filter(
           ({ topic: { id }, position }) =>
             ids.includes(id) &&
@@ -107,7 +107,7 @@ test("the messages from the start on are those that a look at every message find
             position <= past.through &&
             position > store.trimmedThrough({ ids: [id] }),
         );
-        const after = await store.startOfPast(past);
+        const after = await store.startOfHistory(past);
         const { messages } = await readAll(store, { topics, after, through: past.through });
         const unexpired = messages.filter(({ expiresAtMs }) => expiresAtMs === 0 || expiresAtMs > nowMs);
         expect(after).toBeLessThanOrEqual(past.through);
@@ -145,10 +145,10 @@ describe("as the store grows tenfold", () => {
       const past = { topics, last, sinceMs, nowMs: 0, through: mark.position };
       // The first time opens segments, of which the small store has fewer than stay open.
       const cold = disk.calls;
-      await store.read(query({ topics, after: await store.startOfPast(past) }));
+      await store.read(query({ topics, after: await store.startOfHistory(past) }));
       expect(disk.calls - cold).toBeLessThan(2 * LARGE_SEGMENTS_MIN);
       const before = disk.calls;
-      const page = await store.read(query({ topics, after: await store.startOfPast(past) }));
+      const page = await store.read(query({ topics, after: await store.startOfHistory(past) }));
       calls.push(disk.calls - before);
       const matching = stream.all.filter(({ topic: { id } }) =>
         "ids" in topics ? topics.ids.includes(id) : topics.accepts(id),
@@ -181,7 +181,7 @@ describe("as the store grows tenfold", () => {
 });
 
 async function lastOf(store: SegmentStore, last: number, sinceMs = 0): Promise<number> {
-  return store.startOfPast({ ...query(), last, sinceMs, nowMs: 0 });
+  return store.startOfHistory({ ...query(), last, sinceMs, nowMs: 0 });
 }
 
 test("a message that fills a page by itself is passed like any other", async () => {
@@ -198,7 +198,7 @@ test("a crowd of searches all end, while retention and a rewrite go on", async (
   const sinceMs = stream.all[300]!.timestampMs;
   const topics = { ids: [1] };
   const searches = Array.from({ length: 100 }, () =>
-    store.startOfPast({ ...query({ topics }), last: 1_000, sinceMs, nowMs: 0 }),
+    store.startOfHistory({ ...query({ topics }), last: 1_000, sinceMs, nowMs: 0 }),
   );
   await store.retain(
     policy({ nowMs: sinceMs, topic: (id) => (id === 1 ? { ...FOREVER, ageMs: 50 } : null) }),

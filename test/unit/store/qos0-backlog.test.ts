@@ -21,7 +21,7 @@ function limits(consumerAbove = Number.POSITIVE_INFINITY, heldBytesMax = 300_000
   return policy({
     bytesMax: 0,
     heldBytesMax,
-    mayPack: true,
+    mayCompress: true,
     holds: async () => (_, qos) => (qos === 0 ? consumerAbove : 0),
   });
 }

@@ -1,6 +1,6 @@
 /** What a read of a few topics costs follows from what there is of them, not from what else is stored. */
 import { describe, expect, test } from "vitest";
-import { TopicMarks } from "../../../src/store/messages/segment-catalog.js";
+import { TopicBitmap } from "../../../src/store/messages/segment-catalog.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { EMPTY_MARK, positions, query, Stream } from "../contracts/message-store.stream.js";
 import { opened, segmentsOf } from "./store-on-disk.js";
@@ -57,7 +57,7 @@ describe("marks of the topics of a segment", () => {
     [1_000, 17],
     [100_000, 4_294_000_000],
   ])("%i topics from id %i: all are there, and of as many others none", (count, first) => {
-    const marks = new TopicMarks(
+    const marks = new TopicBitmap(
       Array.from({ length: count }, (_, at) => first + at),
       count,
     );

@@ -81,13 +81,13 @@ class Member {
     return this.repairs.damaged;
   }
 
-  async repair(sources: BlockSource[], givesUp: Shortfall[] = [], roomBytes = 1e9): Promise<string[]> {
+  async repair(sources: BlockSource[], givesUp: Shortfall[] = [], freeSpaceBytes = 1e9): Promise<string[]> {
     const kinds: string[] = [];
     for (const { name } of await this.find()) {
       const { kind } = await this.repairs.repair(name, {
         sources,
         givesUp,
-        roomBytes,
+        freeSpaceBytes,
         atCheckpoint: async (work) => {
           this.mark = await this.store.sync();
           return work(this.mark);
@@ -109,7 +109,7 @@ class Member {
     }
     for (const file of this.store.files(this.mark)) await this.store.check({ ...file, from: 0 });
     expect(await this.find()).toEqual([]);
-    expect(this.repairs.isSound).toBe(true);
+    expect(this.repairs.isIntact).toBe(true);
   }
 }
 
@@ -181,7 +181,7 @@ describe.each(["while it runs", "at a start"])("damage that a store finds %s", (
       const { store } = await noticed(member);
       expect(store.readRecent(query({ topics }))).toBeNull();
       await expect(readAll(store, { topics })).rejects.toMatchObject({ code: "not_ready" });
-      const past = store.startOfPast({ topics, through: 60, last: 1, sinceMs: 0, nowMs: 0 });
+      const past = store.startOfHistory({ topics, through: 60, last: 1, sinceMs: 0, nowMs: 0 });
       await expect(past).rejects.toMatchObject({ code: "not_ready" });
       expect(await member.repair([silent])).toEqual(["unanswered"]);
       await store.retain(
@@ -295,7 +295,7 @@ it("needs no peer for an index, the trims file or removed messages, and retentio
     member.store.retain(policy({ nowMs: 2e12, topic: (id) => ({ ageMs: id === 3 ? 0 : 1e13, bytes: 1e9 }) }));
   member.disk.content(path(1, "idx"))[60]! ^= 1;
   await trim();
-  expect(member.repairs.isSound).toBe(false);
+  expect(member.repairs.isIntact).toBe(false);
   expect(await member.repair([])).toEqual(["repaired"]);
   await trim();
   member.flip(8);

@@ -27,10 +27,10 @@ class Home {
   callsLeft = Number.POSITIVE_INFINITY;
   code: "EIO" | "ENOSPC" = "EIO";
 
-  readonly mayPack: boolean;
+  readonly mayCompress: boolean;
 
   constructor(seed: number, mayPack: boolean) {
-    this.mayPack = mayPack;
+    this.mayCompress = mayPack;
     this.chance = new Chance(seed);
     this.files.makeDirectory("/d", true);
   }
@@ -70,7 +70,7 @@ class Home {
       (mark) => {
         this.mark = mark;
       },
-      { mayPack: this.mayPack },
+      { mayCompress: this.mayCompress },
     );
   }
 
@@ -86,7 +86,7 @@ class Home {
     for (const file of listed) await store.check({ ...file, from: 0 });
     expect([...this.files.list("/d/messages")].sort()).toEqual(listed.map(({ name }) => name).sort());
     expect(listed.filter(({ name }) => name.endsWith(".seg"))).toHaveLength(2);
-    expect(store.figures.packedBytes > 0).toBe(this.mayPack);
+    expect(store.figures.compressedBytes > 0).toBe(this.mayCompress);
   }
 }
 

@@ -82,7 +82,11 @@ describe("a rewrite", () => {
     const { store } = await mixed(20);
     store.forget(FLOOD);
     const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => work(await store.sync());
-    const { writtenBytes: written } = await store.rewrite({ roomBytes: 1_000, bytesMax: 0, atCheckpoint });
+    const { writtenBytes: written } = await store.rewrite({
+      freeSpaceBytes: 1_000,
+      bytesMax: 0,
+      atCheckpoint,
+    });
     expect(written).toBeGreaterThan(0);
     expect(written).toBeLessThanOrEqual(1_000);
     expect(store.held.dead).toBeGreaterThan(20_000);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
-import { KeptBatches, RecentBatches } from "../../../src/topics/recent-batches.js";
+import { BatchCache, RecentBatches } from "../../../src/topics/recent-batches.js";
 import { DeliveryBatch } from "../../../src/topics/subscriber.js";
 import { collect } from "../../support/garbage.js";
 import { Bench, CountingEncoder, filterSet, RecordingSink } from "./fan-out-bench.js";
@@ -28,7 +28,7 @@ function batch(after: number, through: number, payload?: Uint8Array): DeliveryBa
 }
 
 describe("finding the batch that goes on after a cursor", () => {
-  const kept = new KeptBatches();
+  const kept = new BatchCache();
   const roomy = new RecentBatches(1_000_000);
   for (const [after, through] of [
     [10, 20],
@@ -69,7 +69,7 @@ describe("finding the batch that goes on after a cursor", () => {
 describe("the ceiling", () => {
   test("the oldest of all brokers goes first", () => {
     const recent = new RecentBatches(6_000);
-    const [one, two] = [new KeptBatches(), new KeptBatches()];
+    const [one, two] = [new BatchCache(), new BatchCache()];
     one.add(batch(0, 5), 0, recent);
     two.add(batch(0, 5), 0, recent);
     one.add(batch(5, 10), 0, recent);
@@ -81,7 +81,7 @@ describe("the ceiling", () => {
 
   test("encodings count, also those that come later", () => {
     const recent = new RecentBatches(1_000_000);
-    const kept = new KeptBatches();
+    const kept = new BatchCache();
     const held = batch(0, 10);
     kept.add(held, 0, recent);
     const plain = recent.bytes;
@@ -97,7 +97,7 @@ describe("the ceiling", () => {
   test("a small view of a large buffer counts as the buffer, once however many hold it", () => {
     const recent = new RecentBatches(10_000_000);
     const entry = new ArrayBuffer(1_000_000);
-    const homes = [new KeptBatches(), new KeptBatches()];
+    const homes = [new BatchCache(), new BatchCache()];
     for (const [index, home] of homes.entries()) {
       home.add(batch(0, 1, new Uint8Array(entry, index, 1)), 0, recent);
       expect(Math.floor(recent.bytes / 1_000_000)).toBe(1);
@@ -110,7 +110,7 @@ describe("the ceiling", () => {
 
   test("what is larger than the ceiling is not kept, and everything given up is not counted", () => {
     const recent = new RecentBatches(1_500);
-    const kept = new KeptBatches();
+    const kept = new BatchCache();
     kept.add(batch(0, 100), 0, recent);
     expect(kept.find(0)).toBe(null);
     expect(recent.bytes).toBe(0);
@@ -118,7 +118,7 @@ describe("the ceiling", () => {
 
   test("a broker that has gone keeps nothing, a page that lands late included", () => {
     const recent = new RecentBatches(1_000_000);
-    const kept = new KeptBatches();
+    const kept = new BatchCache();
     kept.add(batch(0, 5), 0, recent);
     kept.close();
     kept.add(batch(5, 10), 0, recent);
@@ -215,7 +215,7 @@ test("stalled subscribers hold nothing alive but what the recent batches may hol
 
 test("a slow topic keeps only the batches of its last ten seconds", () => {
   let nowMs = 0;
-  const [kept, budget] = [new KeptBatches(), new RecentBatches(1_000_000, () => nowMs)];
+  const [kept, budget] = [new BatchCache(), new RecentBatches(1_000_000, () => nowMs)];
   for (; nowMs < 100_000; nowMs += 1_000) kept.add(batch(nowMs, nowMs + 1), 0, budget);
   expect(kept.nextStart(-1)).toBe(89_000);
 });

@@ -3,9 +3,9 @@ import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import {
   type Command,
-  type Condition,
   immediateWrite,
   type TransactionCommand,
+  type TransactionCondition,
   type Write,
 } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
@@ -21,13 +21,13 @@ const later = (topic: string, key: string): Write => ({
   ...publishOf(topic, "later"),
   ...({ kind: "delay", key, delayMs: 3_600_000, atMs: 0, expirySeconds: null, clientId: "" } as const),
 });
-const at = (topic: string, position: number, tag = "aaaa"): Condition => ({
+const at = (topic: string, position: number, tag = "aaaa"): TransactionCondition => ({
   topic,
   versions: [{ position, tag }],
   isNegated: false,
 });
-const absent = (topic: string): Condition => ({ topic, versions: null, isNegated: true });
-const when = (conditions: Condition[], ...writes: Write[]): TransactionCommand => ({
+const absent = (topic: string): TransactionCondition => ({ topic, versions: null, isNegated: true });
+const when = (conditions: TransactionCondition[], ...writes: Write[]): TransactionCommand => ({
   kind: "transaction",
   conditions,
   writes,
@@ -42,7 +42,10 @@ const keyed = (command: TransactionCommand, digest = "d"): TransactionCommand =>
 
 function setUp(options: MachineOptions = {}, behaviour = 7) {
   const driver = new Driver(options);
-  driver.apply({ kind: "genesis", streamTag: "aaaa" }, { kind: "adopt-behaviour", behaviour });
+  driver.apply(
+    { kind: "genesis", streamTag: "aaaa" },
+    { kind: "adopt-behaviour", clusterVersion: behaviour },
+  );
   const outcomes = (...commands: Command[]): string =>
     driver
       .apply(...commands)

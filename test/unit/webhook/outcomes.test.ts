@@ -5,7 +5,7 @@ import { Socket } from "node:net";
 import { describe, expect, it, vi } from "vitest";
 import { systemDial } from "../../../src/protocols/dial/connect.js";
 import { SocketBudget } from "../../../src/protocols/socket-budget.js";
-import { outcomeOfAnswer } from "../../../src/protocols/webhook/outcome.js";
+import { outcomeOfResponse } from "../../../src/protocols/webhook/outcome.js";
 import { certify } from "../../integration/tls/certificates.js";
 import { listening, rawEndpoint, receiver, withoutEnd } from "../../support/endpoints.js";
 import { ManualClock } from "../../support/manual-clock.js";
@@ -75,7 +75,7 @@ describe("an answer", () => {
       [503, "refused"],
       [500, "failed"],
     ] as const) {
-      const outcome = outcomeOfAnswer(status, headers, new URL("http://a.example"), Date.UTC(2026, 0, 1));
+      const outcome = outcomeOfResponse(status, headers, new URL("http://a.example"), Date.UTC(2026, 0, 1));
       expect(outcome).toEqual({ ...saying(kind, `${status}`), retryAfterMs });
     }
   });

@@ -3,12 +3,12 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, Socket } from "node:net";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
-import { Dispatcher, type Taker } from "../../../src/node/workers/dispatcher.js";
+import { Dispatcher, type DispatchTarget } from "../../../src/node/workers/dispatcher.js";
 import type { Borrower } from "../../../src/node/workers/loan.js";
 import { eventually } from "../../support/eventually.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-class PlayedWorker implements Taker, Borrower {
+class PlayedWorker implements DispatchTarget, Borrower {
   isServing = true;
   hasEnded = false;
   connections = 0;
@@ -20,7 +20,7 @@ class PlayedWorker implements Taker, Borrower {
     return this.done === null;
   }
 
-  take(...[, , , done]: Parameters<Taker["take"]>): void {
+  take(...[, , , done]: Parameters<DispatchTarget["take"]>): void {
     this.connections += 1;
     this.done = done;
   }

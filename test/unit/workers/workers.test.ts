@@ -33,7 +33,7 @@ function workersThat(onStart: string, obstacle: string | null = null) {
   onTestFinished(() => workers.stop().finally(() => rmSync(folder, { recursive: true })));
   workers.fork();
   const end = vi.fn();
-  const node = { accept: vi.fn(), isFed: () => true, end, obstacle: () => obstacle, stopPatienceMs: 10 };
+  const node = { accept: vi.fn(), isFed: () => true, end, obstacle: () => obstacle, stopTimeoutMs: 10 };
   return { workers, lines, end, started: workers.start(node) };
 }
 

@@ -35,7 +35,7 @@ export function Access({
   readonly part: AccessPart;
 }): VNode {
   if (identity.open) return <FirstUser />;
-  if (!identity.admin) return <OwnRights identity={identity} />;
+  if (!identity.admin) return <OwnPermissions identity={identity} />;
   const { Part } = PARTS[part];
   return (
     <section class="access" aria-labelledby="access">
@@ -81,7 +81,7 @@ function FirstUser(): VNode {
   );
 }
 
-function OwnRights({ identity: { user, groups, read, write } }: { readonly identity: Identity }): VNode {
+function OwnPermissions({ identity: { user, groups, read, write } }: { readonly identity: Identity }): VNode {
   return (
     <section aria-labelledby="access">
       <h2 id="access">Your access</h2>

@@ -1,6 +1,6 @@
 /** A typed client for the node's `/access` routes. */
 import type * as Api from "../../../js/src/wire.js";
-import { ask } from "../api.js";
+import { request } from "../api.js";
 
 export type User = Api.User;
 
@@ -20,12 +20,16 @@ export const PAGE_ROWS = 25;
 /** The query parameters of a request. Parameters with an empty value are not sent. */
 type Query = Readonly<Record<string, string>>;
 
-async function call<Answer>(method: string, path: string, query: Query = {}, body?: object): Promise<Answer> {
+async function call<Result>(method: string, path: string, query: Query = {}, body?: object): Promise<Result> {
   const pairs = Object.entries(query).flatMap(([name, value]) =>
     value === "" ? [] : `${name}=${encodeURIComponent(value)}`,
   );
-  const answer = await ask(method, `access/${path}${pairs.length === 0 ? "" : "?"}${pairs.join("&")}`, body);
-  return JSON.parse((await answer.text()) || "null");
+  const response = await request(
+    method,
+    `access/${path}${pairs.length === 0 ? "" : "?"}${pairs.join("&")}`,
+    body,
+  );
+  return JSON.parse((await response.text()) || "null");
 }
 
 export const access = {
@@ -37,8 +41,8 @@ export const access = {
     call("PATCH", "users", { name }, change),
   removeUser: (name: string): Promise<unknown> => call("DELETE", "users", { name }),
   grants: (): Promise<Api.GrantList> => call("GET", "grants"),
-  grant: (to: string, rights: readonly string[], filter: string): Promise<Api.Granted> =>
-    call("POST", "grants", {}, { to, rights, filter }),
+  grant: (to: string, permissions: readonly string[], filter: string): Promise<Api.Granted> =>
+    call("POST", "grants", {}, { to, rights: permissions, filter }),
   revoke: ({ to, right, filter }: Grant): Promise<unknown> =>
     call("DELETE", "grants", { to, rights: right, filter }),
   limits: (): Promise<Api.LimitsList> => call("GET", "limits"),

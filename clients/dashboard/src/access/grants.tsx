@@ -22,14 +22,14 @@ export const keyOfGrant = (grant: Grant): string => JSON.stringify(grant);
 export function Grants(): VNode {
   const [search, setSearch] = useState("");
   const [warnings, setWarnings] = useState<readonly string[]>([]);
-  const { answer, failure, refresh } = usePolled(access.grants, WHOLE_LIST_MS);
-  const { act, tell } = useChanges(refresh);
+  const { result, failure, refresh } = usePolled(access.grants, WHOLE_LIST_MS);
+  const { act, notify } = useChanges(refresh);
   const add = async (value: Values): Promise<void> => {
     const to = value("to").trim();
     const filter = value("filter").trim();
     const granted = await access.grant(to, value("rights").split(" and "), filter);
     setWarnings(granted.warnings ?? []);
-    await tell(`${to} may ${value("rights")} ${filter}`);
+    await notify(`${to} may ${value("rights")} ${filter}`);
   };
   const revoke = (grant: Grant): VNode => {
     const words = `${grant.right} on ${grant.filter} from ${grant.to}`;
@@ -37,7 +37,7 @@ export function Grants(): VNode {
       <ConfirmButton
         label="Revoke"
         question={`Revoke ${words}?`}
-        onSure={() => act(() => access.revoke(grant).then(() => setWarnings([])), `revoked ${words}`)}
+        onConfirm={() => act(() => access.revoke(grant).then(() => setWarnings([])), `revoked ${words}`)}
       />
     );
   };
@@ -78,16 +78,16 @@ export function Grants(): VNode {
         key={search}
         caption="Grants"
         columns={[...GRANT_COLUMNS, { name: "Actions", cell: revoke }]}
-        rows={answer?.grants.filter(({ to, filter }) => isFound(search, to, filter)) ?? []}
+        rows={result?.grants.filter(({ to, filter }) => isFound(search, to, filter)) ?? []}
         keyOf={keyOfGrant}
-        empty={answer === null ? "…" : "No grant was found. Without one, only @admins may read and write."}
+        empty={result === null ? "…" : "No grant was found. Without one, only @admins may read and write."}
       />
     </>
   );
 }
 
 /** A button that shows the grants of a user and of the user's groups. */
-export function RightsOf({ user }: { readonly user: User }): VNode {
+export function UserGrantsButton({ user }: { readonly user: User }): VNode {
   const [isOpen, setIsOpen] = useState(false);
   const title = `Grants of ${user.name}`;
   return (
@@ -112,7 +112,7 @@ export function RightsOf({ user }: { readonly user: User }): VNode {
 }
 
 function GrantsOf({ name, groups, blocked, hasPassword }: User): VNode {
-  const { answer, failure } = usePolled(access.grants, WHOLE_LIST_MS);
+  const { result, failure } = usePolled(access.grants, WHOLE_LIST_MS);
   const subjects = new Set([name, ...groups, "@users", "@everyone"]);
   return (
     <>
@@ -122,9 +122,9 @@ function GrantsOf({ name, groups, blocked, hasPassword }: User): VNode {
       <PagedGrid
         caption="Grants"
         columns={GRANT_COLUMNS}
-        rows={answer?.grants.filter(({ to }) => subjects.has(to)) ?? []}
+        rows={result?.grants.filter(({ to }) => subjects.has(to)) ?? []}
         keyOf={keyOfGrant}
-        empty={failure ?? (answer === null ? "…" : "There is none.")}
+        empty={failure ?? (result === null ? "…" : "There is none.")}
       />
     </>
   );

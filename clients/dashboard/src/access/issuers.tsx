@@ -26,12 +26,12 @@ function claimsOf({ userClaim = "sub", groupsClaim, userPrefix }: Issuer): strin
 }
 
 export function Issuers(): VNode {
-  const { answer, failure, refresh } = usePolled(access.issuers, 5_000);
-  const { act, tell } = useChanges(refresh);
+  const { result, failure, refresh } = usePolled(access.issuers, 5_000);
+  const { act, notify } = useChanges(refresh);
   const set = async (value: Values): Promise<void> => {
     const name = value("name").trim();
     await access.setIssuer(name, settingsIn(value));
-    await tell(`tokens of ${name} are accepted`);
+    await notify(`tokens of ${name} are accepted`);
   };
   const columns: readonly Column<Issuer>[] = [
     { name: "Issuer", cell: ({ name }) => <Name text={name} /> },
@@ -46,7 +46,7 @@ export function Issuers(): VNode {
         <ConfirmButton
           label="Remove"
           question={`Remove ${name}? Connections with its tokens end.`}
-          onSure={() => act(() => access.removeIssuer(name), `removed ${name}`)}
+          onConfirm={() => act(() => access.removeIssuer(name), `removed ${name}`)}
         />
       ),
     },
@@ -87,9 +87,9 @@ export function Issuers(): VNode {
       <Grid
         caption="Issuers"
         columns={columns}
-        rows={answer?.issuers ?? []}
+        rows={result?.issuers ?? []}
         keyOf={({ name }) => name}
-        empty={answer === null ? "…" : "There is none, so every token is refused."}
+        empty={result === null ? "…" : "There is none, so every token is refused."}
       />
     </>
   );

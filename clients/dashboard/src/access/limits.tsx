@@ -39,16 +39,16 @@ function Amounts({ limits }: { readonly limits: Limits }): VNode {
 
 export function UserLimits(): VNode {
   const [search, setSearch] = useState("");
-  const { answer, failure, refresh } = usePolled(access.limits, WHOLE_LIST_MS);
+  const { result, failure, refresh } = usePolled(access.limits, WHOLE_LIST_MS);
   const usage = usePolled(access.usage, 5_000);
-  const { act, tell } = useChanges(() => {
+  const { act, notify } = useChanges(() => {
     refresh();
     usage.refresh();
   });
   const set = async (to: string, limits: Limits): Promise<void> => {
     if (Object.keys(limits).length === 0) throw new Error("fill in at least one limit");
     await access.limit(to, limits);
-    await tell(`set the limits of ${to}`);
+    await notify(`set the limits of ${to}`);
   };
   const actions = ({ to, ...limits }: LimitsTo): VNode => (
     <div class="line">
@@ -64,7 +64,7 @@ export function UserLimits(): VNode {
       <ConfirmButton
         label="Remove"
         question={`Remove the limits of ${to}?`}
-        onSure={() => act(() => access.limit(to, NONE), `removed the limits of ${to}`)}
+        onConfirm={() => act(() => access.limit(to, NONE), `removed the limits of ${to}`)}
       />
     </div>
   );
@@ -100,16 +100,16 @@ export function UserLimits(): VNode {
         key={search}
         caption="Limits for each user on each node"
         columns={columns}
-        rows={answer?.limits.filter(({ to }) => isFound(search, to)) ?? []}
+        rows={result?.limits.filter(({ to }) => isFound(search, to)) ?? []}
         keyOf={({ to }) => to}
-        empty={answer === null ? "…" : "No limit was found."}
+        empty={result === null ? "…" : "No limit was found."}
       />
       <UsageHere {...usage} search={search} />
     </>
   );
 }
 
-function share(used: number, limit = 0): VNode | string {
+function formatUsage(used: number, limit = 0): VNode | string {
   if (limit === 0) return formatNumber(used);
   return (
     <span class={used >= limit ? "failure" : undefined}>
@@ -123,12 +123,12 @@ const USAGE_COLUMNS: readonly Column<Usage>[] = [
   {
     name: "Connections",
     isNumber: true,
-    cell: ({ connections, limits }) => share(connections, limits.connections),
+    cell: ({ connections, limits }) => formatUsage(connections, limits.connections),
   },
   {
     name: "Subscriptions",
     isNumber: true,
-    cell: ({ subscriptions, limits }) => share(subscriptions, limits.subscriptions),
+    cell: ({ subscriptions, limits }) => formatUsage(subscriptions, limits.subscriptions),
   },
   { name: "Throttled", isNumber: true, cell: ({ slowed }) => formatNumber(slowed) },
   { name: "Refused", isNumber: true, cell: ({ refused }) => formatNumber(refused) },
@@ -136,10 +136,10 @@ const USAGE_COLUMNS: readonly Column<Usage>[] = [
 
 function UsageHere({
   search,
-  answer,
+  result,
   failure,
 }: { readonly search: string } & Polled<{ users: readonly Usage[] }>): VNode {
-  const rows = (answer?.users ?? [])
+  const rows = (result?.users ?? [])
     .filter(({ user }) => isFound(search, user))
     .sort(
       (one, other) =>
@@ -154,7 +154,7 @@ function UsageHere({
         columns={USAGE_COLUMNS}
         rows={rows}
         keyOf={({ user }) => user}
-        empty={answer === null ? "…" : "No user was found on this node."}
+        empty={result === null ? "…" : "No user was found on this node."}
       />
     </>
   );

@@ -5,7 +5,7 @@ import { formatNumber } from "../../../../common/format.js";
 import { Grid, type GridProps } from "../grid.js";
 import { useRunAction } from "../notice.js";
 import { Prose } from "../prose.js";
-import { lookAtLogin } from "../use-login.js";
+import { refreshIdentity } from "../use-login.js";
 import { PAGE_ROWS } from "./api.js";
 
 /**
@@ -18,7 +18,7 @@ export interface Changes {
   /** Runs a button's task, shows `done` or the error in the status line, and reloads the data. */
   readonly act: (task: () => Promise<unknown>, done: string) => Promise<void>;
   /** Shows `done` in the status line and reloads the data. Used by forms, which display their own errors. */
-  readonly tell: (done: string) => Promise<void>;
+  readonly notify: (done: string) => Promise<void>;
 }
 
 export function useChanges(refresh: () => void): Changes {
@@ -27,9 +27,9 @@ export function useChanges(refresh: () => void): Changes {
     await runAction(task, done);
     refresh();
     // Reload the current identity too, because the administrator may have changed their own user.
-    lookAtLogin();
+    refreshIdentity();
   };
-  return { act, tell: (done) => act(async () => undefined, done) };
+  return { act, notify: (done) => act(async () => undefined, done) };
 }
 
 export function Search({

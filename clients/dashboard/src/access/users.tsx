@@ -9,7 +9,7 @@ import { type Column, Grid } from "../grid.js";
 import { Name } from "../name.js";
 import { usePolled } from "../use-polled.js";
 import { access, type ChangedUser, type User } from "./api.js";
-import { RightsOf } from "./grants.js";
+import { UserGrantsButton } from "./grants.js";
 import { groupsIn } from "./input.js";
 import { type Changes, Pager, Search, useChanges } from "./parts.js";
 import { OtherPassword, OwnPassword, otherPassword, ownPassword } from "./passwords.js";
@@ -26,9 +26,9 @@ export function Users({ me }: { readonly me: string | null }): VNode {
   const [changed, onPassword] = useState<ChangedUser | null>(null);
   const after = afters.at(-1) ?? "";
   const load = useCallback(() => access.users(prefix, after), [prefix, after]);
-  const { answer, failure, refresh } = usePolled(load, 5_000);
+  const { result, failure, refresh } = usePolled(load, 5_000);
   const changes = { ...useChanges(refresh), onPassword };
-  const next = answer?.next ?? null;
+  const next = result?.next ?? null;
   const turn = (page: number): void => {
     if (page < afters.length) setPlace({ prefix, afters: afters.slice(0, page) });
     else if (next !== null && next !== after) setPlace({ prefix, afters: [...afters, next] });
@@ -61,9 +61,9 @@ export function Users({ me }: { readonly me: string | null }): VNode {
       <Grid
         caption="Users by name"
         columns={columns}
-        rows={answer?.users ?? []}
+        rows={result?.users ?? []}
         keyOf={({ name }) => name}
-        empty={answer === null ? "…" : "No user was found."}
+        empty={result === null ? "…" : "No user was found."}
       />
       <Pager page={afters.length} hasNext={next !== null} onTurn={turn} />
       {changed?.password !== undefined && (
@@ -78,15 +78,15 @@ export function Users({ me }: { readonly me: string | null }): VNode {
   );
 }
 
-function NewUsers({ tell, onPassword }: UserChanges): VNode {
+function NewUsers({ notify, onPassword }: UserChanges): VNode {
   const add = async (value: Values): Promise<void> => {
     const name = value("name").trim();
     onPassword(await access.addUser(name, { groups: groupsIn(value("groups")), ...otherPassword(value) }));
-    await tell(`added ${name}`);
+    await notify(`added ${name}`);
   };
   const block = async (value: Values): Promise<void> => {
     const { name } = await access.changeUser(value("name").trim(), { blocked: true });
-    await tell(`blocked ${name}`);
+    await notify(`blocked ${name}`);
   };
   return (
     <>
@@ -106,14 +106,14 @@ function Actions({
   user,
   isMe,
   act,
-  tell,
+  notify,
   onPassword,
 }: UserChanges & { readonly user: User; readonly isMe: boolean }): VNode {
   const { name, groups, blocked } = user;
   const warning = isMe ? " This is your own user: you will be locked out." : "";
   const setGroups = async (value: Values): Promise<void> => {
     await access.changeUser(name, { groups: groupsIn(value("groups")) });
-    await tell(`changed the groups of ${name}`);
+    await notify(`changed the groups of ${name}`);
   };
   const setPassword = async (value: Values): Promise<void> => {
     if (isMe) {
@@ -123,13 +123,13 @@ function Actions({
     } else {
       onPassword(await access.changeUser(name, otherPassword(value) ?? { generatePassword: true }));
     }
-    await tell(`changed the password of ${name}`);
+    await notify(`changed the password of ${name}`);
   };
   const toggle = (): Promise<void> =>
     act(() => access.changeUser(name, { blocked: !blocked }), `${blocked ? "unblocked" : "blocked"} ${name}`);
   return (
     <div class="line">
-      <RightsOf user={user} />
+      <UserGrantsButton user={user} />
       <FormButton label="Groups" title={`Groups of ${name}`} action="Save" onSubmit={setGroups}>
         <Field
           label="Groups"
@@ -150,13 +150,13 @@ function Actions({
         <ConfirmButton
           label="Block"
           question={`Block ${name}? All connections of this user end.${warning}`}
-          onSure={toggle}
+          onConfirm={toggle}
         />
       )}
       <ConfirmButton
         label="Remove"
         question={`Remove ${name}, with grants, limits and sessions?${warning}`}
-        onSure={() => act(() => access.removeUser(name), `removed ${name}`)}
+        onConfirm={() => act(() => access.removeUser(name), `removed ${name}`)}
       />
     </div>
   );

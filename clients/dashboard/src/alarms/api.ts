@@ -1,6 +1,6 @@
 /** A client for the alarm rule routes, which only administrators may use. */
 import type * as Api from "../../../js/src/wire.js";
-import { ask, read, unlessOlder } from "../api.js";
+import { nullIfUnsupported, read, request } from "../api.js";
 
 /**
  * The timeout for saving an alarm rule. It is long because the node reads the last message of every matching
@@ -16,10 +16,15 @@ export const alarms = {
    * does not support alarms.
    */
   list: async (limit: number): Promise<readonly Api.Alarm[] | null> =>
-    (await read<Api.Alarms>(`alarms?limit=${limit}&consistency=local`).catch(unlessOlder))?.alarms ?? null,
+    (await read<Api.Alarms>(`alarms?limit=${limit}&consistency=local`).catch(nullIfUnsupported))?.alarms ??
+    null,
   set: async (name: string, settings: Api.AlarmSettings, dryRun: boolean): Promise<Api.AlarmChange> =>
-    (await ask("PUT", `${pathOf(name)}?dryRun=${dryRun}`, settings, AbortSignal.timeout(SET_MS_MAX))).json(),
-  remove: (name: string): Promise<unknown> => ask("DELETE", pathOf(name)),
-  mute: (name: string, time: string): Promise<unknown> => ask("POST", `${pathOf(name)}/mute`, { for: time }),
-  forget: (name: string, topic: string): Promise<unknown> => ask("POST", `${pathOf(name)}/forget`, { topic }),
+    (
+      await request("PUT", `${pathOf(name)}?dryRun=${dryRun}`, settings, AbortSignal.timeout(SET_MS_MAX))
+    ).json(),
+  remove: (name: string): Promise<unknown> => request("DELETE", pathOf(name)),
+  mute: (name: string, time: string): Promise<unknown> =>
+    request("POST", `${pathOf(name)}/mute`, { for: time }),
+  forget: (name: string, topic: string): Promise<unknown> =>
+    request("POST", `${pathOf(name)}/forget`, { topic }),
 };

@@ -7,7 +7,7 @@ import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useMemo } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.js";
 import type { AlarmRule } from "../../../js/src/wire.js";
-import type { Subject } from "../pins.js";
+import type { ChartSpec } from "../pins.js";
 import { Prose } from "../prose.js";
 import { mayManage } from "../rights.js";
 import { usePolled } from "../use-polled.js";
@@ -15,7 +15,7 @@ import { alarms } from "./api.js";
 import { type Threshold, thresholdsOf } from "./rules.js";
 import { TellMeWhen } from "./tell-me-when.js";
 
-const LOOK_EVERY_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 /**
  * The maximum number of alarm thresholds drawn on a chart. A chart of a topic filter could otherwise have one
  * for every matching topic.
@@ -41,12 +41,12 @@ interface ChartRulesProps {
 export function ChartRules({ identity, children }: ChartRulesProps): VNode {
   const isAdmin = mayManage(identity);
   const look = useCallback(async () => (isAdmin ? alarms.list(0) : null), [isAdmin]);
-  const { answer: rules, refresh } = usePolled(look, LOOK_EVERY_MS);
+  const { result: rules, refresh } = usePolled(look, POLL_INTERVAL_MS);
   const known = useMemo(() => rules && { rules, refresh, user: identity.user }, [rules, identity.user]);
   return <RulesContext.Provider value={known}>{children}</RulesContext.Provider>;
 }
 
-export function useThresholds(subject: Subject): { readonly drawn: Threshold[]; readonly more: number } {
+export function useThresholds(subject: ChartSpec): { readonly drawn: Threshold[]; readonly more: number } {
   const rules = useContext(RulesContext)?.rules;
   return useMemo(() => {
     const all = thresholdsOf(rules ?? [], subject);
@@ -54,7 +54,7 @@ export function useThresholds(subject: Subject): { readonly drawn: Threshold[]; 
   }, [rules, subject.topic, subject.field, subject.kind]);
 }
 
-export function ChartFoot({ subject }: { readonly subject: Subject }): VNode | null {
+export function ChartFoot({ subject }: { readonly subject: ChartSpec }): VNode | null {
   const known = useContext(RulesContext);
   const { drawn, more } = useThresholds(subject);
   // Show no footer if the rules are unavailable, or for system topics that alarm rules cannot watch.

@@ -2,9 +2,9 @@
  * Pure functions that build an alarm rule from form input, describe it in words, and derive chart thresholds
  * from it.
  */
-import { numberOf, WHOLE } from "../../../../common/fields.js";
+import { parseNumericValue, WHOLE } from "../../../../common/fields.js";
 import type { AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
-import type { Subject } from "../pins.js";
+import type { ChartSpec } from "../pins.js";
 import { overlaps } from "../rights.js";
 
 export const ALARMS_PREFIX = "$alarms/";
@@ -39,7 +39,10 @@ const NAME_PART_CHARACTERS_MAX = 30;
  * Suggests a name for a new alarm rule, such as `fridge-temperature-high`. The name appears at the start of
  * each alarm's text, and may contain only ASCII letters, digits and a few punctuation marks.
  */
-export function nameOf({ topic, field }: Pick<Subject, "topic" | "field">, trigger: Trigger): string {
+export function suggestRuleName(
+  { topic, field }: Pick<ChartSpec, "topic" | "field">,
+  trigger: Trigger,
+): string {
   const level = topic.split("/").findLast((one) => one !== "+") ?? "";
   const key = trigger === "silent" || field === WHOLE ? "" : (keysOf(field).at(-1) ?? "");
   const ending = { above: "high", below: "low", equal: "alarm", silent: "silent" }[trigger];
@@ -50,7 +53,7 @@ export function nameOf({ topic, field }: Pick<Subject, "topic" | "field">, trigg
 }
 
 /** Describes the conditions of an alarm rule, for example "t > 8 for 10m, until t < 6". */
-export function sentenceOf(rule: AlarmRule): string {
+export function describeRule(rule: AlarmRule): string {
   const { silent, when, for: lasting, until, where } = rule;
   const ofValue = (condition: string): string => condition.replace(/^(?=[=!<>])/, "value ");
   return [
@@ -89,7 +92,7 @@ function limitOf(condition: string | null, field: string): number | null {
   const [, path, , value = ""] = COMPARISON.exec(condition ?? "") ?? [];
   if (path === undefined) return null;
   const isOfField = JSON.stringify(keysOf(path.trim() || WHOLE)) === JSON.stringify(keysOf(field));
-  return isOfField ? numberOf(value) : null;
+  return isOfField ? parseNumericValue(value) : null;
 }
 
 export interface Threshold {
@@ -105,7 +108,7 @@ export interface Threshold {
  * Returns the alarm thresholds to draw on a chart. A counter chart has none, because its bars show increases
  * while rules compare the counter's absolute value.
  */
-export function thresholdsOf(rules: readonly AlarmRule[], { topic, field, kind }: Subject): Threshold[] {
+export function thresholdsOf(rules: readonly AlarmRule[], { topic, field, kind }: ChartSpec): Threshold[] {
   if (kind === "counter") return [];
   return rules.flatMap((rule) => {
     const raisesAt = overlaps(rule.filter, topic) ? limitOf(rule.when, field) : null;
@@ -113,6 +116,6 @@ export function thresholdsOf(rules: readonly AlarmRule[], { topic, field, kind }
     const clearsAt = limitOf(rule.until, field);
     const when = inWords(rule.when);
     const until = clearsAt === null ? rule.until : inWords(rule.until);
-    return { label: `${rule.name}: ${sentenceOf({ ...rule, when, until })}`, raisesAt, clearsAt };
+    return { label: `${rule.name}: ${describeRule({ ...rule, when, until })}`, raisesAt, clearsAt };
   });
 }

@@ -11,10 +11,10 @@ import { HOME } from "../api.js";
 import { jangadaLine } from "../command-lines.js";
 import { CopyDialog, Dialog } from "../dialog.js";
 import { Field, Form, type Values } from "../form.js";
-import { pinOf, type Subject } from "../pins.js";
+import { type ChartSpec, pinOf } from "../pins.js";
 import { Prose } from "../prose.js";
 import { alarms } from "./api.js";
-import { nameOf, sentenceOf, settingsOf, type Trigger } from "./rules.js";
+import { describeRule, settingsOf, suggestRuleName, type Trigger } from "./rules.js";
 
 const TITLE = "Tell me when";
 const TO_A_PHONE =
@@ -29,7 +29,7 @@ const TITLES: Readonly<Record<Trigger, string>> = {
 };
 
 interface TellMeWhenProps {
-  readonly subject: Subject;
+  readonly subject: ChartSpec;
   readonly user: string | null;
   readonly onSaved: () => void;
 }
@@ -71,7 +71,7 @@ export function TellMeWhen({ subject, user, onSaved }: TellMeWhenProps): VNode {
 }
 
 interface RuleFormProps {
-  readonly subject: Subject;
+  readonly subject: ChartSpec;
   readonly onCancel: () => void;
   readonly onSaved: (name: string) => void;
 }
@@ -117,7 +117,12 @@ function RuleForm({ subject, onCancel, onSaved }: RuleFormProps): VNode {
           {trigger !== "silent" && (
             <Field label="Field" name="field" defaultValue={subject.field === WHOLE ? "" : subject.field} />
           )}
-          <Field label="Name of the rule" name="name" defaultValue={nameOf(subject, trigger)} required />
+          <Field
+            label="Name of the rule"
+            name="name"
+            defaultValue={suggestRuleName(subject, trigger)}
+            required
+          />
         </div>
       </div>
       <div class="findings" role="status">
@@ -162,7 +167,7 @@ function Findings({ rule, previous, topics, raised, waiting, raisedTopics, warni
         <label class="replace">
           <input type="checkbox" required />
           <span>
-            <Prose text={`Replace the rule of this name (${previous.filter}: ${sentenceOf(previous)})`} />
+            <Prose text={`Replace the rule of this name (${previous.filter}: ${describeRule(previous)})`} />
           </span>
         </label>
       )}

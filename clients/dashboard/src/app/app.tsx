@@ -3,14 +3,14 @@ import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Access } from "../access/access.js";
 import { ClientsView } from "../clients/clients-view.js";
-import { Admitted } from "../login.js";
+import { LoginGate } from "../login.js";
 import { Notice } from "../notice.js";
 import { ClusterView } from "../overview/overview.js";
 import { type Report, useReport } from "../overview/use-report.js";
 import { mayManage, mayView } from "../rights.js";
 import { hashOf, type Route, routeOf } from "../route.js";
 import { TopicsView } from "../topics/topics-view.js";
-import { useLogin } from "../use-login.js";
+import { useAuthentication } from "../use-login.js";
 import type { Polled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
 import { WorkView } from "../work/work-view.js";
@@ -28,18 +28,18 @@ function useRoute(): Route {
 
 export function App(): VNode {
   const route = useRoute();
-  const login = useLogin(3_000);
+  const auth = useAuthentication(3_000);
   const { view } = route;
-  const report = useReport(login.showsForm ? null : login.identity, view === "cluster");
-  const title = login.showsForm ? "Log in" : TITLES[view];
+  const report = useReport(auth.showsForm ? null : auth.identity, view === "cluster");
+  const title = auth.showsForm ? "Log in" : TITLES[view];
   useEffect(() => {
     document.title = `${title} · Jangada`;
   }, [title]);
   return (
-    <Notice user={login.identity?.user}>
-      <Header login={login} view={view} report={report.answer} />
+    <Notice user={auth.identity?.user}>
+      <Header auth={auth} view={view} report={report.result} />
       <main>
-        <Admitted login={login}>{(identity) => viewOf({ route, identity }, report)}</Admitted>
+        <LoginGate auth={auth}>{(identity) => viewOf({ route, identity }, report)}</LoginGate>
       </main>
     </Notice>
   );

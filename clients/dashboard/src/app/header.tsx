@@ -10,7 +10,7 @@ import { countOfProblems, Sentence } from "../overview/problems.js";
 import type { Problem, Report } from "../overview/use-report.js";
 import { mayView } from "../rights.js";
 import { hashOf, VIEWS, type View } from "../route.js";
-import type { Login } from "../use-login.js";
+import type { AuthenticationState } from "../use-login.js";
 
 export const TITLES: Readonly<Record<View, string>> = {
   topics: "Topics",
@@ -21,14 +21,14 @@ export const TITLES: Readonly<Record<View, string>> = {
 };
 
 interface HeaderProps {
-  readonly login: Login;
+  readonly auth: AuthenticationState;
   readonly view: View;
   /** The cluster overview, or `null` if it has not loaded or the user may not see it. */
   readonly report: Report | null;
 }
 
-export function Header({ login, view, report }: HeaderProps): VNode {
-  const identity = login.showsForm ? null : login.identity;
+export function Header({ auth, view, report }: HeaderProps): VNode {
+  const identity = auth.showsForm ? null : auth.identity;
   return (
     <header class="top">
       <h1>
@@ -41,8 +41,8 @@ export function Header({ login, view, report }: HeaderProps): VNode {
       {identity !== null && (
         <>
           <Tabs identity={identity} current={view} problems={report?.problems ?? []} />
-          <Menu login={login} view={view} report={report} />
-          {view !== "cluster" && <Alarm failure={login.failure} worst={report?.problems[0]} />}
+          <Menu auth={auth} view={view} report={report} />
+          {view !== "cluster" && <Alarm failure={auth.failure} worst={report?.problems[0]} />}
         </>
       )}
     </header>
@@ -79,7 +79,7 @@ function Tabs({ identity, current, problems }: TabsProps): VNode {
   );
 }
 
-function Menu({ login, view, report }: HeaderProps): VNode {
+function Menu({ auth, view, report }: HeaderProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
   useEffect(() => setIsOpen(false), [view]);
   return (
@@ -96,24 +96,24 @@ function Menu({ login, view, report }: HeaderProps): VNode {
         </svg>
       </button>
       <div class="top-menu">
-        {report !== null && <p>{placeOf(report)}</p>}
+        {report !== null && <p>{describeNode(report)}</p>}
         <div class="elsewhere">
           <a href="docs">API docs</a>
           <a href="chat">Chat</a>
         </div>
-        {login.identity?.open && (
+        {auth.identity?.open && (
           <a class="badge" href={hashOf("access")}>
             open, no users
           </a>
         )}
-        <Account login={login} />
+        <Account auth={auth} />
       </div>
     </>
   );
 }
 
 /** Describes this node and its Raft role, for example "node 2 of 3, follows node 1". */
-function placeOf({ nodeId, nodes }: Report): string {
+function describeNode({ nodeId, nodes }: Report): string {
   if (nodes.length === 1) return `node ${nodeId}, alone`;
   const leader = nodes.find(({ role }) => role === "leader")?.id;
   const role =

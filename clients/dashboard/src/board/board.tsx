@@ -7,7 +7,7 @@ import { useLayoutEffect, useRef } from "preact/hooks";
 import type { TreeRow } from "../../../js/src/wire.js";
 import { copy } from "../commands.js";
 import { useRunAction } from "../notice.js";
-import { partsOf } from "../pins.js";
+import { parsePin } from "../pins.js";
 import { mayReadTopic } from "../rights.js";
 import { hashOf, type Route, routeOf } from "../route.js";
 import { type OwnPins, usePins } from "../topic/pinning.js";
@@ -63,10 +63,10 @@ function Tiles({ route, identity, rows, children, ownPins, add }: TilesProps): V
   const pins = isShared ? route.pins : ownPins;
   const found = useRef<readonly string[]>([]);
   found.current = suggestionsOf(rows, found.current).filter((pin) =>
-    mayReadTopic(identity, partsOf(pin).topic),
+    mayReadTopic(identity, parsePin(pin).topic),
   );
-  const room = isShared ? 0 : Math.max(0, SUGGESTIONS_MAX - pins.length);
-  const suggested = found.current.filter((pin) => !pins.includes(pin)).slice(0, room);
+  const freeSlots = isShared ? 0 : Math.max(0, SUGGESTIONS_MAX - pins.length);
+  const suggested = found.current.filter((pin) => !pins.includes(pin)).slice(0, freeSlots);
   if (pins.length + suggested.length === 0) return children;
   const { range } = route;
   const link = new URL(hashOf("topics", { pins, range }), location.href).href;

@@ -51,9 +51,9 @@ export function RaisedAlarms({ identity }: { readonly identity: Identity }): VNo
 }
 
 function List({ isAdmin }: { readonly isAdmin: boolean }): VNode | null {
-  const { answer, failure } = usePolled(look);
-  if (answer === null || answer.alarms.length === 0) return null;
-  const { alarms, hasMore, nowMs } = answer;
+  const { result, failure } = usePolled(look);
+  if (result === null || result.alarms.length === 0) return null;
+  const { alarms, hasMore, nowMs } = result;
   const items = alarms.map(({ key, text, topic, since }) => (
     <li key={key}>
       <a href={hashOf("topics", { topic })}>

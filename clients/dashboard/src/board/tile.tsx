@@ -4,8 +4,8 @@ import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import { WHOLE } from "../../../../common/fields.js";
 import { ChartFoot } from "../alarms/chart-rules.js";
-import { partsOf } from "../pins.js";
-import { LINES_OPENING, openingRange, type Range } from "../ranges.js";
+import { parsePin } from "../pins.js";
+import { defaultRange, FILTER_DEFAULT_RANGE, type Range } from "../ranges.js";
 import { mayReadTopic } from "../rights.js";
 import { hashOf } from "../route.js";
 import { Chart } from "../topic/chart.js";
@@ -17,7 +17,7 @@ import { hasLines } from "../topic/series.js";
 import type { TimeAxis } from "../topic/time-axis.js";
 import { usePolled } from "../use-polled.js";
 
-const LOOK_EVERY_MS = 2_000;
+const POLL_INTERVAL_MS = 2_000;
 const NAME_CHARACTERS_MAX = 200;
 
 interface TileProps {
@@ -30,7 +30,7 @@ interface TileProps {
 
 export function Tile(props: TileProps): VNode {
   const { pin, chosen: range, identity } = props;
-  const { topic, field, kind, unit } = partsOf(pin);
+  const { topic, field, kind, unit } = parsePin(pin);
   return (
     <li class="tile chart">
       <div class="tile-head">
@@ -48,7 +48,7 @@ export function Tile(props: TileProps): VNode {
       ) : (
         <p class="no-plot">You may not read this topic.</p>
       )}
-      <ChartFoot subject={partsOf(pin)} />
+      <ChartFoot subject={parsePin(pin)} />
     </li>
   );
 }
@@ -57,34 +57,34 @@ export function Tile(props: TileProps): VNode {
  * The topic state that a tile polls for its chart. `key` changes when the topic is deleted, which resets the
  * chart.
  */
-interface Glance {
+interface TileState {
   readonly newest: Stored | undefined;
   readonly nowMs: number;
   readonly opening: Range;
   readonly key: number;
 }
 
-function glanceAt(topic: string): () => Promise<Glance> {
+function tilePoller(topic: string): () => Promise<TileState> {
   const watch = watcherOf(topic);
   return async () => {
     if (hasLines(topic)) {
       const { messages, nowMs } = await pagesOf(topic)("messages", { last: 1 });
-      return { newest: messages[0], nowMs, opening: LINES_OPENING, key: 0 };
+      return { newest: messages[0], nowMs, opening: FILTER_DEFAULT_RANGE, key: 0 };
     }
     const { info, current, nowMs, deletions } = await watch();
-    return { newest: info && current, nowMs, opening: openingRange(info?.messages ?? 0), key: deletions };
+    return { newest: info && current, nowMs, opening: defaultRange(info?.messages ?? 0), key: deletions };
   };
 }
 
 function Watched({ pin, chosen, axis }: TileProps): VNode {
-  const subject = partsOf(pin);
+  const subject = parsePin(pin);
   const look = useMemo(() => {
-    const glance = glanceAt(subject.topic);
+    const glance = tilePoller(subject.topic);
     return () => inTurn(glance);
   }, [subject.topic]);
-  const { answer, failure } = usePolled(look, LOOK_EVERY_MS);
-  if (answer === null) return <p class="no-plot">{failure ?? "…"}</p>;
-  const { newest, nowMs, opening, key } = answer;
+  const { result, failure } = usePolled(look, POLL_INTERVAL_MS);
+  if (result === null) return <p class="no-plot">{failure ?? "…"}</p>;
+  const { newest, nowMs, opening, key } = result;
   if (newest === undefined) return <p class="no-plot">This topic has no message at the moment.</p>;
   return (
     <>

@@ -1,6 +1,6 @@
 /** The API calls of the Clients tab, and the encoding of the selected client and the search in the URL. */
 import type * as Api from "../../../js/src/wire.js";
-import { ask, type Client, read } from "../api.js";
+import { type Client, read, request } from "../api.js";
 
 export const STATES = ["refused", "connected", "away", "left"] as const;
 export type State = (typeof STATES)[number];
@@ -11,7 +11,7 @@ export interface ClientName extends Pick<Client, "id" | "edge"> {
 }
 
 export type FoundClient = ClientList["clients"][number];
-export type Answered = Pick<ClientList, "nodeId" | "unanswered">;
+export type ResponseCoverage = Pick<ClientList, "nodeId" | "unanswered">;
 export type ClientList = Api.ClientList;
 export type Connection = NonNullable<ClientReport["connection"]>;
 export type Session = NonNullable<ClientReport["session"]>;
@@ -43,7 +43,7 @@ export function writeName({ id, edge, node }: ClientName): string {
   return edge === "mqtt" ? id : [id, edge, node].join("\n");
 }
 
-export function nameOf(written: string): ClientName {
+export function parseClientName(written: string): ClientName {
   const [id = "", edge, node = null] = written.split("\n");
   return edge === "sse" || edge === "http" ? { id, edge, node } : { id, edge: "mqtt", node: null };
 }
@@ -58,10 +58,10 @@ export function reportOn({ id, edge, node }: ClientName): Promise<ClientReport> 
 }
 
 export const disconnect = ({ id, edge, node }: ClientName): Promise<unknown> =>
-  ask(
+  request(
     "DELETE",
     `client?${new URLSearchParams({ id, edge, ...(edge === "sse" && node !== null && { node }) })}`,
   );
 
 export const forget = (id: string): Promise<unknown> =>
-  ask("DELETE", `session?${new URLSearchParams({ id })}`);
+  request("DELETE", `session?${new URLSearchParams({ id })}`);

@@ -10,8 +10,8 @@ import { hashOf, type Route, routeOf } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import { replaceHash } from "../view.js";
 import { type FoundClient, findClients, type Search, STATES, searchOf, writeSearch } from "./api.js";
-import { FIGURE_COLUMNS, keyOf, leadingColumns, PLACE_COLUMNS } from "./columns.js";
-import { Disconnect, Forget, mayDisconnect, Unanswered } from "./parts.js";
+import { CONNECTION_COLUMNS, keyOf, leadingColumns, STATISTICS_COLUMNS } from "./columns.js";
+import { Disconnect, Forget, mayDisconnect, UnresponsiveNodes } from "./parts.js";
 
 const ROWS_FIRST = 100;
 /** The debounce delay of the search box. Each search makes every node scan all of its clients. */
@@ -45,7 +45,7 @@ export function ClientList({ route, mayAct }: { readonly route: Route; readonly 
   const text = useSettled(typed);
   const sort = ORDERS.has(route.sort) ? String(route.sort) : "lag";
   const [limit, setLimit] = useState(ROWS_FIRST);
-  const { answer, failure, refresh } = usePolled(
+  const { result, failure, refresh } = usePolled(
     useCallback(() => findClients({ text, state }, sort, limit), [text, state, sort, limit]),
   );
   const actions: Column<FoundClient> = {
@@ -61,34 +61,39 @@ export function ClientList({ route, mayAct }: { readonly route: Route; readonly 
     const link = (target as Element).closest<HTMLAnchorElement>("th a");
     if (link !== null) link.hash = hashOf("clients", { ...route, sort: routeOf(link.hash).sort });
   };
-  const rows = answer?.clients ?? [];
+  const rows = result?.clients ?? [];
   const none = state === undefined ? "No client has connected yet." : NONE[state];
   return (
     <section class="client-list" aria-labelledby="clients" onClickCapture={keepSearch}>
       <h2 id="clients">Clients</h2>
       <SearchBar route={route} search={{ text: typed, state }} />
       {failure !== null && <p class="failure">{failure}</p>}
-      {answer !== null && <Unanswered {...answer} />}
+      {result !== null && <UnresponsiveNodes {...result} />}
       <Grid
         caption={
-          answer?.more
+          result?.more
             ? `The first ${formatNumber(rows.length)} clients of all nodes`
             : "Clients of all nodes"
         }
-        columns={columnsFor(mayAct, [...leadingColumns(route), ...FIGURE_COLUMNS, ...PLACE_COLUMNS, actions])}
+        columns={columnsFor(mayAct, [
+          ...leadingColumns(route),
+          ...STATISTICS_COLUMNS,
+          ...CONNECTION_COLUMNS,
+          actions,
+        ])}
         rows={rows}
         keyOf={keyOf}
         sorting={{ view: "clients", by: sort }}
-        empty={answer === null ? "…" : text === "" ? none : "No client id, user or address has this text."}
+        empty={result === null ? "…" : text === "" ? none : "No client id, user or address has this text."}
       />
-      {answer !== null && rows.length === 0 && text.trim() !== "" && (
+      {result !== null && rows.length === 0 && text.trim() !== "" && (
         <p>
           <a href={hashOf("clients", { ...route, client: text.trim() })}>
             Why is <bdi>{text.trim()}</bdi> not connecting?
           </a>
         </p>
       )}
-      {answer?.more && limit < ROWS_MAX && (
+      {result?.more && limit < ROWS_MAX && (
         <button type="button" onClick={() => setLimit(ROWS_MAX)}>
           Show up to {formatNumber(ROWS_MAX)}
         </button>

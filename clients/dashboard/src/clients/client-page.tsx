@@ -16,21 +16,21 @@ import {
   type Connection,
   type FoundClient,
   findClients,
-  nameOf,
+  parseClientName,
   reportOn,
   type Session,
   type Will,
 } from "./api.js";
-import { keyOf, leadingColumns, PLACE_COLUMNS } from "./columns.js";
+import { CONNECTION_COLUMNS, keyOf, leadingColumns } from "./columns.js";
 import {
   Disconnect,
-  EDGES,
   Forget,
   isRefusal,
   mayDisconnect,
+  PROTOCOL_LABELS,
   Sentences,
   StateMark,
-  Unanswered,
+  UnresponsiveNodes,
 } from "./parts.js";
 
 const REFUSED_ROWS = 10;
@@ -40,16 +40,16 @@ const REFUSED_ROWS = 10;
  * be listed there under its IP address or a misspelt id.
  */
 async function load(written: string): Promise<{ report: ClientReport; refused: readonly FoundClient[] }> {
-  const report = await reportOn(nameOf(written));
+  const report = await reportOn(parseClientName(written));
   if (report.state !== "unknown") return { report, refused: [] };
   const { clients } = await findClients({ text: "", state: "refused" }, "lag", REFUSED_ROWS);
   return { report, refused: clients.filter(({ state }) => state === "refused") };
 }
 
 export function ClientPage({ route, mayAct }: { readonly route: Route; readonly mayAct: boolean }): VNode {
-  const client = nameOf(route.client);
-  const { answer, failure, refresh } = usePolled(useCallback(() => load(route.client), [route.client]));
-  const report = answer?.report;
+  const client = parseClientName(route.client);
+  const { result, failure, refresh } = usePolled(useCallback(() => load(route.client), [route.client]));
+  const report = result?.report;
   return (
     <div class="client-page">
       <section aria-labelledby="client">
@@ -70,18 +70,18 @@ export function ClientPage({ route, mayAct }: { readonly route: Route; readonly 
         </div>
         {failure !== null && <p class="failure">{failure}</p>}
         {report && <Diagnosis {...report} />}
-        {report && <Unanswered {...report} />}
+        {report && <UnresponsiveNodes {...report} />}
         {report && <Facts {...report} />}
       </section>
       {report && report.subscriptionCount > 0 && <Subscriptions {...report} />}
       {report && report.events.length > 0 && <Events events={report.events} />}
-      {answer !== null && answer.refused.length > 0 && (
+      {result !== null && result.refused.length > 0 && (
         <section aria-labelledby="refused">
           <h2 id="refused">Is it one of these?</h2>
           <Grid
             caption="Clients that were refused"
-            columns={[...leadingColumns(route), ...PLACE_COLUMNS]}
-            rows={answer.refused}
+            columns={[...leadingColumns(route), ...CONNECTION_COLUMNS]}
+            rows={result.refused}
             keyOf={keyOf}
             empty=""
           />
@@ -137,7 +137,7 @@ function connectionFacts(edge: ClientReport["edge"], connection: Connection): Fa
     `${formatRate(messages)}/s, ${formatBytes(Math.ceil(bytes))}/s`;
   const version = protocol === null ? "" : edge === "mqtt" ? ` ${protocol}` : ` over ${protocol}`;
   return [
-    ["Protocol", `${EDGES[edge]}${version}${encrypted ? " with TLS" : ""}`],
+    ["Protocol", `${PROTOCOL_LABELS[edge]}${version}${encrypted ? " with TLS" : ""}`],
     [
       "Keep-alive",
       keepAliveSeconds === null ? null : keepAliveSeconds === 0 ? "off" : `${keepAliveSeconds} s`,
@@ -148,7 +148,7 @@ function connectionFacts(edge: ClientReport["edge"], connection: Connection): Fa
   ];
 }
 
-function lifeOf({ kept, expirySeconds, endsAt }: Session): string {
+function describeExpiry({ kept, expirySeconds, endsAt }: Session): string {
   if (endsAt !== null) return `expires in ${formatSpan(Math.max(0, endsAt - Date.now()))}`;
   if (!kept) return "ends with the connection";
   return expirySeconds === null
@@ -180,7 +180,7 @@ function Facts({ edge, connection, session, will, events: [last] }: ClientReport
     ...(connection === null ? [] : connectionFacts(edge, connection)),
     ["Lag", lagging && LAG.cell(lagging)],
     ["In flight", session && formatNumber(session.inFlight)],
-    ["Session", session && lifeOf(session)],
+    ["Session", session && describeExpiry(session)],
     ["Last will", will ? <WillText key="will" {...will} /> : connection && edge === "mqtt" ? "none" : null],
   ];
   const facts = all.filter(([, value]) => value);

@@ -7,7 +7,7 @@ import { Name } from "../name.js";
 import { hashOf, type Route } from "../route.js";
 import { cut } from "../topic/message.js";
 import { type ClientEvent, type FoundClient, writeName } from "./api.js";
-import { EDGES, isRefusal, StateMark } from "./parts.js";
+import { isRefusal, PROTOCOL_LABELS, StateMark } from "./parts.js";
 
 /**
  * The maximum length of the subscription filters shown in a row. The client's detail page shows them in full.
@@ -76,9 +76,9 @@ export function leadingColumns(route: Route): readonly Column<FoundClient>[] {
   ];
 }
 
-export const PLACE_COLUMNS: readonly Column<FoundClient>[] = [
+export const CONNECTION_COLUMNS: readonly Column<FoundClient>[] = [
   USER,
-  { name: "By", cell: ({ edge }) => EDGES[edge] },
+  { name: "By", cell: ({ edge }) => PROTOCOL_LABELS[edge] },
   { name: "From", cell: ({ address }) => <Name text={address || "-"} /> },
   { name: "Node", cell: ({ node }) => <Name text={node ?? "-"} /> },
 ];
@@ -91,7 +91,7 @@ function whileConnected(column: Column<FoundClient>): Column<FoundClient> {
   return { ...column, cell: (client) => (client.state === "connected" ? column.cell(client) : "") };
 }
 
-export const FIGURE_COLUMNS: readonly Column<FoundClient>[] = [
+export const STATISTICS_COLUMNS: readonly Column<FoundClient>[] = [
   { ...LAG, cell: (client) => (client.state === "connected" || client.hasSession ? LAG.cell(client) : "") },
   whileConnected(rateColumn("In/s", "messagesIn")),
   whileConnected(rateColumn("Out/s", "messagesOut")),

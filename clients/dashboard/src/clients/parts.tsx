@@ -3,9 +3,16 @@ import type { VNode } from "preact";
 import { ConfirmButton } from "../confirm-button.js";
 import { useRunAction } from "../notice.js";
 import { Prose } from "../prose.js";
-import { type Answered, type ClientEvent, type ClientName, disconnect, forget, type State } from "./api.js";
+import {
+  type ClientEvent,
+  type ClientName,
+  disconnect,
+  forget,
+  type ResponseCoverage,
+  type State,
+} from "./api.js";
 
-export const EDGES = { mqtt: "MQTT", sse: "SSE", http: "HTTP" } as const;
+export const PROTOCOL_LABELS = { mqtt: "MQTT", sse: "SSE", http: "HTTP" } as const;
 
 export const isRefusal = (event: ClientEvent | null): boolean => event?.kind.endsWith("_refused") === true;
 
@@ -30,7 +37,7 @@ export function Sentences({ text }: { readonly text: string }): VNode {
   return <>{parts}</>;
 }
 
-export function Unanswered({ unanswered }: Answered): VNode | null {
+export function UnresponsiveNodes({ unanswered }: ResponseCoverage): VNode | null {
   if (unanswered.length === 0) return null;
   return (
     <p class="warning">
@@ -57,7 +64,7 @@ export function Disconnect({ client, onDone }: ActionProps): VNode {
     <ConfirmButton
       label="Disconnect"
       question={`Disconnect ${client.id}? It may come back.`}
-      onSure={async () =>
+      onConfirm={async () =>
         (await runAction(() => disconnect(client), `disconnected ${client.id}`)) && onDone()
       }
     />
@@ -70,7 +77,7 @@ export function Forget({ client: { id }, onDone }: ActionProps): VNode {
     <ConfirmButton
       label="Forget"
       question={`Forget ${id}? Its subscriptions, and the messages that wait for it, are lost.`}
-      onSure={async () => (await runAction(() => forget(id), `forgot ${id}`)) && onDone()}
+      onConfirm={async () => (await runAction(() => forget(id), `forgot ${id}`)) && onDone()}
     />
   );
 }

@@ -6,7 +6,7 @@ import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
 import type UPlot from "uplot";
 import { formatClock } from "../time-of-day.js";
-import { axisOf, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
+import { axisStyle, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
 import type { Point } from "./use-report.js";
 
 export interface ChartKind {
@@ -63,7 +63,7 @@ function dataOf({ lines }: ChartKind, points: readonly Point[]): UPlot.AlignedDa
 }
 
 function optionsOf(element: HTMLElement, { lines, show, steps }: ChartKind): PlotOptions {
-  const axis = axisOf(element);
+  const axis = axisStyle(element);
   return {
     height: HEIGHT,
     cursor: { y: false, drag: { x: false }, points: { show: false } },

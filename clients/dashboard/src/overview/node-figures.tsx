@@ -25,7 +25,7 @@ const KINDS: readonly ChartKind[] = [
   { title: "Clients", lines: { connected: "clients" }, show: formatNumber },
 ];
 
-export function NodeFigures({
+export function NodeCharts({
   report: { nodeId, nodes, edges = [], history, now },
 }: {
   readonly report: Report;

@@ -10,7 +10,7 @@ import { type Column, Grid, type GridProps } from "../grid.js";
 import { Name } from "../name.js";
 import { hashOf } from "../route.js";
 import type { Polled } from "../use-polled.js";
-import { NodeFigures } from "./node-figures.js";
+import { NodeCharts } from "./node-figures.js";
 import { Problems } from "./problems.js";
 import { RetentionRules } from "./retention-rules.js";
 import type { ClientOfNode, Report } from "./use-report.js";
@@ -23,27 +23,27 @@ interface ClusterViewProps {
   readonly mayAct: boolean;
 }
 
-export function ClusterView({ report: { answer, failure }, mayAct }: ClusterViewProps): VNode {
+export function ClusterView({ report: { result, failure }, mayAct }: ClusterViewProps): VNode {
   return (
     <div class="stack">
       {failure !== null ? (
         <section class="problems" data-severity="critical" aria-labelledby="problems">
           <h2 id="problems">No current statistics</h2>
           <p role="alert">{failure}</p>
-          {answer !== null && (
-            <p class="hint">Those below are from {new Date(answer.at).toLocaleString()}.</p>
+          {result !== null && (
+            <p class="hint">Those below are from {new Date(result.at).toLocaleString()}.</p>
           )}
         </section>
-      ) : answer === null ? (
+      ) : result === null ? (
         <p>…</p>
       ) : (
-        <Problems problems={answer.problems} />
+        <Problems problems={result.problems} />
       )}
-      {answer !== null && <Traffic report={answer} />}
-      <Members nodes={[...(answer?.nodes ?? []), ...(answer?.edges ?? [])]} mayAct={mayAct} />
-      {answer?.retention !== undefined && <RetentionRules rules={answer.retention} mayAct={mayAct} />}
-      {answer !== null && <NodeFigures report={answer} />}
-      {answer !== null && <Rankings {...answer} />}
+      {result !== null && <Traffic report={result} />}
+      <Members nodes={[...(result?.nodes ?? []), ...(result?.edges ?? [])]} mayAct={mayAct} />
+      {result?.retention !== undefined && <RetentionRules rules={result.retention} mayAct={mayAct} />}
+      {result !== null && <NodeCharts report={result} />}
+      {result !== null && <Rankings {...result} />}
     </div>
   );
 }

@@ -7,7 +7,7 @@ import { formatBytes, formatNumber, formatSpan } from "../../../../common/format
 import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
 import { Prose } from "../prose.js";
-import { keptFor } from "../retention.js";
+import { describeRetention } from "../retention.js";
 import { hashOf } from "../route.js";
 import { RuleButton } from "./rule-dialog.js";
 import type { Report } from "./use-report.js";
@@ -41,7 +41,7 @@ const COLUMNS: readonly Column<Rule>[] = [
     name: "State",
     cell: ({ state }) => <span class={TONES[state] ?? "failure"}>{state.replace("_", " ")}</span>,
   },
-  { name: "Retention", cell: keptFor },
+  { name: "Retention", cell: describeRetention },
   { name: "Use", cell: (rule) => <Use {...rule} /> },
   { name: "History", cell: reachOf },
   { name: "When full", cell: ({ bytes, whenFull }) => (bytes === null ? null : whenFull) },

@@ -6,7 +6,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber } from "../../../../common/format.js";
 import type * as Api from "../../../js/src/wire.js";
-import { ask, read } from "../api.js";
+import { read, request } from "../api.js";
 import { Dialog } from "../dialog.js";
 import { Field, Form, type Values } from "../form.js";
 import { useRunAction } from "../notice.js";
@@ -87,7 +87,7 @@ function RuleForm({ rule, removes, close }: RuleFormProps): VNode {
     const filter = rule?.filter ?? value("filter").trim();
     const [method, limits] = removes ? ["DELETE"] : ["PUT", limitsOf(value)];
     const trial: Api.RetentionChange = await (
-      await ask(method, addressOf(filter, { dryRun: true }), limits)
+      await request(method, addressOf(filter, { dryRun: true }), limits)
     ).json();
     const doubts = [
       trial.removes.messages > 0 &&
@@ -100,7 +100,7 @@ function RuleForm({ rule, removes, close }: RuleFormProps): VNode {
       setDoubted(change);
       throw new Error(`${doubts.join(" ")} Nothing was changed yet.`);
     }
-    await ask(method, addressOf(filter), limits);
+    await request(method, addressOf(filter), limits);
     close();
     await runAction(async () => undefined, `${removes ? "removed" : "set"} the rule ${filter}`);
   };

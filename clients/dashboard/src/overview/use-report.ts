@@ -56,5 +56,5 @@ export function useReport(identity: Identity | null, hasHistory: boolean): Polle
     [mayAsk, hasHistory, identity?.user],
   );
   const polled = usePolled<Report | null>(load, hasHistory ? 2_000 : 5_000);
-  return mayAsk ? polled : { ...polled, answer: null };
+  return mayAsk ? polled : { ...polled, result: null };
 }

@@ -55,7 +55,7 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
         <ConfirmButton
           label="Clear retained"
           question={`Clear the retained message of ${name}? Its subscribers get an empty message.`}
-          onSure={() =>
+          onConfirm={() =>
             act(() => jangada.publish(name, "", { retain: true }), `cleared the retained message of ${name}`)
           }
         />
@@ -81,7 +81,7 @@ export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VN
           <ConfirmButton
             label="Delete"
             question={`Delete ${name} with its ${counted(messages)}?`}
-            onSure={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
+            onConfirm={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
           />
         </>
       )}

@@ -2,8 +2,8 @@
  * Builds one-line summaries of JSON payloads for the message list. Fields whose values change between
  * messages come first.
  */
-import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
-import { fieldsOf } from "../../../../common/fields.js";
+import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.js";
+import { flattenJsonFields } from "../../../../common/fields.js";
 import type { Stored } from "./pages.js";
 
 const PAYLOAD_CHARACTERS_MAX = 2_048;
@@ -12,12 +12,12 @@ const LINE_CHARACTERS = 240;
 /**
  * A cache of each message's parsed fields. The list is refreshed every second, mostly with the same messages.
  */
-const parsed = new WeakMap<Stored, Fields>();
+const parsed = new WeakMap<Stored, FieldsByPath>();
 
-function fieldsIn(message: Stored): Fields {
+function fieldsIn(message: Stored): FieldsByPath {
   const { payload = "" } = message;
   const text = payload.length <= PAYLOAD_CHARACTERS_MAX && /^\s*\{/.test(payload) ? payload : "";
-  const fields = parsed.get(message) ?? fieldsOf(text, 2 * PAYLOAD_CHARACTERS_MAX) ?? new Map();
+  const fields = parsed.get(message) ?? flattenJsonFields(text, 2 * PAYLOAD_CHARACTERS_MAX) ?? new Map();
   parsed.set(message, fields);
   return fields;
 }
@@ -26,13 +26,13 @@ function fieldsIn(message: Stored): Fields {
  * Returns a one-line summary for each message whose JSON payload has several fields. All summaries for a
  * topic list the fields in the same order.
  */
-export function briefsOf(messages: readonly Stored[]): ReadonlyMap<Stored, string> {
+export function summariesOf(messages: readonly Stored[]): ReadonlyMap<Stored, string> {
   const byTopic = new Map<string, Stored[]>(messages.map(({ topic }) => [topic, []]));
   for (const message of messages) if (fieldsIn(message).size > 1) byTopic.get(message.topic)?.push(message);
   const briefs = new Map<Stored, string>();
   for (const ofTopic of byTopic.values()) {
     const payloads = ofTopic.map(fieldsIn);
-    const paths = byInterest(
+    const paths = sortByInterest(
       new Set(payloads.flatMap((fields) => [...fields.keys()])),
       changingPaths(payloads),
     );

@@ -3,22 +3,22 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { numericFieldsOf } from "../../../../common/fields.js";
 import { read } from "../api.js";
-import { pinOf, type Subject } from "../pins.js";
+import { type ChartSpec, pinOf } from "../pins.js";
 import { RANGES, type Range, shorter } from "../ranges.js";
 import { usePolled } from "../use-polled.js";
 import { Figure } from "./figure.js";
 import type { Stored } from "./pages.js";
-import { LOOK_EVERY_MS, queryOf, turns } from "./requests.js";
-import { type Charted, chartedOf, firstMsOf, hasLines, type ReadSeries } from "./series.js";
+import { POLL_INTERVAL_MS, queryOf, serialQueue } from "./requests.js";
+import { type ChartData, firstMsOf, hasLines, loadChartData, type ReadSeries } from "./series.js";
 import type { TimeAxis } from "./time-axis.js";
 
 /**
  * A separate queue for chart requests, so that a slow time series query does not delay the current value or
  * the message history.
  */
-const inTurn = turns();
+const inTurn = serialQueue();
 /** The timeout for a time series query, for which the node may have to read millions of messages. */
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 /**
  * The pause after a chart update: the update's duration multiplied by `times`, up to `msMax`. It limits the
  * load that charting a busy topic puts on the node.
@@ -31,7 +31,7 @@ const REST = { times: 10, msMax: 10_000 } as const;
 const RENEW_MS = 60_000;
 
 interface ChartProps {
-  readonly subject: Subject;
+  readonly subject: ChartSpec;
   readonly axis: TimeAxis;
   /** The chart's default time range, or `undefined` if the user has selected a range. */
   readonly opening: Range | undefined;
@@ -57,11 +57,11 @@ export function Chart(props: ChartProps): VNode {
 
 function useCharted(
   props: ChartProps & { readonly range: Range },
-): ReturnType<typeof usePolled<Charted | null>> {
+): ReturnType<typeof usePolled<ChartData | null>> {
   const latest = useRef(props);
   latest.current = props;
   const look = useMemo(() => {
-    let charted = null as Charted | null;
+    let charted = null as ChartData | null;
     let newestId = "";
     let readAt = 0;
     let restsUntil = 0;
@@ -72,21 +72,21 @@ function useCharted(
         if (startedAt < restsUntil || (newest.id === newestId && startedAt < readAt + RENEW_MS))
           return charted;
         const readSeries: ReadSeries = (path, query) =>
-          read(`${path}?${queryOf(query)}`, AbortSignal.any([left, AbortSignal.timeout(PATIENCE_MS)]));
-        charted = await chartedOf(readSeries, subject, range, nowMs);
+          read(`${path}?${queryOf(query)}`, AbortSignal.any([left, AbortSignal.timeout(TIMEOUT_MS)]));
+        charted = await loadChartData(readSeries, subject, range, nowMs);
         [newestId, readAt] = [newest.id, performance.now()];
         restsUntil = readAt + Math.min(REST.msMax, REST.times * (readAt - startedAt));
         return charted;
       });
   }, []);
-  return usePolled(look, LOOK_EVERY_MS);
+  return usePolled(look, POLL_INTERVAL_MS);
 }
 
 function Charting(props: ChartProps & { readonly range: Range }): VNode {
   const { subject, axis, opening = "all", range, newest, nowMs, showsWarnings = false } = props;
-  const { answer, failure } = useCharted(props);
+  const { result, failure } = useCharted(props);
   const self = useRef({}).current;
-  const firstMs = (answer && firstMsOf(answer)) ?? undefined;
+  const firstMs = (result && firstMsOf(result)) ?? undefined;
   useLayoutEffect(() => axis.note(self, { opening, nowMs, firstMs }), [opening, nowMs, firstMs]);
   useLayoutEffect(() => () => axis.note(self, null), []);
   const current = useMemo(() => {
@@ -102,12 +102,12 @@ function Charting(props: ChartProps & { readonly range: Range }): VNode {
   return (
     <>
       <Figure
-        {...{ subject, current, nowMs, span: axis, charted: answer }}
-        instead={answer === null ? (failure ?? "…") : empty}
+        {...{ subject, current, nowMs, span: axis, charted: result }}
+        instead={result === null ? (failure ?? "…") : empty}
       />
-      {answer !== null && failure !== null && <p class="failure">{failure}</p>}
+      {result !== null && failure !== null && <p class="failure">{failure}</p>}
       {showsWarnings &&
-        answer?.warnings.map((warning) => (
+        result?.warnings.map((warning) => (
           <p key={warning} class="hint warnings">
             {warning}
           </p>

@@ -1,5 +1,5 @@
 /** Pure functions that compare two payloads: field by field for JSON, and line by line otherwise. */
-import { ANALYSED_CHARACTERS_MAX, fieldsOf } from "../../../../common/fields.js";
+import { ANALYSED_CHARACTERS_MAX, flattenJsonFields } from "../../../../common/fields.js";
 
 /**
  * The maximum size of the line diff's table (old lines times new lines). Above it, the whole differing region
@@ -28,8 +28,8 @@ export type Difference =
 export function differenceOf(before: string, after: string): Difference {
   if (before === after) return { kind: "same" };
   if (Math.max(before.length, after.length) > ANALYSED_CHARACTERS_MAX) return { kind: "too large" };
-  const old = fieldsOf(before);
-  const now = fieldsOf(after);
+  const old = flattenJsonFields(before);
+  const now = flattenJsonFields(after);
   if (old === null || now === null) return { kind: "lines", changes: changedLines(before, after) };
   const changes = [...new Set([...now.keys(), ...old.keys()])]
     .map((place) => ({ place, before: old.get(place), after: now.get(place) }))
@@ -51,7 +51,7 @@ export function sharedEnds<Item>(one: ArrayLike<Item>, other: ArrayLike<Item>): 
 }
 
 /** Returns the old and new index of each unchanged line, by finding a longest common subsequence. */
-function keptLines(old: readonly string[], now: readonly string[]): [inOld: number, inNow: number][] {
+function unchangedLines(old: readonly string[], now: readonly string[]): [inOld: number, inNow: number][] {
   if (old.length * now.length > CELLS_MAX) return [];
   const width = now.length + 1;
   const table = new Uint16Array((old.length + 1) * width);
@@ -62,13 +62,13 @@ function keptLines(old: readonly string[], now: readonly string[]): [inOld: numb
         old[x] === now[y] ? longest(x + 1, y + 1) + 1 : Math.max(longest(x + 1, y), longest(x, y + 1));
     }
   }
-  const kept: [number, number][] = [];
+  const unchanged: [number, number][] = [];
   for (let [x, y] = [0, 0]; x < old.length && y < now.length; ) {
-    if (old[x] === now[y]) kept.push([x++, y++]);
+    if (old[x] === now[y]) unchanged.push([x++, y++]);
     else if (longest(x + 1, y) >= longest(x, y + 1)) x += 1;
     else y += 1;
   }
-  return kept;
+  return unchanged;
 }
 
 function changedLines(before: string, after: string): Change[] {
@@ -81,7 +81,7 @@ function changedLines(before: string, after: string): Change[] {
   const changes: Change[] = [];
   let x = 0;
   let y = 0;
-  for (const [oldEnd, nowEnd] of [...keptLines(old, now), [old.length, now.length] as const]) {
+  for (const [oldEnd, nowEnd] of [...unchangedLines(old, now), [old.length, now.length] as const]) {
     while (x < oldEnd || y < nowEnd) {
       changes.push({
         // Use the new line number, or the old one if the line was removed.

@@ -15,7 +15,7 @@ import {
 
 const PAGE_MESSAGES = 50;
 /** The maximum number of messages that a polling request reads, which bounds its cost at any publish rate. */
-const LOOK_MESSAGES = 100;
+const POLL_MESSAGES = 100;
 const PAGE_BYTES = 512 * 1024;
 /**
  * The maximum length of the message list: `following` while it only shows new messages, and `paging` once the
@@ -35,7 +35,7 @@ export interface Line {
   readonly missing?: "passed over" | "trimmed";
 }
 
-export interface FeedState {
+export interface MessageListState {
   /** The entries of the message list, newest first. */
   readonly lines: readonly Line[];
   /** The number of new messages received through live updates. */
@@ -68,7 +68,7 @@ function linesOf({ messages }: Pick<Page, "messages">, missing?: Line["missing"]
 }
 
 /** A paginated, live-updating list of messages. Its methods must not be called concurrently. */
-export class Feed {
+export class MessageList {
   readonly #read: ReadPage;
   readonly #from: string;
   #messageBytes: number;
@@ -78,7 +78,7 @@ export class Feed {
   /** The event id before which the next older page is read, or `null` if there are no older messages. */
   #before: string | null = null;
   #nextRetained: string | null = null;
-  #state: FeedState = {
+  #state: MessageListState = {
     lines: [],
     received: 0,
     hasOlder: false,
@@ -101,7 +101,7 @@ export class Feed {
    * Polls for new messages, and returns the updated state. If the caller passes the id of the topic's newest
    * message and it has already been read, no request is made.
    */
-  async look(newestId?: string | null): Promise<FeedState> {
+  async poll(newestId?: string | null): Promise<MessageListState> {
     const cursor = this.#cursor;
     if (cursor === null) await this.#begin();
     else if (this.#state.hasNewer) return this.#state;
@@ -111,7 +111,7 @@ export class Feed {
     return this.#state;
   }
 
-  get state(): FeedState {
+  get state(): MessageListState {
     return this.#state;
   }
 
@@ -133,7 +133,7 @@ export class Feed {
 
   async moreRetained(): Promise<void> {
     const cursor = this.#nextRetained;
-    const limit = this.#count(LOOK_MESSAGES);
+    const limit = this.#count(POLL_MESSAGES);
     const page = await this.#read("retained", { limit, consistency: "local", ...(cursor && { cursor }) });
     this.#cursor ??= page.position;
     this.#nextRetained = page.next;
@@ -158,7 +158,7 @@ export class Feed {
   }
 
   async #follow(cursor: string): Promise<void> {
-    const limit = this.#count(LOOK_MESSAGES);
+    const limit = this.#count(POLL_MESSAGES);
     // Skip the page after the cursor while messages arrive faster than they can be read, because it would be
     // discarded.
     const next = this.#state.isFlooded ? null : await this.#read("messages", { after: cursor, limit });
@@ -168,7 +168,7 @@ export class Feed {
       return;
     }
     if (next !== null) this.#measure(next.messages);
-    const newest = await newestPage(this.#read, this.#count(LOOK_MESSAGES));
+    const newest = await newestPage(this.#read, this.#count(POLL_MESSAGES));
     const isNew = ({ id }: Stored): boolean => positionOf(id) > positionOf(cursor);
     const fresh = newest.messages.filter(isNew);
     // Find the first message after the cursor, to detect skipped messages. If the newest page reaches back to
@@ -227,7 +227,7 @@ export class Feed {
     this.#change({ lines, hasNewer, isFlooded: false });
   }
 
-  #change(part: Partial<FeedState>): void {
+  #change(part: Partial<MessageListState>): void {
     const ends = { hasOlder: this.#before !== null, hasMoreRetained: this.#nextRetained !== null };
     this.#state = { ...this.#state, ...part, ...ends };
   }

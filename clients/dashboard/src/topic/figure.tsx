@@ -4,38 +4,38 @@
  */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { numberOf } from "../../../../common/fields.js";
+import { parseNumericValue } from "../../../../common/fields.js";
 import { formatNumber, formatSpan } from "../../../../common/format.js";
 import { useThresholds } from "../alarms/chart-rules.js";
-import { type Subject, unitOf } from "../pins.js";
+import { type ChartSpec, unitOf } from "../pins.js";
 import type { Span } from "../ranges.js";
 import { barLine, overdueAtMs, readingLine, stateLine, type Vertex } from "./lines.js";
 import { cut, formatMoment } from "./message.js";
-import { COLOURS, formatValue, LINES_MAX, type Look, usePlotOf } from "./plot.js";
-import { type Charted, hasLines, hasOnlySwitches, type Line, type Point } from "./series.js";
+import { COLOURS, formatValue, LINES_MAX, type PlotStyle, usePlotOf } from "./plot.js";
+import { type ChartData, hasLines, hasOnlySwitches, type Line, type Point } from "./series.js";
 
 const VALUE_CHARACTERS_MAX = 24;
 const NAME_CHARACTERS_MAX = 60;
 
-interface Reading {
+interface CaptionValue {
   readonly text: string;
   readonly atMs: number;
 }
 
 interface FigureProps {
-  readonly subject: Subject;
-  readonly charted: Charted | null;
+  readonly subject: ChartSpec;
+  readonly charted: ChartData | null;
   readonly span: Span;
   readonly nowMs: number;
   /** The field's value in the newest message, as written in the payload. */
-  readonly current: Reading | undefined;
+  readonly current: CaptionValue | undefined;
   /** The placeholder text to show while the chart has no points. */
   readonly instead: string;
 }
 
 interface DrawnLine extends Line {
   readonly vertices: readonly Vertex[];
-  readonly newest: Reading;
+  readonly newest: CaptionValue;
   readonly overdueAtMs: number;
 }
 
@@ -56,7 +56,7 @@ function withUnit(text: string, unit: string): string {
 export function Figure(props: FigureProps): VNode {
   const { subject, charted, current, nowMs, instead } = props;
   if (charted !== null && charted.lines.length > 0) return <Drawn {...props} charted={charted} />;
-  const mayRest = subject.kind === "state" || [0, 1].includes(numberOf(current?.text ?? "") ?? 0);
+  const mayRest = subject.kind === "state" || [0, 1].includes(parseNumericValue(current?.text ?? "") ?? 0);
   const silentMs = charted === null || current === undefined || mayRest ? 0 : nowMs - current.atMs;
   return (
     <figure>
@@ -68,17 +68,17 @@ export function Figure(props: FigureProps): VNode {
   );
 }
 
-function lookOf({ kind }: Subject, charted: Charted): Look["shape"] {
+function lookOf({ kind }: ChartSpec, charted: ChartData): PlotStyle["shape"] {
   if (kind === "counter") return "bars";
   if (hasOnlySwitches(charted)) return "switch";
   return kind === "state" ? "steps" : "line";
 }
 
 function drawnLines(
-  { stepMs, lines: all }: Charted,
-  shape: Look["shape"],
+  { stepMs, lines: all }: ChartData,
+  shape: PlotStyle["shape"],
   span: Span,
-  current?: Reading,
+  current?: CaptionValue,
 ): DrawnLine[] {
   const lines = all.slice(0, LINES_MAX);
   const isState = shape === "switch" || shape === "steps";
@@ -106,7 +106,7 @@ function Drawn({
   span,
   nowMs,
   current,
-}: FigureProps & { readonly charted: Charted }): VNode {
+}: FigureProps & { readonly charted: ChartData }): VNode {
   const shape = useMemo(() => lookOf(subject, charted), [charted]);
   // `current` is deliberately not a dependency, because the loaded points may not include the newest message
   // yet.
@@ -157,7 +157,7 @@ function Drawn({
 }
 
 interface ValueProps {
-  readonly reading: Reading;
+  readonly reading: CaptionValue;
   readonly unit: string;
   /** The time since the last value if the next one is overdue, and 0 otherwise. */
   readonly silentMs: number;

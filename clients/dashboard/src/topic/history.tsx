@@ -6,19 +6,19 @@ import { Name } from "../name.js";
 import type { PayloadForm } from "../payload.js";
 import { hashOf, type Route } from "../route.js";
 import { messageOf, usePolled } from "../use-polled.js";
-import { briefsOf } from "./briefs.js";
+import { summariesOf } from "./briefs.js";
 import { Changes } from "./changes.js";
-import { Feed, type FeedState, type Line } from "./feed.js";
+import { type Line, MessageList, type MessageListState } from "./feed.js";
 import { Moment, Payload } from "./message.js";
 import type { Stored } from "./pages.js";
-import { inTurn, LOOK_EVERY_MS, pagesOf } from "./requests.js";
+import { inTurn, POLL_INTERVAL_MS, pagesOf } from "./requests.js";
 import { bytesOf, clearsRetained, lineOf } from "./stored.js";
 
 type Turning = "older" | "newer" | "moreRetained";
 
 export interface Followed {
   /** The state of the message list, or `null` until the first response arrives. */
-  readonly state: FeedState | null;
+  readonly state: MessageListState | null;
   readonly failure: string | null;
   readonly turnPage: (way: Turning) => Promise<void>;
 }
@@ -35,13 +35,13 @@ interface Following {
 /**
  * Polls the messages of a topic or filter. Changes to `topic` and `from` after the first render are ignored.
  */
-export function useFeed({ topic, from, isPaused, newestId, messageBytes }: Following): Followed {
-  const [feed] = useState(() => new Feed(pagesOf(topic), from, messageBytes));
-  const [state, setState] = useState<FeedState | null>(null);
+export function useMessageList({ topic, from, isPaused, newestId, messageBytes }: Following): Followed {
+  const [feed] = useState(() => new MessageList(pagesOf(topic), from, messageBytes));
+  const [state, setState] = useState<MessageListState | null>(null);
   const look = useCallback(async () => {
-    if (!isPaused) setState(await inTurn(() => feed.look(newestId)));
+    if (!isPaused) setState(await inTurn(() => feed.poll(newestId)));
   }, [feed, isPaused, newestId]);
-  const { failure } = usePolled(look, LOOK_EVERY_MS);
+  const { failure } = usePolled(look, POLL_INTERVAL_MS);
   const turnPage = async (way: Turning): Promise<void> => {
     await inTurn(() => feed[way]());
     setState(feed.state);
@@ -57,7 +57,7 @@ interface HistoryProps {
 }
 
 export function History({ followed: { state, turnPage }, form, route }: HistoryProps): VNode {
-  const briefs = useMemo(() => briefsOf(state?.lines.map(({ message }) => message) ?? []), [state?.lines]);
+  const briefs = useMemo(() => summariesOf(state?.lines.map(({ message }) => message) ?? []), [state?.lines]);
   if (state === null) return <p class="hint">…</p>;
   const { lines, hasNewer, hasOlder, hasMoreRetained, isFlooded } = state;
   // Index the messages by offset and topic, so that each row can be compared with the previous message of its

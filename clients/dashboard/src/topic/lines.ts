@@ -14,7 +14,7 @@ const SILENCE = { times: 8, share: 0.02 } as const;
  */
 const OVERDUE = { times: 5, msMin: 60_000, pausesMin: 4 } as const;
 /** The fraction of its time interval that a bar covers. With several series, their bars divide this width. */
-const BAR_SHARE = 0.85;
+const BAR_WIDTH_RATIO = 0.85;
 
 /** A vertex of a chart line. */
 export interface Vertex {
@@ -82,7 +82,7 @@ export function stateLine(points: readonly Point[], { stepMs, endMs }: Stretch):
  * that the bars of all series stand side by side.
  */
 export function barLine(points: readonly Point[], { stepMs }: Stretch, nth: number, lines: number): Vertex[] {
-  const widthMs = (BAR_SHARE * stepMs) / lines;
+  const widthMs = (BAR_WIDTH_RATIO * stepMs) / lines;
   return points.flatMap((given) => {
     const point = { ...given, mean: given.increase ?? 0 };
     const time = given.time + nth * widthMs;

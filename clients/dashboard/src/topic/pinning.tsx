@@ -6,11 +6,11 @@ import type { Identity } from "@jangada/client";
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useState } from "preact/hooks";
 import type * as Api from "../../../js/src/wire.js";
-import { ask, HOME, read, unlessOlder } from "../api.js";
+import { HOME, nullIfUnsupported, read, request } from "../api.js";
 import { useRunAction } from "../notice.js";
-import { PINS_MAX, partsOf, pinOf, pinsIn } from "../pins.js";
+import { PINS_MAX, parsePin, pinOf, pinsIn } from "../pins.js";
 import { usePolled } from "../use-polled.js";
-import { turns } from "./requests.js";
+import { serialQueue } from "./requests.js";
 
 export interface OwnPins {
   /** The user's pinned charts, or `null` until they have loaded. */
@@ -20,11 +20,11 @@ export interface OwnPins {
   readonly remove: (pin: string) => Promise<boolean>;
 }
 
-const LOOK_EVERY_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 /**
  * Serializes reads and writes of the pinned charts, so that a stale poll result cannot overwrite a change.
  */
-const inTurn = turns();
+const inTurn = serialQueue();
 const PinsContext = createContext<OwnPins | null>(null);
 
 /**
@@ -43,7 +43,7 @@ function pinsOfBrowser(identity: Identity): readonly string[] {
 }
 
 async function storeOnNode(identity: Identity, pins: readonly string[]): Promise<boolean> {
-  return !isVisitor(identity) && (await ask("PUT", "pins", { pins }).catch(unlessOlder)) !== null;
+  return !isVisitor(identity) && (await request("PUT", "pins", { pins }).catch(nullIfUnsupported)) !== null;
 }
 
 /**
@@ -51,8 +51,8 @@ async function storeOnNode(identity: Identity, pins: readonly string[]): Promise
  * stored them, and migrates them to the node.
  */
 async function load(identity: Identity): Promise<readonly string[]> {
-  const kept = isVisitor(identity) ? null : (await read<Api.Pins>("pins").catch(unlessOlder))?.pins;
-  if (kept) return pinsIn(kept);
+  const stored = isVisitor(identity) ? null : (await read<Api.Pins>("pins").catch(nullIfUnsupported))?.pins;
+  if (stored) return pinsIn(stored);
   const pins = pinsOfBrowser(identity);
   if (pins.length > 0) await storeOnNode(identity, pins).catch(() => false);
   return pins;
@@ -83,7 +83,7 @@ export function Pins({
     () => inTurn(async () => show(await load(identity))),
     [identity.user, identity.open],
   );
-  const { failure } = usePolled(look, LOOK_EVERY_MS);
+  const { failure } = usePolled(look, POLL_INTERVAL_MS);
   // Reload the pinned charts before each edit, because another browser may have changed them.
   const change = (edit: (before: readonly string[]) => readonly string[]) => (): Promise<void> =>
     inTurn(async () => {
@@ -113,7 +113,7 @@ export function PinButton({ pin }: { readonly pin: string }): VNode | null {
   const own = usePins();
   if (own === null) return null;
   const isPinned = own.pins?.includes(pin) === true;
-  const { topic, field } = partsOf(pin);
+  const { topic, field } = parsePin(pin);
   const label = isPinned ? "Unpin" : "Pin";
   return (
     <button

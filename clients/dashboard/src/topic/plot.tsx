@@ -7,7 +7,7 @@ import type UPlot from "uplot";
 import type { Threshold } from "../alarms/rules.js";
 import type { Span } from "../ranges.js";
 import { formatClock } from "../time-of-day.js";
-import { axisOf, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
+import { axisStyle, colour, type PlotOptions, timeScale, usePlot } from "../use-plot.js";
 import type { Vertex } from "./lines.js";
 import { formatDay } from "./message.js";
 import type { Point } from "./series.js";
@@ -27,7 +27,7 @@ const DAY_SECONDS = 86_400;
  */
 const LABEL = { character: 7, margin: 16, charactersMin: 4 } as const;
 
-export interface Look {
+export interface PlotStyle {
   readonly shape: "line" | "switch" | "steps" | "bars";
   readonly lines: number;
   /** The horizontal lines for alarm thresholds. They come after the data lines in uPlot's list of series. */
@@ -65,7 +65,7 @@ function tableOf(
 
 export function usePlotOf(
   lines: readonly { readonly vertices: readonly Vertex[] }[],
-  shape: Look["shape"],
+  shape: PlotStyle["shape"],
   span: Span,
   thresholds: readonly Threshold[],
 ): Pick<ReturnType<typeof usePlot>, "place"> & { readonly pointedMs: number | null } {
@@ -94,10 +94,10 @@ export function usePlotOf(
  * Returns the indexes of the points that get a dot, or `null` for all if there is space. A value between two
  * gaps always gets a dot, because no line reaches it.
  */
-function lonePoints({ data }: UPlot, series: number, hasRoomForAll: boolean): number[] | null {
+function lonePoints({ data }: UPlot, series: number, hasSpaceForAll: boolean): number[] | null {
   const values = Array.from(data[series] ?? []);
   const isLone = (at: number): boolean => values[at - 1] === null && values[at + 1] === null;
-  return hasRoomForAll ? null : [...values.keys()].filter(isLone);
+  return hasSpaceForAll ? null : [...values.keys()].filter(isLone);
 }
 
 function timeLabels(moments: readonly number[], step: number): string[] {
@@ -109,7 +109,7 @@ function timeLabels(moments: readonly number[], step: number): string[] {
   });
 }
 
-function seriesOf(element: HTMLElement, shape: Look["shape"], nth: number): UPlot.Series {
+function seriesOf(element: HTMLElement, shape: PlotStyle["shape"], nth: number): UPlot.Series {
   const stroke = colour(element, `--line-${1 + (nth % COLOURS)}`);
   const line = { stroke, width: 1.5, dash: DASHES[Math.floor(nth / COLOURS)] ?? [] };
   if (shape === "line") return { ...line, points: { size: 4, filter: lonePoints } };
@@ -123,13 +123,13 @@ function levelOf(element: HTMLElement, raises: boolean): UPlot.Series {
   return { ...look, stroke: colour(element, "--danger"), points: { show: false } };
 }
 
-const VALUE_SCALES: Partial<Record<Look["shape"], UPlot.Scale>> = {
+const VALUE_SCALES: Partial<Record<PlotStyle["shape"], UPlot.Scale>> = {
   switch: { range: [-0.1, 1.1] },
   bars: { range: (_, min, max) => [Math.min(0, 1.05 * min), Math.max(0, 1.05 * max) || 1] },
 };
 
-function optionsOf(element: HTMLElement, { shape, lines, levels }: Look): PlotOptions {
-  const axis = axisOf(element);
+function optionsOf(element: HTMLElement, { shape, lines, levels }: PlotStyle): PlotOptions {
+  const axis = axisStyle(element);
   const hasBand = shape === "line" && lines === 1;
   // Outline the minimum-to-maximum band. Without a stroke, a spike in a single interval would be too thin to
   // see.

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { HOME, jangada } from "../api.js";
-import { type Draft, type MqttPlace, publishLines } from "../command-lines.js";
+import { type Draft, type MqttEndpoint, publishLines } from "../command-lines.js";
 import { Commands } from "../commands.js";
 import { useRunAction } from "../notice.js";
 
@@ -17,7 +17,7 @@ interface PublishProps {
   readonly topic: string | undefined;
   /** The topic's current payload, which the user can load into the form to edit. */
   readonly current?: string | undefined;
-  readonly place: MqttPlace | null;
+  readonly place: MqttEndpoint | null;
   readonly user: string | null;
   readonly onPublished?: () => void;
 }

@@ -3,25 +3,25 @@
  * connection, and only briefly.
  */
 import { JangadaError } from "@jangada/client";
-import { ask, type RatedTopic } from "../api.js";
-import { lookAtLogin } from "../use-login.js";
+import { type RatedTopic, request } from "../api.js";
+import { refreshIdentity } from "../use-login.js";
 import { newestPage, type Page, type ReadPage, type Stored } from "./pages.js";
 
-export const LOOK_EVERY_MS = 1_000;
+export const POLL_INTERVAL_MS = 1_000;
 
 /** Returns a function that runs its tasks one after another. */
-export function turns(): <Result>(task: () => Promise<Result>) => Promise<Result> {
+export function serialQueue(): <Result>(task: () => Promise<Result>) => Promise<Result> {
   let turn: Promise<unknown> = Promise.resolve();
   return (task) => {
     const result = turn.then(task);
     turn = result.catch((error: unknown) => {
-      if (error instanceof JangadaError && (error.status === 401 || error.status === 403)) lookAtLogin();
+      if (error instanceof JangadaError && (error.status === 401 || error.status === 403)) refreshIdentity();
     });
     return result;
   };
 }
 
-export const inTurn = turns();
+export const inTurn = serialQueue();
 
 export function queryOf(values: Readonly<Record<string, string | number>>): string {
   return Object.entries(values)
@@ -42,16 +42,16 @@ export function pagesOf(
   topic: string,
 ): (...asked: Parameters<ReadPage>) => Promise<Page & { readonly nowMs: number }> {
   return async (route, query) => {
-    const answer = await ask("GET", `${route}?${queryOf({ topic, ...query })}`);
+    const response = await request("GET", `${route}?${queryOf({ topic, ...query })}`);
     return {
-      ...(await answer.json()),
-      position: answer.headers.get("jangada-position") ?? "",
-      nowMs: nowMsOf(answer),
+      ...(await response.json()),
+      position: response.headers.get("jangada-position") ?? "",
+      nowMs: nowMsOf(response),
     };
   };
 }
 
-export interface Sight {
+export interface TopicSnapshot {
   /** The topic's metadata and statistics, or `undefined` if the topic does not exist. */
   readonly info: RatedTopic | undefined;
   /** The topic's newest message, or its retained message if no other is stored. */
@@ -68,16 +68,16 @@ export interface Sight {
  * The number of polls after which the newest messages are reloaded even if the topic appears unchanged. A
  * message can expire without changing the topic's statistics.
  */
-const LOOKS_BETWEEN_READS = 10;
+const POLLS_BETWEEN_READS = 10;
 
 /**
  * Returns a function that polls a topic's statistics and latest messages. For an unchanged topic, a poll is
  * usually one small request.
  */
-export function watcherOf(name: string): () => Promise<Sight> {
+export function watcherOf(name: string): () => Promise<TopicSnapshot> {
   const pages = pagesOf(name);
   const stampOf = (info?: RatedTopic): string => `${info?.createdAt} ${info?.newestId} ${info?.messages}`;
-  let sight: Sight = {
+  let sight: TopicSnapshot = {
     info: undefined,
     current: undefined,
     previous: undefined,
@@ -94,12 +94,12 @@ export function watcherOf(name: string): () => Promise<Sight> {
     // Look the topic up by prefix. The single-topic route would log a 404 to the browser console every second
     // while the topic does not exist.
     const query = queryOf({ prefix: name, limit: 1, consistency: "local" });
-    const answer = await ask("GET", `topics?${query}`);
-    const nowMs = nowMsOf(answer);
-    const { topics }: { topics: RatedTopic[] } = await answer.json();
+    const response = await request("GET", `topics?${query}`);
+    const nowMs = nowMsOf(response);
+    const { topics }: { topics: RatedTopic[] } = await response.json();
     const info = topics.find((one) => one.name === name);
     looks += 1;
-    if (stampOf(info) === stampOf(sight.info) && (info === undefined || looks % LOOKS_BETWEEN_READS !== 0)) {
+    if (stampOf(info) === stampOf(sight.info) && (info === undefined || looks % POLLS_BETWEEN_READS !== 0)) {
       sight = { ...sight, info, nowMs };
       return sight;
     }

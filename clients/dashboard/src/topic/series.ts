@@ -5,7 +5,7 @@
 
 import { WHOLE } from "../../../../common/fields.js";
 import type * as Api from "../../../js/src/wire.js";
-import type { Subject } from "../pins.js";
+import type { ChartSpec } from "../pins.js";
 import { barStepFor, RANGES, type Range, stepFor } from "../ranges.js";
 import { isSwitch } from "./lines.js";
 
@@ -18,7 +18,7 @@ export interface Line {
   readonly points: readonly Point[];
 }
 
-export interface Charted {
+export interface ChartData {
   readonly stepMs: number;
   /** The chart's lines, excluding any without data points. */
   readonly lines: readonly Line[];
@@ -32,22 +32,22 @@ export type ReadSeries = (
 
 export const hasLines = (topic: string): boolean => topic.includes("+");
 
-export async function chartedOf(
+export async function loadChartData(
   read: ReadSeries,
-  subject: Subject,
+  subject: ChartSpec,
   range: Range,
   nowMs: number,
-): Promise<Charted> {
+): Promise<ChartData> {
   const { topic, field, kind } = subject;
-  const ask = async (more: Record<string, string>): Promise<Charted> => {
+  const ask = async (more: Record<string, string>): Promise<ChartData> => {
     const query = { topic, ...(field !== WHOLE && { field }), ...(kind !== "reading" && { kind }), ...more };
-    const answer = await read(hasLines(topic) ? "series" : "topic/series", query);
-    const all = "series" in answer ? answer.series : [{ topic, ...answer }];
+    const response = await read(hasLines(topic) ? "series" : "topic/series", query);
+    const all = "series" in response ? response.series : [{ topic, ...response }];
     const lines = all.filter(({ points }) => points.length > 0);
     return {
-      stepMs: answer.stepMs,
+      stepMs: response.stepMs,
       lines: lines.map((line) => ({ name: nameOf(line.topic, topic), points: line.points })),
-      warnings: "series" in answer ? [] : (answer.warnings ?? []),
+      warnings: "series" in response ? [] : (response.warnings ?? []),
     };
   };
   if (kind !== "counter") {
@@ -75,11 +75,11 @@ export async function chartedOf(
   return { ...bars, lines: lines.filter(({ points }) => points.length > 0) };
 }
 
-export function hasOnlySwitches({ lines }: Charted): boolean {
+export function hasOnlySwitches({ lines }: ChartData): boolean {
   return lines.length > 0 && lines.every(({ points }) => isSwitch(points));
 }
 
-export function firstMsOf({ lines }: Charted): number | undefined {
+export function firstMsOf({ lines }: ChartData): number | undefined {
   return lines.length === 0 ? undefined : Math.min(...lines.map(({ points }) => points[0]?.time ?? 0));
 }
 

@@ -3,20 +3,20 @@
  * clock may be wrong.
  */
 import { useMemo, useRef, useState } from "preact/hooks";
-import { axisOf, type Range, type Reach, type Span } from "../ranges.js";
+import { type ChartExtent, type Range, type Span, sharedTimeAxis } from "../ranges.js";
 
 export interface TimeAxis extends Span {
   readonly range: Range;
   /**
    * Registers or updates a chart's time information with the axis. A chart passes `null` when it unmounts.
    */
-  readonly note: (chart: object, reach: Reach | null) => void;
+  readonly note: (chart: object, reach: ChartExtent | null) => void;
 }
 
 export function useTimeAxis(chosen: Range | undefined): TimeAxis {
-  const reaches = useRef(new Map<object, Reach>());
+  const reaches = useRef(new Map<object, ChartExtent>());
   const [, setShown] = useState("");
-  const now = (): ReturnType<typeof axisOf> => axisOf(chosen, [...reaches.current.values()]);
+  const now = (): ReturnType<typeof sharedTimeAxis> => sharedTimeAxis(chosen, [...reaches.current.values()]);
   const axis = now();
   const note: TimeAxis["note"] = (chart, reach) => {
     if (reach === null) reaches.current.delete(chart);

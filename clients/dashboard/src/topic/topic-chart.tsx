@@ -5,12 +5,12 @@
 
 import type { VNode } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
-import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
+import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.js";
 import { numericFieldsOf, WHOLE } from "../../../../common/fields.js";
 import { ChartFoot } from "../alarms/chart-rules.js";
 import type { RatedTopic } from "../api.js";
 import { KINDS, type Kind, kindOf, pinOf, unitOf } from "../pins.js";
-import { LINES_OPENING, openingRange } from "../ranges.js";
+import { defaultRange, FILTER_DEFAULT_RANGE } from "../ranges.js";
 import { hashOf, type Route } from "../route.js";
 import { replaceHash, type ViewProps } from "../view.js";
 import { Chart } from "./chart.js";
@@ -18,7 +18,7 @@ import { cut } from "./message.js";
 import { countWithin, newestPage, type Stored } from "./pages.js";
 import { PinButton } from "./pinning.js";
 import { RangeChoice } from "./range-choice.js";
-import { inTurn, pagesOf, type Sight } from "./requests.js";
+import { inTurn, pagesOf, type TopicSnapshot } from "./requests.js";
 import { useTimeAxis } from "./time-axis.js";
 
 const FIELDS_MAX = 1_000;
@@ -26,11 +26,11 @@ const NAME_CHARACTERS_MAX = 80;
 /** The size limits of the sample of recent messages that is read to find out which fields change. */
 const SAMPLE = { bytes: 128 * 1024, messages: 100 } as const;
 
-const numbersOf = (message?: Stored): Fields => numericFieldsOf(message?.payload ?? "");
+const numbersOf = (message?: Stored): FieldsByPath => numericFieldsOf(message?.payload ?? "");
 
 /** Returns the numeric fields of the topic's recent messages, newest first, or `null` while they load. */
-function useSample({ name, bytes, messages }: RatedTopic): readonly Fields[] | null {
-  const [sample, setSample] = useState<readonly Fields[] | null>(null);
+function useSample({ name, bytes, messages }: RatedTopic): readonly FieldsByPath[] | null {
+  const [sample, setSample] = useState<readonly FieldsByPath[] | null>(null);
   useEffect(() => {
     const count = countWithin(SAMPLE.bytes, bytes / Math.max(1, messages), SAMPLE.messages);
     inTurn(() => newestPage(pagesOf(name), count)).then(
@@ -47,14 +47,17 @@ function useSample({ name, bytes, messages }: RatedTopic): readonly Fields[] | n
  * Returns the paths of all numeric fields seen so far, because a device may send different fields in
  * different messages. The order is frozen once a field with a changing value ranks first.
  */
-function usePaths(sample: readonly Fields[] | null, { current, previous }: Sight): readonly string[] {
+function usePaths(
+  sample: readonly FieldsByPath[] | null,
+  { current, previous }: TopicSnapshot,
+): readonly string[] {
   const known = useRef({ paths: [] as readonly string[], isSettled: false });
   return useMemo(() => {
     const payloads = [numbersOf(current), numbersOf(previous), ...(sample ?? [])];
     const all = new Set([...known.current.paths, ...payloads.flatMap((fields) => [...fields.keys()])]);
     const changing = changingPaths(payloads);
     const { isSettled } = known.current;
-    const paths = (isSettled ? [...all] : byInterest(all, changing)).slice(0, FIELDS_MAX);
+    const paths = (isSettled ? [...all] : sortByInterest(all, changing)).slice(0, FIELDS_MAX);
     if (sample !== null) known.current = { paths, isSettled: isSettled || changing.has(paths[0] ?? "") };
     return paths;
   }, [sample, current, previous]);
@@ -62,7 +65,7 @@ function usePaths(sample: readonly Fields[] | null, { current, previous }: Sight
 
 interface TopicChartProps extends Pick<ViewProps, "route"> {
   readonly info: RatedTopic;
-  readonly sight: Sight;
+  readonly sight: TopicSnapshot;
 }
 
 const KIND_TITLES: Readonly<Record<Kind, string>> = {
@@ -101,10 +104,10 @@ function Choice({ label, value, options, onChoose }: ChoiceProps): VNode {
 export function TopicChart({ route, info, sight }: TopicChartProps): VNode | null {
   const sample = useSample(info);
   const known = usePaths(sample, sight);
-  const [ownOpening] = useState(openingRange(info.messages));
+  const [ownOpening] = useState(defaultRange(info.messages));
   const filters = filtersAround(info.name);
   const lines = filters.includes(route.lines) ? route.lines : "";
-  const axis = useTimeAxis(route.range ?? (lines === "" ? ownOpening : LINES_OPENING));
+  const axis = useTimeAxis(route.range ?? (lines === "" ? ownOpening : FILTER_DEFAULT_RANGE));
   const field = route.field || known[0];
   if (field === undefined || sight.current === undefined) return null;
   const subject = { topic: lines || info.name, field, kind: kindOf(route.kind), unit: route.unit };

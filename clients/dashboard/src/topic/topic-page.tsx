@@ -6,7 +6,7 @@ import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { useCallback, useRef, useState } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
 import { HOME, node, type RatedTopic } from "../api.js";
-import { followLines, type MqttPlace } from "../command-lines.js";
+import { followLines, type MqttEndpoint } from "../command-lines.js";
 import { Commands } from "../commands.js";
 import type { PayloadForm } from "../payload.js";
 import { Prose } from "../prose.js";
@@ -18,10 +18,10 @@ import type { ViewProps } from "../view.js";
 import { Actions, counted } from "./actions.js";
 import { Changes } from "./changes.js";
 import { isFilter, topicWithin } from "./filters.js";
-import { History, receivedOf, Start, useFeed } from "./history.js";
+import { History, receivedOf, Start, useMessageList } from "./history.js";
 import { FormChoice, Moment, Payload } from "./message.js";
 import { Publish } from "./publish.js";
-import { inTurn, LOOK_EVERY_MS, type Sight, watcherOf } from "./requests.js";
+import { inTurn, POLL_INTERVAL_MS, type TopicSnapshot, watcherOf } from "./requests.js";
 import { clearsRetained } from "./stored.js";
 import { TopicChart } from "./topic-chart.js";
 
@@ -32,7 +32,7 @@ export interface TopicPageProps extends ViewProps {
 
 /** The props shared by the sections of the topic page. */
 interface Shown extends Required<TopicPageProps> {
-  readonly place: MqttPlace | null;
+  readonly place: MqttEndpoint | null;
   readonly form: PayloadForm;
   readonly setForm: (form: PayloadForm) => void;
   /** A component key that changes whenever the message list must restart. */
@@ -45,12 +45,12 @@ interface Shown extends Required<TopicPageProps> {
   readonly writable: string | undefined;
 }
 
-const loadPlace = (): Promise<MqttPlace> => inTurn(node.mqttPlace);
+const loadPlace = (): Promise<MqttEndpoint> => inTurn(node.mqttEndpoint);
 
 export function TopicPage({ route, identity, topic = route.topic }: TopicPageProps): VNode {
   const [form, setForm] = useState<PayloadForm>("formatted");
   const [round, setRound] = useState(0);
-  const { answer: place } = usePolled(loadPlace, 10_000);
+  const { result: place } = usePolled(loadPlace, 10_000);
   const isAdmin = mayManage(identity);
   const writable = topicWithin(topic, isAdmin ? ["#"] : identity.write);
   const startAgain = (): void => setRound(round + 1);
@@ -104,19 +104,19 @@ function Title({ topic, route: { search } }: Shown): VNode {
 }
 
 interface StateProps {
-  readonly hasAnswer: boolean;
+  readonly hasResponse: boolean;
   readonly failure: string | null;
   /** The status text to show while live updates are stopped, such as "paused", or `null` while they run. */
   readonly halt: string | null;
   readonly children?: ComponentChildren;
 }
 
-function State({ hasAnswer, failure, halt, children }: StateProps): VNode {
-  const dot = failure !== null ? "lost" : hasAnswer && halt === null ? "open" : "";
+function State({ hasResponse, failure, halt, children }: StateProps): VNode {
+  const dot = failure !== null ? "lost" : hasResponse && halt === null ? "open" : "";
   return (
     <p class="state">
       <span class={`dot ${dot}`} aria-hidden="true" />
-      {failure === null ? (halt ?? (hasAnswer ? "live" : "connecting")) : <Prose text={failure} />}
+      {failure === null ? (halt ?? (hasResponse ? "live" : "connecting")) : <Prose text={failure} />}
       {failure === null && children}
     </p>
   );
@@ -180,12 +180,12 @@ function FilterPage(shown: Shown): VNode {
 
 function Matching({ topic, route, form, setForm }: Shown): VNode {
   const [isPaused, setIsPaused] = useState(false);
-  const followed = useFeed({ topic, from: route.from, isPaused });
+  const followed = useMessageList({ topic, from: route.from, isPaused });
   const halt = isPaused ? "paused" : followed.state?.hasNewer ? "showing history" : null;
   return (
     <>
       <div class="bar tools">
-        <State hasAnswer={followed.state !== null} failure={followed.failure} halt={halt}>
+        <State hasResponse={followed.state !== null} failure={followed.failure} halt={halt}>
           {receivedOf(followed)}
         </State>
         <FormChoice form={form} onChoose={setForm} />
@@ -196,7 +196,7 @@ function Matching({ topic, route, form, setForm }: Shown): VNode {
   );
 }
 
-function figuresOf({ messages, bytes, nextOffset, rates }: RatedTopic): string {
+function describeStatistics({ messages, bytes, nextOffset, rates }: RatedTopic): string {
   const rate = rates.messagesIn >= 0.05 && `${formatNumber(rates.messagesIn)}/s`;
   const all = nextOffset > messages && `${formatNumber(nextOffset)} published`;
   const parts = [rate, `${counted(messages)} stored (${formatBytes(bytes)})`, all];
@@ -207,12 +207,12 @@ function SinglePage(shown: Shown): VNode {
   const { topic, identity, route, writable, place, form, setForm } = shown;
   const [isPaused, setIsPaused] = useState(false);
   const [watch] = useState(() => watcherOf(topic));
-  const last = useRef<Sight | null>(null);
+  const last = useRef<TopicSnapshot | null>(null);
   const look = useCallback(async () => {
     if (!isPaused) last.current = await inTurn(watch);
     return last.current;
   }, [watch, isPaused]);
-  const { answer: sight, failure, refresh } = usePolled(look, LOOK_EVERY_MS);
+  const { result: sight, failure, refresh } = usePolled(look, POLL_INTERVAL_MS);
   const info = sight?.info;
   const showResult = (): void => {
     setIsPaused(false);
@@ -231,8 +231,8 @@ function SinglePage(shown: Shown): VNode {
             )}
           </div>
         </div>
-        <State hasAnswer={sight !== null} failure={failure} halt={isPaused ? "paused" : null}>
-          {info && figuresOf(info)}
+        <State hasResponse={sight !== null} failure={failure} halt={isPaused ? "paused" : null}>
+          {info && describeStatistics(info)}
         </State>
         {info?.retentionInForce && <RetentionLine {...info.retentionInForce} />}
         {sight && info && <TopicChart key={sight.deletions} route={route} info={info} sight={sight} />}
@@ -268,7 +268,7 @@ function OwnHistory({
 }): VNode {
   const { topic, route, form } = shown;
   const messageBytes = info === undefined ? 0 : info.bytes / Math.max(1, info.messages);
-  const followed = useFeed({
+  const followed = useMessageList({
     topic,
     from: route.from,
     isPaused: false,
@@ -284,7 +284,7 @@ function OwnHistory({
 }
 
 interface ValueProps extends Pick<Shown, "form" | "setForm"> {
-  readonly sight: Sight;
+  readonly sight: TopicSnapshot;
   readonly mayWrite: boolean;
 }
 

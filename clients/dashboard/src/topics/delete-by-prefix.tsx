@@ -35,12 +35,12 @@ export function DeleteByPrefix(props: DeleteProps): VNode {
 
 function Preview({ prefix, onDeleted, close }: DeleteProps & { readonly close: () => void }): VNode {
   const load = useCallback(() => jangada.topics.deleteByPrefix(prefix, { preview: true }), [prefix]);
-  const { answer, failure } = usePolled(load, 5_000);
-  if (answer === null || answer.topics === 0) {
+  const { result, failure } = usePolled(load, 5_000);
+  if (result === null || result.topics === 0) {
     return (
       <>
         <p>
-          <Prose text={failure ?? (answer === null ? "…" : `No topic begins with ${prefix}`)} />
+          <Prose text={failure ?? (result === null ? "…" : `No topic begins with ${prefix}`)} />
         </p>
         <button type="button" onClick={close}>
           Cancel
@@ -54,7 +54,7 @@ function Preview({ prefix, onDeleted, close }: DeleteProps & { readonly close: (
     close();
     onDeleted(`deleted ${counted(topics, "topic")}`);
   };
-  const { topics, messages, bytes, first } = answer;
+  const { topics, messages, bytes, first } = result;
   return (
     <Form
       action={`Delete ${counted(topics, "topic")}`}

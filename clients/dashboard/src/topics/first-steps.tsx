@@ -47,7 +47,7 @@ export function FirstSteps({ identity, isEmpty }: FirstStepsProps): VNode {
 
 function PublishCommands({ topic, user }: { readonly topic: string; readonly user: string | null }): VNode {
   const runAction = useRunAction();
-  const { answer: place } = usePolled(node.mqttPlace, 60_000);
+  const { result: place } = usePolled(node.mqttEndpoint, 60_000);
   const lines = publishLines(HOME, { topic, payload: "21.5", retain: true, qos: 1 }, place, user);
   return (
     <ul>

@@ -33,7 +33,7 @@ export function TopicList({ route, identity }: ViewProps): VNode {
   const runAction = useRunAction();
   const [prefix, setPrefix] = useState("");
   const load = useCallback(() => node.topics(sort, prefix), [sort, prefix]);
-  const { answer, failure, refresh } = usePolled(load, 5_000);
+  const { result, failure, refresh } = usePolled(load, 5_000);
   const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
     if (await runAction(task, done)) refresh();
   };
@@ -49,7 +49,7 @@ export function TopicList({ route, identity }: ViewProps): VNode {
             <ConfirmButton
               label="Delete"
               question={`Delete ${name} with its ${formatNumber(messages)} messages?`}
-              onSure={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
+              onConfirm={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
             />
           )}
         </div>
@@ -71,12 +71,12 @@ export function TopicList({ route, identity }: ViewProps): VNode {
       </Toolbar>
       {failure === null ? null : <p class="failure">{failure}</p>}
       <Grid
-        caption={answer?.length === ROWS_MAX ? `The first ${ROWS_MAX} topics` : all}
+        caption={result?.length === ROWS_MAX ? `The first ${ROWS_MAX} topics` : all}
         columns={columns}
         sorting={{ view: "topics", by: sort }}
-        rows={answer ?? []}
+        rows={result ?? []}
         keyOf={({ name }) => name}
-        empty={answer === null ? "…" : "No topic was found. The first publish creates one."}
+        empty={result === null ? "…" : "No topic was found. The first publish creates one."}
       />
     </section>
   );

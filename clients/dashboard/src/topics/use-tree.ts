@@ -24,9 +24,9 @@ export type Preview = Api.Preview;
 /** A row of GET /tree. */
 export type TreeRow = Api.TreeRow;
 
-type Answer = Api.TreePage;
+type TreeResponse = Api.TreePage;
 
-export interface Wanted {
+export interface TreeQuery {
   readonly search: string;
   readonly folding: Folding;
   readonly offset: number;
@@ -35,13 +35,13 @@ export interface Wanted {
   readonly around: string | null;
 }
 
-export interface TreePage extends Answer {
-  readonly wanted: Wanted;
+export interface TreePage extends TreeResponse {
+  readonly wanted: TreeQuery;
   /** The names of the rows that received a message since the previous poll. */
   readonly changed: ReadonlySet<string>;
 }
 
-function pathOf({ search, folding, offset, limit, around }: Wanted): string {
+function pathOf({ search, folding, offset, limit, around }: TreeQuery): string {
   const query = new URLSearchParams({ consistency: "local", limit: String(limit) });
   if (around === null) query.set("offset", String(offset));
   else query.set("around", around);
@@ -54,7 +54,7 @@ function pathOf({ search, folding, offset, limit, around }: Wanted): string {
   return `tree?${query}`;
 }
 
-function changedRows(before: Answer | null, { rows }: Answer): ReadonlySet<string> {
+function changedRows(before: TreeResponse | null, { rows }: TreeResponse): ReadonlySet<string> {
   const published = new Map(before?.rows.map((row) => [row.name, row.published]));
   return new Set(
     rows.filter((row) => row.published > (published.get(row.name) ?? row.published)).map(({ name }) => name),
@@ -67,7 +67,7 @@ export interface Tree {
 }
 
 /** Polls the rows of the topic tree that `wanted` describes. Sends no requests while `wanted` is `null`. */
-export function useTree(wanted: Wanted | null): Tree {
+export function useTree(wanted: TreeQuery | null): Tree {
   const [tree, setTree] = useState<Tree>({ page: null, failure: null });
   const latest = useRef(wanted);
   latest.current = wanted;
@@ -76,11 +76,11 @@ export function useTree(wanted: Wanted | null): Tree {
   useEffect(() => wake.current(), [path]);
   useEffect(() => {
     const over = new AbortController();
-    const look = async (asked: Wanted): Promise<void> => {
+    const look = async (asked: TreeQuery): Promise<void> => {
       try {
-        const answer = await read<Answer>(pathOf(asked));
+        const response = await read<TreeResponse>(pathOf(asked));
         setTree(({ page }) => ({
-          page: { ...answer, wanted: asked, changed: changedRows(page, answer) },
+          page: { ...response, wanted: asked, changed: changedRows(page, response) },
           failure: null,
         }));
       } catch (error) {

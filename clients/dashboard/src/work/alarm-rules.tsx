@@ -6,7 +6,7 @@ import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
 import type { Alarm, AlarmTopic } from "../../../js/src/wire.js";
 import { alarms } from "../alarms/api.js";
-import { sentenceOf } from "../alarms/rules.js";
+import { describeRule } from "../alarms/rules.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field } from "../form.js";
@@ -18,7 +18,7 @@ import { hashOf } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import { spanOf } from "./parts.js";
 
-const LOOK_EVERY_MS = 5_000;
+const POLL_INTERVAL_MS = 5_000;
 const TOPICS = { ofRule: 10, max: 100 } as const;
 
 const look = (): ReturnType<typeof alarms.list> => alarms.list(TOPICS.ofRule);
@@ -50,7 +50,7 @@ const RULE_COLUMNS: readonly Column<Alarm>[] = [
     name: "When",
     cell: (rule) => (
       <span class="wrapping">
-        <Prose text={sentenceOf(rule)} />
+        <Prose text={describeRule(rule)} />
       </span>
     ),
   },
@@ -102,7 +102,7 @@ function RuleActions({ rule, change }: { readonly rule: Alarm; readonly change: 
       <ConfirmButton
         label="Remove"
         question={`Remove the rule ${name}, and clear its alarms?`}
-        onSure={() => change(() => alarms.remove(name), `removed the rule ${name}`)}
+        onConfirm={() => change(() => alarms.remove(name), `removed the rule ${name}`)}
       />
     </div>
   );
@@ -118,7 +118,7 @@ function Topics({ rules, change }: { readonly rules: readonly Alarm[]; readonly 
     <ConfirmButton
       label="Forget"
       question={`Stop watching ${topic} by the rule ${rule} until its next message?`}
-      onSure={() => change(() => alarms.forget(rule, topic), `forgot ${topic}`)}
+      onConfirm={() => change(() => alarms.forget(rule, topic), `forgot ${topic}`)}
     />
   );
   return (
@@ -142,7 +142,7 @@ function Topics({ rules, change }: { readonly rules: readonly Alarm[]; readonly 
 
 export function AlarmRules(): VNode | null {
   const runAction = useRunAction();
-  const { answer: rules, failure, refresh } = usePolled(look, LOOK_EVERY_MS);
+  const { result: rules, failure, refresh } = usePolled(look, POLL_INTERVAL_MS);
   if (rules === null && failure === null) return null;
   const change: Change = (task, done) => runAction(task, done).then(refresh);
   const actions: Column<Alarm> = { name: "Actions", cell: (rule) => <RuleActions {...{ rule, change }} /> };

@@ -3,7 +3,7 @@
  * URL.
  */
 import type * as Api from "../../../js/src/wire.js";
-import { ask, read } from "../api.js";
+import { read, request } from "../api.js";
 
 export type Mapping = Api.BridgeMapping;
 export type Consumer = Api.Consumer;
@@ -31,10 +31,10 @@ async function page<Row, List extends string>(
   given: Readonly<Record<string, string>>,
 ): Promise<Page<Row>> {
   const query = new URLSearchParams(Object.entries(given).filter(([, value]) => value !== ""));
-  const answer = await read<Record<List, readonly Row[]> & Pick<Page<Row>, "next">>(
+  const response = await read<Record<List, readonly Row[]> & Pick<Page<Row>, "next">>(
     `${list}?limit=${PAGE_ROWS}&${query}`,
   );
-  return { rows: answer[list], next: answer.next };
+  return { rows: response[list], next: response.next };
 }
 
 function pathOf(name: string): string {
@@ -48,9 +48,9 @@ export const deadTopicOf = (name: string): string => `$dead/${name}`;
 export const work = {
   consumers: (cursor: string): Promise<Page<Consumer>> => page("consumers", { cursor }),
   consumer: async (name: string): Promise<Consumer> => read(pathOf(name)),
-  setPaused: (name: string, paused: boolean): Promise<unknown> => ask("PATCH", pathOf(name), { paused }),
-  redrive: (name: string): Promise<unknown> => ask("POST", `${pathOf(name)}/redrive`),
-  discard: (name: string): Promise<unknown> => ask("POST", `${pathOf(name)}/discard`),
+  setPaused: (name: string, paused: boolean): Promise<unknown> => request("PATCH", pathOf(name), { paused }),
+  redrive: (name: string): Promise<unknown> => request("POST", `${pathOf(name)}/redrive`),
+  discard: (name: string): Promise<unknown> => request("POST", `${pathOf(name)}/discard`),
   /** Fetches one page of a consumer's failing jobs or dead letters, oldest first. */
   failedJobs: async (name: string, list: "failing" | "dead", cursor: string): Promise<Page<FailedJob>> => {
     const query = new URLSearchParams({ limit: String(PAGE_JOBS), cursor });
@@ -62,12 +62,12 @@ export const work = {
    * search.
    */
   steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> =>
-    ask("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`),
+    request("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`),
   addWebhook: async (name: string, webhook: NewWebhook): Promise<{ name: string; secret: string }> => {
-    const made = await ask("PUT", `${pathOf(name)}?replace=false`, webhook);
+    const made = await request("PUT", `${pathOf(name)}?replace=false`, webhook);
     return made.json();
   },
   delayed: (topic: string, cursor: string): Promise<Page<Delayed>> => page("delayed", { topic, cursor }),
   cancel: ({ topic, key }: Delayed): Promise<unknown> =>
-    ask("DELETE", `delayed?${new URLSearchParams({ topic, key })}`),
+    request("DELETE", `delayed?${new URLSearchParams({ topic, key })}`),
 };

@@ -21,7 +21,7 @@ export function ConsumerPage({
   readonly identity: Identity;
 }): VNode {
   const {
-    answer: consumer,
+    result: consumer,
     failure,
     refresh,
   } = usePolled(

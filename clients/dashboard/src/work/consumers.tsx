@@ -53,7 +53,7 @@ function OpenByName(): VNode {
 }
 
 export function Consumers({ identity }: { readonly identity: Identity }): VNode {
-  const { answer, failure, refresh, isFirst, pager } = usePaged(work.consumers);
+  const { result, failure, refresh, isFirst, pager } = usePaged(work.consumers);
   const mayAct = mayManage(identity);
   const actions: Column<Consumer> = {
     name: "Actions",
@@ -63,11 +63,11 @@ export function Consumers({ identity }: { readonly identity: Identity }): VNode 
     <section class="card consumers" aria-labelledby="consumers">
       <div class="bar">
         <h2 id="consumers">Consumers, webhooks and bridges</h2>
-        {(!isFirst || answer?.next) && <OpenByName />}
+        {(!isFirst || result?.next) && <OpenByName />}
         {mayAct && <AddWebhook onAdded={refresh} />}
       </div>
       {failure !== null && <p class="failure">{failure}</p>}
-      {answer === null ? null : isFirst && answer.rows.length === 0 ? (
+      {result === null ? null : isFirst && result.rows.length === 0 ? (
         <>
           <p class="hint">
             There are none yet. A consumer hands each message of some topics to a worker, a web address or
@@ -80,7 +80,7 @@ export function Consumers({ identity }: { readonly identity: Identity }): VNode 
         <Grid
           caption="Consumers, webhooks and bridges"
           columns={columnsFor(mayAct, [...COLUMNS, actions])}
-          rows={answer.rows}
+          rows={result.rows}
           keyOf={({ name }) => name}
           empty="There are no more consumers."
         />

@@ -54,7 +54,7 @@ interface DelayedProps {
 
 export function DelayedMessages({ filter, identity }: DelayedProps): VNode {
   const runAction = useRunAction();
-  const { answer, failure, refresh, isFirst, pager } = usePaged(
+  const { result, failure, refresh, isFirst, pager } = usePaged(
     useCallback((cursor: string) => work.delayed(filter, cursor), [filter]),
   );
   const actions: Column<Delayed> = {
@@ -68,10 +68,10 @@ export function DelayedMessages({ filter, identity }: DelayedProps): VNode {
         mayWriteTopic(identity, row.topic) && (
           <ConfirmButton
             label="Cancel"
-            sure={`Cancel the ${what}`}
-            keep="Keep it"
+            confirmLabel={`Cancel the ${what}`}
+            dismissLabel="Keep it"
             question={`Cancel the ${what} to ${row.topic} with the key ${row.key}? ${outcome}`}
-            onSure={() =>
+            onConfirm={() =>
               runAction(() => work.cancel(row), `cancelled the ${what} to ${row.topic}`).then(refresh)
             }
           />
@@ -80,7 +80,7 @@ export function DelayedMessages({ filter, identity }: DelayedProps): VNode {
     },
   };
   const writable = topicToWrite(identity);
-  const hasNone = filter === "" && isFirst && answer?.rows.length === 0;
+  const hasNone = filter === "" && isFirst && result?.rows.length === 0;
   return (
     <section class="card" aria-labelledby="delayed">
       <div class="bar">
@@ -95,7 +95,7 @@ export function DelayedMessages({ filter, identity }: DelayedProps): VNode {
         )}
       </div>
       {failure !== null && <p class="failure">{failure}</p>}
-      {answer === null ? null : hasNone ? (
+      {result === null ? null : hasNone ? (
         <>
           <p class="hint">
             No message is waiting. A delayed message is stored now and published when it is due.
@@ -111,7 +111,7 @@ export function DelayedMessages({ filter, identity }: DelayedProps): VNode {
         <Grid
           caption="Delayed messages"
           columns={columnsFor(writable !== undefined, [...COLUMNS, actions])}
-          rows={answer.rows}
+          rows={result.rows}
           keyOf={({ topic, key }) => JSON.stringify([topic, key])}
           empty={
             isFirst

@@ -21,8 +21,8 @@ const RELOAD_MS = { failing: 3_000, dead: 30_000 };
 
 export function FailingJobs({ consumer: { name }, onChanged }: ActionProps): VNode | null {
   const load = useCallback((cursor: string) => work.failedJobs(name, "failing", cursor), [name]);
-  const { answer, failure, refresh, isFirst, pager } = usePaged(load, RELOAD_MS.failing);
-  if (failure === null && isFirst && !answer?.rows.length) return null;
+  const { result, failure, refresh, isFirst, pager } = usePaged(load, RELOAD_MS.failing);
+  if (failure === null && isFirst && !result?.rows.length) return null;
   const changed = (): void => {
     refresh();
     onChanged();
@@ -32,7 +32,7 @@ export function FailingJobs({ consumer: { name }, onChanged }: ActionProps): VNo
       <h2 id="failing-jobs">Failing jobs</h2>
       {failure !== null && <p class="failure">{failure}</p>}
       <ol class="letters">
-        {answer?.rows.map((job) => (
+        {result?.rows.map((job) => (
           <Job key={job.letterId ?? job.id} name={name} job={job} onChanged={changed} />
         ))}
       </ol>
@@ -60,7 +60,7 @@ export function DeadLetters({
             <ConfirmButton
               label="Discard all"
               question={`Discard all dead letters of ${name}? They cannot be redriven afterwards.`}
-              onSure={() => act(() => work.discard(name), `discarded the dead letters of ${name}`)}
+              onConfirm={() => act(() => work.discard(name), `discarded the dead letters of ${name}`)}
             />
             <button
               type="button"
@@ -98,7 +98,7 @@ interface ListProps {
 function Letters({ name, dead, onChanged }: ListProps & { readonly dead: number }): VNode {
   // `dead` is a dependency so that the list reloads when the number of dead letters changes.
   const load = useCallback((cursor: string) => work.failedJobs(name, "dead", cursor), [name, dead]);
-  const { answer, failure, refresh, pager } = usePaged(load, RELOAD_MS.dead);
+  const { result, failure, refresh, pager } = usePaged(load, RELOAD_MS.dead);
   const changed = (): void => {
     refresh();
     onChanged?.();
@@ -106,9 +106,9 @@ function Letters({ name, dead, onChanged }: ListProps & { readonly dead: number 
   return (
     <>
       {failure !== null && <p class="failure">{failure}</p>}
-      {answer?.rows.length === 0 && <p class="hint">There are no more. Retention may have removed some.</p>}
+      {result?.rows.length === 0 && <p class="hint">There are no more. Retention may have removed some.</p>}
       <ol class="letters">
-        {answer?.rows.map((job) => (
+        {result?.rows.map((job) => (
           <Job key={job.letterId} name={name} job={job} onChanged={onChanged && changed} />
         ))}
       </ol>
@@ -161,7 +161,7 @@ function JobActions({ name, job, onChanged }: ListProps & { readonly job: Failed
       <ConfirmButton
         label="Discard"
         question={`Discard the message ${id} of ${topic}? ${name} will not deliver it again.`}
-        onSure={() => act("discard", `discarded ${id}`)}
+        onConfirm={() => act("discard", `discarded ${id}`)}
       />
       {state !== "open" && (
         <button

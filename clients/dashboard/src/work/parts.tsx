@@ -76,7 +76,7 @@ export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>, ever
     useCallback(() => load(cursor), [load, cursor]),
     everyMs,
   );
-  const next = polled.answer?.next ?? null;
+  const next = polled.result?.next ?? null;
   const turn = (page: number): void => {
     if (page < cursors.length) setCursors(cursors.slice(0, page));
     // Ignore a repeated click while the next page loads, when `next` is still the cursor that was just used.

@@ -6,14 +6,14 @@ import { noteClosed } from "../../access/warnings.js";
 import { counted, noteWarning } from "../../base/output.js";
 import { clientOf } from "../../remote/api.js";
 import { isOpen } from "../../remote/node-facts.js";
-import type { Logins } from "../plan/logins.js";
+import type { AuthPlan } from "../plan/logins.js";
 import { ADMINISTRATOR, filesOf, passwordLines, translated } from "../plan/rules.js";
-import { type Run, some } from "./run.js";
+import { abbreviateNames, type ImportRun } from "./run.js";
 
-export async function bringAccess(run: Run, logins: Logins): Promise<void> {
+export async function applyAccess(run: ImportRun, auth: AuthPlan): Promise<void> {
   const { base, isDry } = run;
   const present = await clientOf(base).access.export();
-  if (logins.isOpen) {
+  if (auth.isOpen) {
     if (present.users.length > 0 && !(await isOpen(base)))
       noteWarning(
         "mosquitto let every client in, but this cluster has users; jangada grant @everyone read,write '#' opens its topics to clients without a name",
@@ -21,14 +21,14 @@ export async function bringAccess(run: Run, logins: Logins): Promise<void> {
     return;
   }
   const hashes = new Map(present.users.map(({ name, passwordHash }) => [name, passwordHash]));
-  const others = [...passwordLines(logins)].filter(
+  const others = [...passwordLines(auth)].filter(
     ([name, line]) => hashes.get(name) !== line.split(":")[1]?.trim(),
   );
   const kept = run.replaces ? [] : others.filter(([name]) => hashes.has(name));
   const fresh = run.replaces ? others : others.filter(([name]) => !hashes.has(name));
   const hasGrants = present.grants.length + present.issuers.length > 0;
   const body = filesOf(
-    logins,
+    auth,
     fresh.map(([, line]) => line),
     hasGrants,
   );
@@ -40,9 +40,9 @@ export async function bringAccess(run: Run, logins: Logins): Promise<void> {
   );
   if (kept.length > 0)
     noteWarning(
-      `the node has another password for ${some(kept.map(([name]) => name))}, which stays; --replace takes mosquitto's`,
+      `the node has another password for ${abbreviateNames(kept.map(([name]) => name))}, which stays; --replace takes mosquitto's`,
     );
-  if (logins.acl === undefined && hasGrants && fresh.length > 0)
+  if (auth.acl === undefined && hasGrants && fresh.length > 0)
     noteWarning(
       "mosquitto has no ACL file and this cluster has grants, so the new users get only those; jangada grant gives more",
     );
@@ -63,7 +63,7 @@ export async function bringAccess(run: Run, logins: Logins): Promise<void> {
  * Turns on access control by adding an administrator without a password. Until it has a user, a node on
  * loopback lets every client do everything, and does not authenticate by certificate.
  */
-async function close(run: Run): Promise<void> {
+async function close(run: ImportRun): Promise<void> {
   const body = { name: ADMINISTRATOR, password: null };
   if (!run.isDry) await noteClosed(run.base, await addUser(run.base, body));
   await run.did(

@@ -10,7 +10,7 @@ import { hasCode, JangadaError } from "../../../../clients/js/src/errors.js";
 import type { BridgeMapping } from "../../../../clients/js/src/wire.js";
 import { noteWarning } from "../../base/output.js";
 import type { PlannedBridge } from "../plan/bridges.js";
-import type { Run } from "./run.js";
+import type { ImportRun } from "./run.js";
 
 const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
 /** The bridge fields that a node masks as `***` in its responses. */
@@ -28,7 +28,7 @@ const UNSET = {
   roundRobin: true,
 } as const;
 
-export function findConsumer({ consumers }: Run, name: string): Promise<Consumer | undefined> {
+export function findConsumer({ consumers }: ImportRun, name: string): Promise<Consumer | undefined> {
   return consumers.get(name).catch((failure: unknown) => {
     if (hasCode(failure, "consumer_not_found")) return undefined;
     throw failure;
@@ -68,8 +68,8 @@ function differingFields({ body }: PlannedBridge, present: Consumer): readonly s
  * Creates or updates the bridges on the node. If `waits` is true, new bridges are left paused. Returns
  * whether any bridge is still waiting to be started.
  */
-export async function bringBridges(
-  run: Run,
+export async function applyBridges(
+  run: ImportRun,
   bridges: readonly PlannedBridge[],
   waits: boolean,
 ): Promise<boolean> {
@@ -78,7 +78,7 @@ export async function bringBridges(
   for (const bridge of bridges) {
     try {
       const present = await findConsumer(run, bridge.name);
-      const outcome = await bringBridge(run, bridge, present, waits);
+      const outcome = await applyBridge(run, bridge, present, waits);
       if (outcome === "started" && !run.isDry) started.set(bridge.name, present === undefined);
       isAnyWaiting ||= outcome === "waiting";
     } catch (failure) {
@@ -87,12 +87,12 @@ export async function bringBridges(
       run.fail(`${failure.code}: the node refuses the bridge of ${bridge.line.place}: ${failure.message}`);
     }
   }
-  await Promise.all([...started].map(([name, isFresh]) => sayOfLink(run, name, isFresh)));
+  await Promise.all([...started].map(([name, isFresh]) => reportLink(run, name, isFresh)));
   return isAnyWaiting;
 }
 
-async function bringBridge(
-  run: Run,
+async function applyBridge(
+  run: ImportRun,
   bridge: PlannedBridge,
   present: Consumer | undefined,
   waits: boolean,
@@ -113,7 +113,7 @@ async function bringBridge(
   return "started";
 }
 
-async function update(run: Run, bridge: PlannedBridge, present: Consumer): Promise<boolean> {
+async function update(run: ImportRun, bridge: PlannedBridge, present: Consumer): Promise<boolean> {
   const { name, body } = bridge;
   const fields = differingFields(bridge, present);
   if (!run.replaces) {
@@ -134,7 +134,7 @@ async function update(run: Run, bridge: PlannedBridge, present: Consumer): Promi
  * Creates a bridge in the paused state. A new bridge connects immediately, so this creates a plain consumer,
  * pauses it, and only then sets its destination.
  */
-async function makePaused(run: Run, { name, body }: PlannedBridge): Promise<void> {
+async function makePaused(run: ImportRun, { name, body }: PlannedBridge): Promise<void> {
   await run.consumers.set(name, { filters: [`jangada-import/${name}`] });
   try {
     await run.consumers.change(name, { paused: true });
@@ -149,7 +149,7 @@ async function makePaused(run: Run, { name, body }: PlannedBridge): Promise<void
  * Waits briefly for a bridge to connect, and prints the outcome. A wrong address, password or certificate
  * becomes apparent only on connecting.
  */
-async function sayOfLink(run: Run, name: string, isFresh: boolean): Promise<void> {
+async function reportLink(run: ImportRun, name: string, isFresh: boolean): Promise<void> {
   // Read the previous error after the update, because the old settings may have failed again just before it.
   const before = isFresh ? undefined : await findConsumer(run, name);
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {

@@ -8,13 +8,13 @@ import { counted, noteWarning } from "../../base/output.js";
 import type { Plan } from "../plan/plan.js";
 import { findConsumer, isWaiting } from "./bring-bridges.js";
 import type { Retained } from "./read-retained.js";
-import { type Run, some } from "./run.js";
-import type { Message } from "./wire.js";
+import { abbreviateNames, type ImportRun } from "./run.js";
+import type { ImportedMessage } from "./wire.js";
 import { sortRetained, writeRetained } from "./write-retained.js";
 
 /** Returns warnings if the retained messages read from mosquitto as `user` may be incomplete. */
-export function warningsOf(
-  { logins, rules }: Plan,
+export function missingRetainedWarnings(
+  { auth, rules }: Plan,
   user: string | undefined,
   { isComplete }: Retained,
 ): readonly string[] {
@@ -23,7 +23,7 @@ export function warningsOf(
     (one) => one.op === "grant" && one.right === "read" && one.filter === "#" && subjects.includes(one.to),
   );
   const warnings: string[] = [];
-  if (logins.hasUnknownRules || (logins.acl !== undefined && !readsAll))
+  if (auth.hasUnknownRules || (auth.acl !== undefined && !readsAll))
     warnings.push(
       `mosquitto's ACL may hide retained messages from ${user === undefined ? "a client without a name" : JSON.stringify(user)}; to bring all, name a user with "topic read #" and no deny line in --from`,
     );
@@ -34,15 +34,15 @@ export function warningsOf(
   return warnings;
 }
 
-export async function bringRetained(
-  run: Run,
+export async function applyRetained(
+  run: ImportRun,
   { bridges }: Plan,
-  messages: readonly Message[],
+  messages: readonly ImportedMessage[],
 ): Promise<void> {
   const { fresh, kept } = await sortRetained(run.base, messages, run.replaces);
   if (kept.length > 0)
     noteWarning(
-      `the node has another retained message in ${some(kept)}, which stays; --replace takes mosquitto's`,
+      `the node has another retained message in ${abbreviateNames(kept)}, which stays; --replace takes mosquitto's`,
     );
   if (fresh.length === 0) return;
   const idle = await idleBridges(
@@ -58,7 +58,7 @@ export async function bringRetained(
     await run.did(`brought ${counted(fresh.length - refused.size, "retained message")}`);
   for (const cause of new Set(refused.values())) {
     const topics = [...refused].flatMap(([topic, own]) => (own === cause ? [topic] : []));
-    run.fail(`input_failed: the retained message of ${some(topics)} was not stored: ${cause}`);
+    run.fail(`input_failed: the retained message of ${abbreviateNames(topics)} was not stored: ${cause}`);
   }
 }
 
@@ -67,9 +67,9 @@ export async function bringRetained(
  * because they are paused and have no backlog. Warns about bridges that cannot.
  */
 async function idleBridges(
-  run: Run,
+  run: ImportRun,
   names: readonly string[],
-  messages: readonly Message[],
+  messages: readonly ImportedMessage[],
 ): Promise<readonly string[]> {
   const idle: string[] = [];
   for (const name of names) {

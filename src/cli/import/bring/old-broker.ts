@@ -15,7 +15,7 @@ import { clientContext, clientPair } from "../../tls/client-files.js";
 import { tlsCause } from "../../tls/tls-failure.js";
 import { readText } from "../conf/paths.js";
 import type { Plan } from "../plan/plan.js";
-import { type Dialling, Wire } from "./wire.js";
+import { ImportConnection, type ImportDialOptions } from "./wire.js";
 
 export interface FromOptions {
   readonly "from-password-file"?: string;
@@ -45,7 +45,11 @@ export function oldAddress(from: string, given: FromOptions): URL {
   return url;
 }
 
-export async function diallingOf(address: URL, given: FromOptions, plan: Plan): Promise<Dialling> {
+export async function dialOptionsOf(
+  address: URL,
+  given: FromOptions,
+  plan: Plan,
+): Promise<ImportDialOptions> {
   const url = new URL(address);
   url.username = "";
   url.password = "";
@@ -97,7 +101,7 @@ const CAUSES: Readonly<Record<string, string>> = {
   EAI_AGAIN: "the host's name cannot be looked up; check the name and this machine's DNS",
 };
 
-export function oldFailure({ url }: Dialling, error: unknown): ClientFailure {
+export function oldFailure({ url }: ImportDialOptions, error: unknown): ClientFailure {
   if (error instanceof ClientFailure) return error;
   const cause = asError(error);
   const ofTls = tlsCause(cause)?.replace(/, or add the name .*|; a node has https .*/, (found) =>
@@ -112,15 +116,20 @@ export function oldFailure({ url }: Dialling, error: unknown): ClientFailure {
  * The CONNACK reason codes of MQTT 5.0 for failed authentication. The next list has those for an unsupported
  * protocol version, in MQTT 3.1.1 and 5.0.
  */
-const REFUSED_LOGIN = [0x86, 0x87];
+const REFUSED_CREDENTIALS = [0x86, 0x87];
 const REFUSED_VERSION = [0x01, 0x84];
 
 /**
  * Connects to mosquitto, and returns the connection and the broker's Maximum Packet Size. Throws
  * `ClientFailure` if the broker rejects the connection, or a socket error.
  */
-export async function connectOld(dialling: Dialling): Promise<{ wire: Wire; packetBytesMax: number }> {
-  const { wire, connack } = await Wire.open(dialling, `jangada-import-${randomBytes(4).toString("hex")}`);
+export async function connectOld(
+  dialling: ImportDialOptions,
+): Promise<{ wire: ImportConnection; packetBytesMax: number }> {
+  const { wire, connack } = await ImportConnection.open(
+    dialling,
+    `jangada-import-${randomBytes(4).toString("hex")}`,
+  );
   const code = connack.reasonCode ?? 0;
   if (code === 0)
     return { wire, packetBytesMax: connack.properties?.maximumPacketSize ?? Number.POSITIVE_INFINITY };
@@ -132,7 +141,7 @@ export async function connectOld(dialling: Dialling): Promise<{ wire: Wire; pack
       "bad_answer",
       `${broker} refuses MQTT 5.0; use a listener that takes it, as mosquitto does since 1.6`,
     );
-  if (!REFUSED_LOGIN.includes(code))
+  if (!REFUSED_CREDENTIALS.includes(code))
     throw new ClientFailure(
       "bad_answer",
       `${broker} refuses the connection with the code 0x${code.toString(16)}; see its log`,

@@ -6,10 +6,10 @@
 import type { QoS } from "mqtt-packet";
 import { ClientFailure } from "../../base/failure.js";
 import { connectOld, oldFailure } from "./old-broker.js";
-import type { Dialling, Message, Wire } from "./wire.js";
+import type { ImportConnection, ImportDialOptions, ImportedMessage } from "./wire.js";
 
 export interface Retained {
-  readonly messages: readonly Message[];
+  readonly messages: readonly ImportedMessage[];
   /**
    * Whether all retained messages were read. It is false if mosquitto may have dropped some because this
    * program read too slowly.
@@ -30,13 +30,13 @@ const FIRST_FAILURE_CODE = 0x80;
 const OVERHEAD_BYTES = { packet: 16, filter: 3 } as const;
 
 /** Connects to mosquitto and returns its retained messages. Throws `ClientFailure` on any error. */
-export async function readRetained(dialling: Dialling): Promise<Retained> {
-  let wire: Wire | undefined;
+export async function readRetained(dialling: ImportDialOptions): Promise<Retained> {
+  let wire: ImportConnection | undefined;
   try {
     const old = await connectOld(dialling);
     wire = old.wire;
     const { topics, isComplete } = await listTopics(wire);
-    const found = new Map<string, Message>();
+    const found = new Map<string, ImportedMessage>();
     for (const size of BATCHES) {
       const missing = [...topics].filter((topic) => !found.has(topic));
       for (const batch of batchesOf(missing, size, old.packetBytesMax))
@@ -55,12 +55,14 @@ export async function readRetained(dialling: Dialling): Promise<Retained> {
  * Lists the topics that have a retained message. Repeats until two consecutive listings match, because
  * mosquitto silently drops packets when a socket stays full.
  */
-async function listTopics(wire: Wire): Promise<{ topics: ReadonlySet<string>; isComplete: boolean }> {
+async function listTopics(
+  wire: ImportConnection,
+): Promise<{ topics: ReadonlySet<string>; isComplete: boolean }> {
   const topics = new Set<string>();
   let before = new Set<string>();
   for (let round = 0; round < LISTINGS_MAX; round += 1) {
     const listed: string[] = [];
-    const { isRefused, isAnswered } = await ask(wire, ["#"], 0, ({ topic }) => listed.push(topic));
+    const { isRefused, isAcknowledged } = await ask(wire, ["#"], 0, ({ topic }) => listed.push(topic));
     if (isRefused)
       throw new ClientFailure(
         "not_authorized",
@@ -68,7 +70,7 @@ async function listTopics(wire: Wire): Promise<{ topics: ReadonlySet<string>; is
       );
     for (const topic of listed) topics.add(topic);
     const isSame = round > 0 && listed.length === before.size && listed.every((topic) => before.has(topic));
-    if (isSame && isAnswered) return { topics, isComplete: true };
+    if (isSame && isAcknowledged) return { topics, isComplete: true };
     before = new Set(listed);
   }
   return { topics, isComplete: false };
@@ -95,26 +97,26 @@ function* batchesOf(topics: readonly string[], size: number, bytesMax: number): 
  * to `take`. A missing UNSUBACK means that mosquitto dropped packets.
  */
 async function ask(
-  wire: Wire,
+  wire: ImportConnection,
   filters: readonly string[],
   qos: QoS,
-  take: (message: Message) => void,
-): Promise<{ isRefused: boolean; isAnswered: boolean }> {
-  const seen = { isRefused: false, isAnswered: false, messages: 0, pongs: 0 };
+  take: (message: ImportedMessage) => void,
+): Promise<{ isRefused: boolean; isAcknowledged: boolean }> {
+  const seen = { isRefused: false, isAcknowledged: false, messages: 0, pongs: 0 };
   wire.onRetained = (message) => {
     seen.messages += 1;
     take(message);
   };
   wire.onPacket = (packet) => {
     if (packet.cmd === "suback") seen.isRefused = Number(packet.granted[0]) >= FIRST_FAILURE_CODE;
-    if (packet.cmd === "unsuback") seen.isAnswered = true;
+    if (packet.cmd === "unsuback") seen.isAcknowledged = true;
     if (packet.cmd === "pingresp") seen.pongs += 1;
   };
   wire.send(
     { cmd: "subscribe", messageId: wire.nextId(), subscriptions: filters.map((topic) => ({ topic, qos })) },
     { cmd: "unsubscribe", messageId: wire.nextId(), unsubscriptions: [...filters] },
   );
-  await wire.until(() => seen.isAnswered, QUIET_MS);
+  await wire.until(() => seen.isAcknowledged, QUIET_MS);
   // Messages may still arrive after the UNSUBACK. Ping until a round trip completes without a new message.
   for (;;) {
     const { messages, pongs } = seen;

@@ -7,12 +7,12 @@ import { clientOf } from "../../remote/api.js";
 const NAMED_MAX = 5;
 
 /** Formats the first few `names` for a message, followed by "and N more" if there are others. */
-export function some(names: readonly string[]): string {
+export function abbreviateNames(names: readonly string[]): string {
   const shown = names.slice(0, NAMED_MAX).map((name) => JSON.stringify(name.slice(0, 200)));
   return shown.join(", ") + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : "");
 }
 
-export class Run {
+export class ImportRun {
   readonly base: URL;
   readonly consumers: Consumers;
   readonly isDry: boolean;

@@ -8,11 +8,11 @@ import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import type { IConnackPacket, IConnectPacket, Packet } from "mqtt-packet";
 import WebSocket, { createWebSocketStream } from "ws";
 import { MqttClient } from "../../../protocols/mqtt-client/client.js";
-import { type Publish, publishOf } from "../../../protocols/mqtt-client/publish.js";
+import { encodeClientPublish, type Publish } from "../../../protocols/mqtt-client/publish.js";
 
-export type Message = Publish;
+export type ImportedMessage = Publish;
 
-export interface Dialling {
+export interface ImportDialOptions {
   readonly url: URL;
   readonly tls: Pick<ConnectionOptions, "secureContext" | "ca" | "cert" | "key">;
   readonly headers?: Readonly<Record<string, string>>;
@@ -23,7 +23,7 @@ export interface Dialling {
 const RECEIVE_MAX = 65_535;
 const SILENCE_MS_MAX = 30_000;
 
-function dial({ url, tls, headers }: Dialling): Duplex {
+function dial({ url, tls, headers }: ImportDialOptions): Duplex {
   if (url.protocol.startsWith("ws"))
     return createWebSocketStream(new WebSocket(url, "mqtt", { ...tls, headers: { ...headers } }));
   const host = url.hostname.replace(/^\[(.*)\]$/, "$1");
@@ -32,9 +32,9 @@ function dial({ url, tls, headers }: Dialling): Duplex {
   return connectTls({ host, port: Number(url.port || 8883), ...name, ...tls }).setNoDelay();
 }
 
-export class Wire {
+export class ImportConnection {
   /** Called for each received message that has the retain flag. */
-  onRetained: (message: Message) => void = () => undefined;
+  onRetained: (message: ImportedMessage) => void = () => undefined;
   /** Called for each received packet other than PUBLISH and DISCONNECT. */
   onPacket: (packet: Packet) => void = () => undefined;
   readonly #client: MqttClient;
@@ -64,9 +64,12 @@ export class Wire {
   }
 
   /** Connects and waits for the CONNACK, whose reason code the caller must check. Throws socket errors. */
-  static async open(dialling: Dialling, clientId: string): Promise<{ wire: Wire; connack: IConnackPacket }> {
+  static async open(
+    dialling: ImportDialOptions,
+    clientId: string,
+  ): Promise<{ wire: ImportConnection; connack: IConnackPacket }> {
     const { username, password } = dialling;
-    const wire = new Wire(dial(dialling), {
+    const wire = new ImportConnection(dial(dialling), {
       cmd: "connect",
       protocolVersion: 5,
       clientId,
@@ -78,15 +81,15 @@ export class Wire {
       // rest.
       properties: { receiveMaximum: RECEIVE_MAX },
     });
-    const answers: IConnackPacket[] = [];
-    wire.onPacket = (packet) => packet.cmd === "connack" && answers.push(packet);
+    const connacks: IConnackPacket[] = [];
+    wire.onPacket = (packet) => packet.cmd === "connack" && connacks.push(packet);
     await wire
-      .until(() => answers.length > 0)
+      .until(() => connacks.length > 0)
       .catch((error: unknown) => {
         wire.#client.destroy();
         throw error;
       });
-    return { wire, connack: answers[0] as IConnackPacket };
+    return { wire, connack: connacks[0] as IConnackPacket };
   }
 
   nextId(): number {
@@ -98,10 +101,10 @@ export class Wire {
   }
 
   /** Publishes `messages` with the retain flag. Returns their packet identifiers, with 0 for QoS 0. */
-  retain(messages: readonly Message[]): readonly number[] {
+  retain(messages: readonly ImportedMessage[]): readonly number[] {
     return messages.map((message) => {
       const packetId = message.qos > 0 ? this.nextId() : 0;
-      this.#client.write(publishOf(message, packetId, true, true));
+      this.#client.write(encodeClientPublish(message, packetId, true, true));
       return packetId;
     });
   }

@@ -12,12 +12,12 @@ import { isTopicName } from "../../../base/topic-names/topic-name.js";
 import { ClientFailure } from "../../base/failure.js";
 import { payloadIn } from "../../pub/records.js";
 import { rowsOf } from "../../remote/api.js";
-import { mqttRefusal, proofFor } from "../../remote/identity.js";
+import { credentialsFor, mqttAuthFailure } from "../../remote/identity.js";
 import { clientTls } from "../../tls/client-tls.js";
-import { type Message, Wire } from "./wire.js";
+import { ImportConnection, type ImportedMessage } from "./wire.js";
 
 export interface Sorted {
-  readonly fresh: readonly Message[];
+  readonly fresh: readonly ImportedMessage[];
   /** The topics that are skipped because the node already has a different retained message for them. */
   readonly kept: readonly string[];
 }
@@ -34,7 +34,10 @@ const COMMIT_WAIT_MS = 500;
  * Returns a map from each topic with a retained message on the node to whether its payload equals the one in
  * `messages`.
  */
-async function presentOf(base: URL, messages: readonly Message[]): Promise<ReadonlyMap<string, boolean>> {
+async function presentOf(
+  base: URL,
+  messages: readonly ImportedMessage[],
+): Promise<ReadonlyMap<string, boolean>> {
   const wanted = new Map(messages.map(({ topic, payload }) => [topic, payload]));
   const present = new Map<string, boolean>();
   const list = { path: "retained", query: { topic: "#" }, field: "messages" };
@@ -47,11 +50,11 @@ async function presentOf(base: URL, messages: readonly Message[]): Promise<Reado
 
 export async function sortRetained(
   base: URL,
-  messages: readonly Message[],
+  messages: readonly ImportedMessage[],
   replaces: boolean,
 ): Promise<Sorted> {
   const present = await presentOf(base, messages);
-  const differs = ({ topic }: Message): boolean => present.get(topic) === false;
+  const differs = ({ topic }: ImportedMessage): boolean => present.get(topic) === false;
   return {
     fresh: messages.filter((message) => !present.has(message.topic) || (replaces && differs(message))),
     kept: replaces ? [] : messages.filter(differs).map(({ topic }) => topic),
@@ -64,7 +67,7 @@ export async function sortRetained(
  */
 export async function writeRetained(
   base: URL,
-  messages: readonly Message[],
+  messages: readonly ImportedMessage[],
 ): Promise<ReadonlyMap<string, string>> {
   const refused = new Map<string, string>();
   for (const { topic, problem } of messages)
@@ -92,20 +95,20 @@ export async function writeRetained(
 
 async function publishAll(
   base: URL,
-  messages: readonly Message[],
+  messages: readonly ImportedMessage[],
   refused: Map<string, string>,
 ): Promise<void> {
-  const { url, headers, mqtt, isLocal } = proofFor(addressAt(base, "mqtt"));
+  const { url, headers, mqtt, isLocal } = credentialsFor(addressAt(base, "mqtt"));
   url.protocol = url.protocol === "https:" ? "wss:" : "ws:";
-  let wire: Wire | undefined;
+  let wire: ImportConnection | undefined;
   try {
     const dialling = { url, headers: isLocal ? {} : headers, tls: clientTls().options, ...mqtt };
-    const opened = await Wire.open(dialling, `jangada-import-${randomBytes(4).toString("hex")}`);
+    const opened = await ImportConnection.open(dialling, `jangada-import-${randomBytes(4).toString("hex")}`);
     wire = opened.wire;
     const { connack } = opened;
     if (connack.reasonCode)
       throw (
-        mqttRefusal(connack, "the connection", mqtt as object) ??
+        mqttAuthFailure(connack, "the connection", mqtt as object) ??
         new Error(connack.properties?.reasonString ?? "it was refused")
       );
     await publishOver(wire, messages, refused);
@@ -121,11 +124,11 @@ async function publishAll(
 }
 
 async function publishOver(
-  wire: Wire,
-  messages: readonly Message[],
+  wire: ImportConnection,
+  messages: readonly ImportedMessage[],
   refused: Map<string, string>,
 ): Promise<void> {
-  const open = new Map<number, Message>();
+  const open = new Map<number, ImportedMessage>();
   let pings = 0;
   wire.onPacket = (packet) => {
     if (packet.cmd === "pingresp") pings -= 1;
@@ -148,7 +151,8 @@ async function publishOver(
       return bytes > BATCH.bytes;
     });
     const batch = end === -1 ? next : next.slice(0, end + 1);
-    for (const [nth, id] of wire.retain(batch).entries()) if (id !== 0) open.set(id, batch[nth] as Message);
+    for (const [nth, id] of wire.retain(batch).entries())
+      if (id !== 0) open.set(id, batch[nth] as ImportedMessage);
     at += batch.length;
     pings += 1;
     wire.send({ cmd: "pingreq" });

@@ -1,6 +1,6 @@
 /** Represents the lines of mosquitto.conf, each with verdicts that say how the import handles it. */
 
-export const VERDICTS = {
+export const VERDICT_LABELS = {
   carried: "carried over",
   unneeded: "not needed",
   differs: "works differently",
@@ -10,14 +10,14 @@ export const VERDICTS = {
   failed: "error",
 } as const;
 
-export type VerdictKind = keyof typeof VERDICTS;
+export type VerdictKind = keyof typeof VERDICT_LABELS;
 
 export interface Verdict {
   readonly kind: VerdictKind;
   readonly detail: string;
 }
 
-export class Line {
+export class ConfLine {
   readonly file: string;
   readonly number: number;
   readonly option: string;
@@ -58,11 +58,11 @@ export class Line {
     return Number.parseInt(this.word, 10) || 0;
   }
 
-  get isJudged(): boolean {
+  get hasVerdict(): boolean {
     return this.verdicts.length > 0;
   }
 
-  say(kind: VerdictKind, detail: string): void {
+  addVerdict(kind: VerdictKind, detail: string): void {
     if (!this.verdicts.some((one) => one.detail === detail)) this.verdicts.push({ kind, detail });
   }
 }
@@ -71,9 +71,9 @@ export class Line {
  * A group of mosquitto.conf lines that configure one listener, one bridge, one plugin or the whole broker.
  */
 export class Section {
-  readonly lines: Line[] = [];
+  readonly lines: ConfLine[] = [];
 
-  all(...options: readonly string[]): Line[] {
+  all(...options: readonly string[]): ConfLine[] {
     return this.lines.filter(({ option }) => options.includes(option));
   }
 
@@ -81,15 +81,15 @@ export class Section {
    * Returns the last line that sets one of `options`, which is the effective one, and marks the earlier lines
    * as overridden.
    */
-  get(...options: readonly string[]): Line | undefined {
+  get(...options: readonly string[]): ConfLine | undefined {
     const lines = this.all(...options);
     const last = lines.pop();
-    for (const line of lines) line.say("unneeded", `${last?.place} replaces it`);
+    for (const line of lines) line.addVerdict("unneeded", `${last?.place} replaces it`);
     return last;
   }
 
   /** Records this verdict for every line of the section that has no verdict yet. */
-  sayOfRest(kind: VerdictKind, detail: string): void {
-    for (const line of this.lines) if (!line.isJudged) line.say(kind, detail);
+  addVerdictToRest(kind: VerdictKind, detail: string): void {
+    for (const line of this.lines) if (!line.hasVerdict) line.addVerdict(kind, detail);
   }
 }

@@ -5,7 +5,7 @@ import { systemCode } from "../../../../common/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { yamlText } from "../../../config/encoding.js";
 import { readUpTo } from "../../../config/paths.js";
-import { formatBytes } from "../../../config/units.js";
+import { formatExactBytes } from "../../../config/units.js";
 
 /** The error for a missing, unreadable or invalid input file. Its message states the cause and the remedy. */
 export class UnusableFile extends Error {}
@@ -48,22 +48,24 @@ const CAUSES: Readonly<Record<string, string>> = {
   ENOTDIR: "is not a folder; correct the path",
 };
 
-export function unusable(path: string, error: unknown): UnusableFile {
+export function unusableFileError(path: string, error: unknown): UnusableFile {
   const code = systemCode(error);
   return new UnusableFile(`${path} ${CAUSES[code] ?? `cannot be read (${code}); check the path`}`);
 }
 
 /** Reads a file. Throws `UnusableFile` if it is unreadable or larger than `bytesMax`. */
-export function readBytes(path: string, bytesMax: number = limits.accessDocumentBytesMax): Buffer {
+export function readFileBytes(path: string, bytesMax: number = limits.accessDocumentBytesMax): Buffer {
   let bytes: Buffer;
   try {
     const stats = statSync(path);
     bytes = readUpTo(path, stats.isFile() ? Math.min(stats.size, bytesMax) : bytesMax);
   } catch (error) {
-    throw unusable(path, error);
+    throw unusableFileError(path, error);
   }
   if (bytes.length <= bytesMax) return bytes;
-  throw new UnusableFile(`${path} is larger than ${formatBytes(bytesMax)}; check that it is the right file`);
+  throw new UnusableFile(
+    `${path} is larger than ${formatExactBytes(bytesMax)}; check that it is the right file`,
+  );
 }
 
 /**
@@ -71,7 +73,7 @@ export function readBytes(path: string, bytesMax: number = limits.accessDocument
  * unreadable or binary.
  */
 export function readText(path: string, bytesMax?: number): string {
-  const text = yamlText(readBytes(path, bytesMax));
+  const text = yamlText(readFileBytes(path, bytesMax));
   if (text.includes("\0")) throw new UnusableFile(`${path} is not text; check that it is the right file`);
   return text;
 }

@@ -2,11 +2,11 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { nearestWord } from "../../../config/nearest.js";
-import { Line, Section } from "./line.js";
+import { ConfLine, Section } from "./line.js";
 import { NUMBERS, SCOPES, type Scope, SWITCHES, scopeOf } from "./options.js";
-import { locate, readText, UnusableFile, unusable } from "./paths.js";
+import { locate, readText, UnusableFile, unusableFileError } from "./paths.js";
 
-export type Version = "1.6" | "2.0" | "2.1";
+export type MosquittoVersion = "1.6" | "2.0" | "2.1";
 
 /** The size limit for a configuration file. For comparison, mosquitto's example file is 40 KiB. */
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
@@ -14,7 +14,7 @@ const LOADS_PLUGIN = /^(auth_plugin|plugin|global_plugin|plugin_load)$/;
 
 export class Conf {
   /** All configuration lines except comments and blank lines, in the order in which mosquitto reads them. */
-  readonly lines: Line[] = [];
+  readonly lines: ConfLine[] = [];
   readonly broker = new Section();
   /**
    * The lines of mosquitto's default listener: `port`, `bind_address`, and listener options before a file's
@@ -24,13 +24,13 @@ export class Conf {
   readonly listeners: Section[] = [];
   readonly bridges: Section[] = [];
   /** The options of each plugin, keyed by the line that loads the plugin. */
-  readonly plugins = new Map<Line, Section>();
+  readonly plugins = new Map<ConfLine, Section>();
   readonly path: string;
-  readonly version: Version;
+  readonly version: MosquittoVersion;
   isPerListener = false;
   commentCount = 0;
 
-  constructor(path: string, version: Version) {
+  constructor(path: string, version: MosquittoVersion) {
     this.path = path;
     this.version = version;
   }
@@ -54,7 +54,7 @@ interface Open {
  * Parses mosquitto.conf and its included files. Throws `UnusableFile` if the main file cannot be read. Other
  * problems are recorded as verdicts on their lines.
  */
-export function readConf(path: string, version: Version): Conf {
+export function readConf(path: string, version: MosquittoVersion): Conf {
   const conf = new Conf(path, version);
   readFile(conf, path, true);
   return conf;
@@ -66,19 +66,19 @@ function readFile(conf: Conf, path: string, isMain: boolean): void {
     const text = raw.trim();
     if (text.startsWith("#")) conf.commentCount += 1;
     if (text === "" || text.startsWith("#")) continue;
-    const line = new Line(path, at + 1, text);
+    const line = new ConfLine(path, at + 1, text);
     conf.lines.push(line);
     const scope = scopeOf(line.option);
     const problem = problemOf(line);
     if (scope === undefined) sayUnknown(line);
-    else if (problem !== undefined) line.say("failed", problem);
+    else if (problem !== undefined) line.addVerdict("failed", problem);
     else if (line.option !== "include_dir") place(conf, open, line, scope);
     else if (isMain) include(conf, line);
-    else line.say("unneeded", "mosquitto too ignores include_dir in an included file");
+    else line.addVerdict("unneeded", "mosquitto too ignores include_dir in an included file");
   }
 }
 
-function problemOf({ option, value, word }: Line): string | undefined {
+function problemOf({ option, value, word }: ConfLine): string | undefined {
   if (value === "") return "the value is missing; add it, or remove the line";
   if (value.includes("\ufffd")) return "the line is not UTF-8; convert the file";
   if (SWITCHES.has(option) && !/^(true|false|1|0)$/.test(word)) return "the value must be true or false";
@@ -89,7 +89,7 @@ function problemOf({ option, value, word }: Line): string | undefined {
  * Records the verdict for an unknown option, with which mosquitto would not start. It blocks the import if it
  * looks like a misspelled security option, such as `acl_file`.
  */
-function sayUnknown(line: Line): void {
+function sayUnknown(line: ConfLine): void {
   const nearest = nearestWord(line.option, [...SCOPES.keys()]);
   const cause = "mosquitto 1.6, 2.0 and 2.1 have no such option";
   const guards = /^(acl_file|password_file|require_certificate|certfile|(auth_)?plugin)$/.test(nearest ?? "");
@@ -97,7 +97,7 @@ function sayUnknown(line: Line): void {
     nearest === undefined
       ? "look for a setting with its effect in jangada help serve"
       : `correct it if it means ${nearest}, or remove it`;
-  line.say(guards ? "failed" : "dropped", `${cause}; ${remedy}`);
+  line.addVerdict(guards ? "failed" : "dropped", `${cause}; ${remedy}`);
 }
 
 function added(sections: Section[]): Section {
@@ -106,7 +106,7 @@ function added(sections: Section[]): Section {
   return section;
 }
 
-function place(conf: Conf, open: Open, line: Line, scope: Scope): void {
+function place(conf: Conf, open: Open, line: ConfLine, scope: Scope): void {
   const { option } = line;
   if (option === "per_listener_settings") conf.isPerListener = line.isTrue;
   if (option === "listener") open.listener = added(conf.listeners);
@@ -126,7 +126,11 @@ function place(conf: Conf, open: Open, line: Line, scope: Scope): void {
   }[scope];
   const opener = scope === "bridge" ? "connection" : "plugin";
   if (section !== undefined) section.lines.push(line);
-  else line.say("failed", `no ${opener} line comes before it in this file; move it below one, or remove it`);
+  else
+    line.addVerdict(
+      "failed",
+      `no ${opener} line comes before it in this file; move it below one, or remove it`,
+    );
 }
 
 /**
@@ -143,14 +147,17 @@ function inMosquittosOrder(one: string, other: string): number {
   return upper(a) - upper(b) || a - b;
 }
 
-function include(conf: Conf, line: Line): void {
+function include(conf: Conf, line: ConfLine): void {
   const folder = conf.locate(line.value);
   try {
     const names = readdirSync(folder).filter((name) => /.\.conf$/.test(name));
     for (const name of names.sort(inMosquittosOrder)) readFile(conf, join(folder, name), false);
-    if (names.length === 0) line.say("unneeded", `${folder} has no file whose name ends in .conf`);
-    else line.say("carried", `read from ${folder}: ${names.join(", ")}`);
+    if (names.length === 0) line.addVerdict("unneeded", `${folder} has no file whose name ends in .conf`);
+    else line.addVerdict("carried", `read from ${folder}: ${names.join(", ")}`);
   } catch (error) {
-    line.say("failed", (error instanceof UnusableFile ? error : unusable(folder, error)).message);
+    line.addVerdict(
+      "failed",
+      (error instanceof UnusableFile ? error : unusableFileError(folder, error)).message,
+    );
   }
 }

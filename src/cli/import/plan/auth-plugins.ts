@@ -3,10 +3,10 @@
  * HTTP service or a database. The import does not set `login-url`: the service must first be adapted to the
  * node's request format, and would receive every password in the meantime.
  */
-import type { Line, Section, VerdictKind } from "../conf/line.js";
+import type { ConfLine, Section, VerdictKind } from "../conf/line.js";
 import { PLUGIN_OPTION } from "../conf/options.js";
 
-const ANSWER =
+const EXPECTED_RESPONSE =
   '{"user": NAME, "grants": [{"right": "read", "filter": FILTER}]} to accept a client, and status 403 to refuse it';
 const MANUAL = "docs/logins.md has an example";
 
@@ -50,31 +50,31 @@ const OF_HTTP: readonly (readonly [RegExp, VerdictKind, string])[] = [
   [/^(cache|auth_cache_?seconds)$/, "differs", "a node remembers a login for the time of --login-cache"],
 ];
 
-const keyOf = ({ option }: Line): string => PLUGIN_OPTION.exec(option)?.[1] ?? "";
+const keyOf = ({ option }: ConfLine): string => PLUGIN_OPTION.exec(option)?.[1] ?? "";
 
 /**
  * Records verdicts for the backends of mosquitto-go-auth or mosquitto-auth-plug. For any other plugin, does
  * nothing and returns false.
  */
-export function sayOfBackends(loader: Line, options: Section): boolean {
+export function addBackendVerdicts(loader: ConfLine, options: Section): boolean {
   const listed = options.lines.findLast((line) => keyOf(line) === "backends");
   if (listed === undefined) return false;
   const backends = listed.value.split(",").map((name) => name.trim());
-  for (const backend of backends) loader.say("dropped", remedyFor(backend));
+  for (const backend of backends) loader.addVerdict("dropped", remedyFor(backend));
   if (!backends.includes("http")) return true;
   for (const line of options.lines) {
     const [, kind, detail] = OF_HTTP.find(([pattern]) => pattern.test(keyOf(line))) ?? [];
-    if (kind !== undefined && detail !== undefined) line.say(kind, detail);
+    if (kind !== undefined && detail !== undefined) line.addVerdict(kind, detail);
   }
   return true;
 }
 
 function remedyFor(backend: string): string {
   if (backend === "http")
-    return `the users of the HTTP backend cannot log in until you start the node with --login-url, and the service there takes a POST with the JSON {user, password, clientId} and answers ${ANSWER}; ${MANUAL}`;
+    return `the users of the HTTP backend cannot log in until you start the node with --login-url, and the service there takes a POST with the JSON {user, password, clientId} and answers ${EXPECTED_RESPONSE}; ${MANUAL}`;
   if (backend === "jwt")
     return "the tokens of the JWT backend log in once you add their key with jangada issuer add, or let --login-url check them";
   if (backend === "files")
     return "the files backend is not read; jangada access import --acl FILE takes its ACL, and jangada user add its users";
-  return `a node loads no plugins and reads no database; to keep the users there, let --login-url ask a small service that looks them up and answers ${ANSWER}; ${MANUAL}`;
+  return `a node loads no plugins and reads no database; to keep the users there, let --login-url ask a small service that looks them up and answers ${EXPECTED_RESPONSE}; ${MANUAL}`;
 }

@@ -4,7 +4,7 @@
  */
 import type { BridgeMapping } from "../../../../clients/js/src/wire.js";
 import { isTopicFilter } from "../../../base/topic-names/topic-name.js";
-import type { Line, Section } from "../conf/line.js";
+import type { ConfLine, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
 
 type Way = "out" | "in";
@@ -26,7 +26,7 @@ interface Written {
 /** For each direction of a bridge, whether messages are dropped during an outage. */
 type Drops = Readonly<Record<Way, boolean>>;
 
-const SHARE = /^\$share\/[^/]+\//;
+const SHARED_SUBSCRIPTION_PREFIX = /^\$share\/[^/]+\//;
 
 /**
  * Converts a bridge's `topic` lines to mappings. Returns `undefined` if none of the lines can be imported.
@@ -57,8 +57,8 @@ function cleanWaysOf(section: Section): Drops {
   const local = section.get("local_cleansession");
   const drops = { in: remote?.isTrue === true, out: (local ?? remote)?.isTrue === true };
   const fate = (isDropped: boolean): string => (isDropped ? "are dropped" : "wait for the link");
-  local?.say("carried", `during an outage, outgoing messages ${fate(drops.out)}`);
-  remote?.say("carried", `during an outage, ${local ? "incoming " : ""}messages ${fate(drops.in)}`);
+  local?.addVerdict("carried", `during an outage, outgoing messages ${fate(drops.out)}`);
+  remote?.addVerdict("carried", `during an outage, ${local ? "incoming " : ""}messages ${fate(drops.in)}`);
   return drops;
 }
 
@@ -82,7 +82,7 @@ function mappingsOf(
 }
 
 function sayOfLine(
-  line: Line,
+  line: ConfLine,
   { pattern, direction, qos, localPrefix, prefix }: Written,
   drops: Drops,
 ): void {
@@ -94,9 +94,9 @@ function sayOfLine(
   const outage = dropped
     ? `${which}messages of an outage are dropped`
     : "messages of an outage cross after it";
-  line.say("carried", `${localPrefix}${pattern} ${arrow} ${prefix}${pattern}, and ${outage}`);
+  line.addVerdict("carried", `${localPrefix}${pattern} ${arrow} ${prefix}${pattern}, and ${outage}`);
   if (qos === "2")
-    line.say(
+    line.addVerdict(
       "differs",
       "a bridge uses QoS 1, so a message may arrive twice after a broken link; let its readers bear that",
     );
@@ -106,7 +106,7 @@ function sayOfLine(
  * Parses `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`. Since mosquitto 2.1, a pattern
  * with spaces is quoted. Records a verdict and returns `undefined` if the line cannot be imported.
  */
-function readLine(line: Line): Written | undefined {
+function readLine(line: ConfLine): Written | undefined {
   const [, quoted, bare = "", tail = ""] = /^(?:"([^"]*)"|(\S+))\s*(.*)$/s.exec(line.value) ?? [];
   const pattern = quoted ?? bare;
   const words = tail.replace(/(^|\s)#.*/s, "").split(/\s+/);
@@ -115,16 +115,16 @@ function readLine(line: Line): Written | undefined {
   const local = localPrefix + pattern;
   const remote = prefix + pattern;
   if (direction === undefined || !/^[012]$/.test(qos || "0"))
-    line.say("failed", "write it as: topic PATTERN out|in|both 0|1|2 LOCAL-PREFIX REMOTE-PREFIX");
+    line.addVerdict("failed", "write it as: topic PATTERN out|in|both 0|1|2 LOCAL-PREFIX REMOTE-PREFIX");
   else if (/[+#]/.test(localPrefix + prefix) || !isTopicFilter(local) || !isTopicFilter(remote))
-    line.say(
+    line.addVerdict(
       "failed",
       "each prefix with the pattern must be a topic filter, and a prefix has no + or #; correct it",
     );
   else {
     const written = withShareAsPrefix({ pattern, direction, qos: qos || "0", localPrefix, prefix });
     if (!(written.localPrefix + written.pattern).startsWith("$")) return written;
-    line.say("dropped", wayAroundDollar(written));
+    line.addVerdict("dropped", wayAroundDollar(written));
   }
   return undefined;
 }
@@ -135,9 +135,9 @@ function readLine(line: Line): Written | undefined {
  */
 function withShareAsPrefix(written: Written): Written {
   const { pattern, direction, localPrefix, prefix } = written;
-  const [share] = SHARE.exec(pattern) ?? [];
-  if (share === undefined || direction !== "in" || localPrefix + prefix !== "") return written;
-  return { ...written, pattern: pattern.slice(share.length), prefix: share };
+  const [sharedPrefix] = SHARED_SUBSCRIPTION_PREFIX.exec(pattern) ?? [];
+  if (sharedPrefix === undefined || direction !== "in" || localPrefix + prefix !== "") return written;
+  return { ...written, pattern: pattern.slice(sharedPrefix.length), prefix: sharedPrefix };
 }
 
 /**
@@ -148,7 +148,7 @@ function wayAroundDollar({ pattern, direction, qos, localPrefix, prefix }: Writt
   const local = localPrefix + pattern;
   if (direction === "out" && local.startsWith("$SYS/"))
     return "a node does not store its topics under $SYS, so a bridge cannot send them; read the node's figures from /metrics";
-  if (SHARE.test(local))
+  if (SHARED_SUBSCRIPTION_PREFIX.test(local))
     return "a bridge takes no share of the local messages; leave out $share/GROUP/ to send all of them";
   const head = localPrefix === "" ? (/^[^/]*\/?/.exec(pattern)?.[0] ?? "") : "";
   const renamed = (localPrefix + head).replace(/^\$+/, "") || "bridged";

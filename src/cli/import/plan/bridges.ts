@@ -2,14 +2,14 @@
 import { hostname } from "node:os";
 import type { ConsumerSettings } from "../../../../clients/js/src/consumer-types.js";
 import { isConsumerName, isTopicName } from "../../../base/topic-names/topic-name.js";
-import type { Line, Section } from "../conf/line.js";
+import type { ConfLine, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
 import { planTopics } from "./bridge-topics.js";
 import { authoritiesOfLine, pairOfLines } from "./tls-files.js";
 
 export interface PlannedBridge {
   readonly name: string;
-  readonly line: Line;
+  readonly line: ConfLine;
   readonly body: ConsumerSettings;
 }
 
@@ -29,12 +29,12 @@ export function planBridges(conf: Conf): readonly PlannedBridge[] {
     if (line === undefined) continue;
     const body = bodyOf(conf, section, line);
     if (typeof body === "string") {
-      line.say("dropped", body);
-      section.sayOfRest("dropped", `its bridge is not carried over; see ${line.place}`);
+      line.addVerdict("dropped", body);
+      section.addVerdictToRest("dropped", `its bridge is not carried over; see ${line.place}`);
       continue;
     }
     const name = nameOf(line.word, bridges);
-    line.say("carried", `the consumer ${name}, with the client id ${body.clientId}`);
+    line.addVerdict("carried", `the consumer ${name}, with the client id ${body.clientId}`);
     bridges.push({ name, line, body });
   }
   return bridges;
@@ -51,7 +51,7 @@ function nameOf(written: string, others: readonly PlannedBridge[]): string {
 /**
  * Returns the consumer settings for a bridge, or a string that explains why the bridge cannot be imported.
  */
-function bodyOf(conf: Conf, section: Section, connection: Line): ConsumerSettings | string {
+function bodyOf(conf: Conf, section: Section, connection: ConfLine): ConsumerSettings | string {
   if (section.all("bridge_psk", "bridge_identity").length > 0)
     return "a bridge has no TLS with pre-shared keys; give it bridge_cafile and a password or a certificate";
   const address = section.get("address", "addresses");
@@ -61,20 +61,20 @@ function bodyOf(conf: Conf, section: Section, connection: Line): ConsumerSetting
     return "the bridge has no topic line that can be carried over; add or correct one";
   const tls = tlsOf(conf, section);
   const [to, ...fallbacks] = addressesOf(address, tls === undefined ? "mqtt" : "mqtts");
-  const login = loginOf(section, connection);
+  const credentials = credentialsOf(section, connection);
   return {
     to,
     ...fallbacksOf(section, fallbacks),
     ...topics,
-    ...login,
+    ...credentials,
     ...retainOf(section),
-    ...notificationsOf(section, connection, login.clientId),
+    ...notificationsOf(section, connection, credentials.clientId),
     ...protocolOf(section),
     ...tls,
   };
 }
 
-function addressesOf(line: Line, scheme: string): readonly string[] {
+function addressesOf(line: ConfLine, scheme: string): readonly string[] {
   const { words } = line;
   const comment = words.findIndex((word) => word.startsWith("#"));
   const urls = words.slice(0, comment === -1 ? undefined : comment).map((word) => {
@@ -85,18 +85,18 @@ function addressesOf(line: Line, scheme: string): readonly string[] {
     return /[/@?#]/.test(host) || Number(port) === 0 || !URL.canParse(url) ? "" : url;
   });
   if (urls.length === 0 || urls.includes(""))
-    line.say("failed", "an address is HOST or HOST:PORT, without a scheme or a login; correct it");
-  else line.say("carried", `to ${urls.join(", then ")}`);
+    line.addVerdict("failed", "an address is HOST or HOST:PORT, without a scheme or a login; correct it");
+  else line.addVerdict("carried", `to ${urls.join(", then ")}`);
   return urls;
 }
 
 function fallbacksOf(section: Section, fallbacks: readonly string[]): ConsumerSettings {
   const line = section.get("round_robin");
   if (fallbacks.length === 0) {
-    line?.say("unneeded", "the bridge has one address");
+    line?.addVerdict("unneeded", "the bridge has one address");
     return {};
   }
-  line?.say(
+  line?.addVerdict(
     "carried",
     `the bridge ${line.isTrue ? "stays with the address that works" : "returns to its first address"}`,
   );
@@ -105,25 +105,26 @@ function fallbacksOf(section: Section, fallbacks: readonly string[]): ConsumerSe
 
 function retainOf(section: Section): ConsumerSettings {
   const line = section.get("bridge_outgoing_retain");
-  line?.say("carried", `messages go out ${line.isTrue ? "with" : "without"} their retain flag`);
+  line?.addVerdict("carried", `messages go out ${line.isTrue ? "with" : "without"} their retain flag`);
   return line?.isTrue === false ? { outgoingRetain: false } : {};
 }
 
 /** Returns the settings for a bridge's connection state notifications, which mosquitto enables by default. */
-function notificationsOf(section: Section, connection: Line, clientId: string): ConsumerSettings {
+function notificationsOf(section: Section, connection: ConfLine, clientId: string): ConsumerSettings {
   const [wanted, localOnly, named] = ["notifications", "notifications_local_only", "notification_topic"].map(
     (option) => section.get(option),
   );
   if (wanted?.isTrue === false) {
-    wanted.say("carried", "the bridge does not publish its state");
-    for (const line of [localOnly, named]) line?.say("unneeded", `${wanted.place} turns notifications off`);
+    wanted.addVerdict("carried", "the bridge does not publish its state");
+    for (const line of [localOnly, named])
+      line?.addVerdict("unneeded", `${wanted.place} turns notifications off`);
     return {};
   }
   const topic = named?.value ?? `$SYS/broker/connection/${clientId}/state`;
   const lines = [wanted, localOnly, named].flatMap((line) => line ?? []);
   if (!isTopicName(topic)) {
     for (const line of lines.length > 0 ? lines : [connection])
-      line.say(
+      line.addVerdict(
         "dropped",
         `the bridge's state cannot be published on ${topic} here; give notification_topic a topic without $, + and #`,
       );
@@ -131,23 +132,27 @@ function notificationsOf(section: Section, connection: Line, clientId: string): 
   }
   const isLocal = localOnly?.isTrue === true;
   for (const line of lines)
-    line.say(
+    line.addVerdict(
       "carried",
       `the state of the link, as 1 or 0 on ${topic}, ${isLocal ? "here" : "on both sides"}`,
     );
   return { notifications: isLocal ? "local" : "both", ...(named && { notificationTopic: topic }) };
 }
 
-function loginOf(section: Section, connection: Line): ConsumerSettings & { readonly clientId: string } {
+function credentialsOf(
+  section: Section,
+  connection: ConfLine,
+): ConsumerSettings & { readonly clientId: string } {
   const id = section.get("remote_clientid", "clientid");
   const user = section.get("remote_username", "username");
   const password = section.get("remote_password", "password");
-  id?.say("carried", "the bridge's client id, so its session at the other side goes on");
-  user?.say("carried", "the bridge's user");
-  if (user === undefined) password?.say("unneeded", "mosquitto sends no password without remote_username");
-  else password?.say("carried", "the bridge's password, kept as a secret");
+  id?.addVerdict("carried", "the bridge's client id, so its session at the other side goes on");
+  user?.addVerdict("carried", "the bridge's user");
+  if (user === undefined)
+    password?.addVerdict("unneeded", "mosquitto sends no password without remote_username");
+  else password?.addVerdict("carried", "the bridge's password, kept as a secret");
   if (id === undefined)
-    connection.say(
+    connection.addVerdict(
       "differs",
       "without remote_clientid the client id begins with this machine's name, as mosquitto's does; if mosquitto runs in a container or elsewhere, add that line with the id that the other side knows",
     );
@@ -165,12 +170,15 @@ function protocolOf(section: Section): ConsumerSettings {
   // protocol version.
   const protocol = version?.word === "mqttv50" ? "5.0" : "3.1.1";
   if (version?.word === "mqttv31")
-    version.say("differs", "a bridge speaks MQTT 3.1.1 at least; update the other side if it has only 3.1");
-  else if (/^mqttv(311|50)$/.test(version?.word ?? "")) version?.say("carried", `MQTT ${protocol}`);
-  else version?.say("failed", "the value must be mqttv31, mqttv311 or mqttv50");
+    version.addVerdict(
+      "differs",
+      "a bridge speaks MQTT 3.1.1 at least; update the other side if it has only 3.1",
+    );
+  else if (/^mqttv(311|50)$/.test(version?.word ?? "")) version?.addVerdict("carried", `MQTT ${protocol}`);
+  else version?.addVerdict("failed", "the value must be mqttv31, mqttv311 or mqttv50");
   const { usual, least, most } = KEEP_ALIVE_SECONDS;
   const keepAliveSeconds = Math.min(Math.max(keepAlive?.integer ?? usual, least), most);
-  keepAlive?.say("carried", `a keep-alive of ${keepAliveSeconds} s`);
+  keepAlive?.addVerdict("carried", `a keep-alive of ${keepAliveSeconds} s`);
   return { protocol, keepAliveSeconds };
 }
 
@@ -182,15 +190,15 @@ function tlsOf(conf: Conf, section: Section): ConsumerSettings | undefined {
   const own = lines.filter(({ value }) => !SYSTEM_AUTHORITIES.test(value));
   const ca = own.flatMap((line) => authoritiesOfLine(conf, line) ?? []).join("");
   for (const line of system?.isTrue ? [...lines, system] : lines) {
-    if (line.isJudged) continue;
-    if (own.includes(line)) line.say("carried", "TLS, with a copy of these authorities");
+    if (line.hasVerdict) continue;
+    if (own.includes(line)) line.addVerdict("carried", "TLS, with a copy of these authorities");
     else if (own.length === 0)
-      line.say(
+      line.addVerdict(
         "carried",
         "TLS, with the public authorities of Node.js; NODE_EXTRA_CA_CERTS adds private ones",
       );
     else
-      line.say(
+      line.addVerdict(
         "dropped",
         "a bridge trusts its own authorities or the public ones, and takes its own; remove their line for the public ones",
       );
@@ -201,15 +209,15 @@ function tlsOf(conf: Conf, section: Section): ConsumerSettings | undefined {
   const pair = cert && pairOfLines(conf, cert, key);
   if (pair !== undefined)
     for (const line of [cert, key])
-      line?.say(
+      line?.addVerdict(
         "carried",
         "the bridge keeps a copy; after a renewal, give it the new one with jangada consumer set",
       );
-  insecure?.say(
+  insecure?.addVerdict(
     "carried",
     `the name in the other side's certificate is ${insecure.isTrue ? "not " : ""}checked`,
   );
-  alpn?.say("carried", "the bridge's ALPN protocol");
+  alpn?.addVerdict("carried", "the bridge's ALPN protocol");
   return {
     ...(ca && { ca }),
     ...(pair && { cert: pair.cert, key: pair.key }),

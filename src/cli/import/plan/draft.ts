@@ -3,7 +3,7 @@
  * of mosquitto.conf.
  */
 import { ConfigError } from "../../../base/errors.js";
-import type { Line, Verdict, VerdictKind } from "../conf/line.js";
+import type { ConfLine, Verdict, VerdictKind } from "../conf/line.js";
 import { UnusableFile } from "../conf/paths.js";
 
 export type SettingValue = string | number | boolean;
@@ -13,17 +13,17 @@ export class Draft {
   readonly remarks: Verdict[] = [];
 
   /** Stores a setting, and marks the `line` that it comes from as carried over. */
-  set(name: string, value: SettingValue, line?: Line): void {
+  set(name: string, value: SettingValue, line?: ConfLine): void {
     this.settings.set(name, value);
-    line?.say("carried", `${name}: ${value}`);
+    line?.addVerdict("carried", `${name}: ${value}`);
   }
 
   /**
    * Records a verdict on `line`. Without a line, as for one of mosquitto's defaults, records it as a general
    * remark.
    */
-  say(line: Line | undefined, kind: VerdictKind, detail: string): void {
-    if (line !== undefined) line.say(kind, detail);
+  addVerdict(line: ConfLine | undefined, kind: VerdictKind, detail: string): void {
+    if (line !== undefined) line.addVerdict(kind, detail);
     else if (!this.remarks.some((one) => one.detail === detail)) this.remarks.push({ kind, detail });
   }
 }
@@ -32,12 +32,12 @@ export class Draft {
  * Calls `read` to load the file that `line` names. If the file is unusable, marks the line as failed and
  * returns `undefined`.
  */
-export function fileOfLine<Result>(line: Line, read: () => Result): Result | undefined {
+export function fileOfLine<Result>(line: ConfLine, read: () => Result): Result | undefined {
   try {
     return read();
   } catch (error) {
     if (!(error instanceof UnusableFile || error instanceof ConfigError)) throw error;
-    line.say("failed", error.message);
+    line.addVerdict("failed", error.message);
     return undefined;
   }
 }

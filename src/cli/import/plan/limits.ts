@@ -1,6 +1,6 @@
 /** Converts mosquitto's limits and log level to node settings. */
 import { SETTINGS } from "../../../config/settings.js";
-import { formatBytes } from "../../../config/units.js";
+import { formatExactBytes } from "../../../config/units.js";
 import type { Conf } from "../conf/read-conf.js";
 import type { Draft } from "./draft.js";
 import type { Listener } from "./listeners.js";
@@ -34,12 +34,15 @@ function takePayload({ broker }: Conf, draft: Draft): void {
   const lines = ["message_size_limit", "max_packet_size"].flatMap((option) => broker.get(option) ?? []);
   const asked = Math.min(...lines.map(({ integer }) => (integer > 0 ? integer : Number.POSITIVE_INFINITY)));
   const bytes = Math.min(asked, PAYLOAD_BYTES_MAX);
-  draft.set("max-payload-bytes", bytes === PAYLOAD_BYTES_MAX ? formatBytes(bytes).replace(" ", "") : bytes);
+  draft.set(
+    "max-payload-bytes",
+    bytes === PAYLOAD_BYTES_MAX ? formatExactBytes(bytes).replace(" ", "") : bytes,
+  );
   for (const line of lines) {
     if (asked > bytes)
-      line.say("differs", `a payload has at most ${formatBytes(bytes)} here; split larger ones`);
+      line.addVerdict("differs", `a payload has at most ${formatExactBytes(bytes)} here; split larger ones`);
     else
-      line.say(
+      line.addVerdict(
         "carried",
         `max-payload-bytes: ${bytes}${line.option === "max_packet_size" ? ", which counts the payload alone" : ""}`,
       );
@@ -56,7 +59,7 @@ function takeConnections({ broker }: Conf, listeners: readonly Listener[], draft
   for (const line of [...own, ...global].flatMap((one) => one ?? [])) {
     if (Number.isFinite(limit)) draft.set("max-connections", Math.min(limit, CONNECTIONS_MAX), line);
     else
-      line.say(
+      line.addVerdict(
         "differs",
         `a node has one limit for all its MQTT ports, ${SETTINGS.connectionsMax.defaultValue} by default; set max-connections for another`,
       );
@@ -67,13 +70,14 @@ function takeTimes({ broker }: Conf, draft: Draft): void {
   const keepAlive = broker.get("max_keepalive");
   if (keepAlive !== undefined && keepAlive.integer > 0)
     draft.set("max-keep-alive", `${Math.min(keepAlive.integer, KEEP_ALIVE_SECONDS_MAX)}s`, keepAlive);
-  else keepAlive?.say("unneeded", "a node allows any keep-alive by default");
+  else keepAlive?.addVerdict("unneeded", "a node allows any keep-alive by default");
   const sys = broker.get("sys_interval");
   if (sys !== undefined) draft.set("sys-interval", `${Math.max(sys.integer, 0)}s`, sys);
   const expiry = broker.get("persistent_client_expiration");
   const seconds = (expiry?.integer ?? 0) * (SECONDS[expiry?.word.at(-1) ?? ""] ?? 0);
   const capped = Math.min(seconds, EXPIRY_SECONDS_MAX);
-  if (seconds <= 0) expiry?.say("failed", "the value must be a number with h, d, w, m or y, such as 14d");
+  if (seconds <= 0)
+    expiry?.addVerdict("failed", "the value must be a number with h, d, w, m or y, such as 14d");
   else draft.set("max-session-expiry", capped % DAY === 0 ? `${capped / DAY}d` : `${capped}s`, expiry);
 }
 

@@ -2,7 +2,7 @@
 import { networkInterfaces } from "node:os";
 import { isLoopback } from "../../../config/hosts.js";
 import { SETTINGS } from "../../../config/settings.js";
-import type { Line, Section } from "../conf/line.js";
+import type { ConfLine, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
 import type { Draft } from "./draft.js";
 import { pairOfLines } from "./tls-files.js";
@@ -12,7 +12,7 @@ type PortName = "mqtt-port" | "mqtts-port" | "http-port" | "https-port";
 export interface Listener {
   readonly section: Section;
   /** The `listener` or `port` line that declares this listener. The default listener may have neither. */
-  readonly line: Line | undefined;
+  readonly line: ConfLine | undefined;
   readonly port: number;
   readonly host: string;
   readonly setting: PortName;
@@ -53,7 +53,7 @@ export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
 /**
  * Returns whether this line makes mosquitto open its default listener in addition to the declared listeners.
  */
-function opensDefault({ option, word, isTrue }: Line): boolean {
+function opensDefault({ option, word, isTrue }: ConfLine): boolean {
   if (/^(require_certificate|use_\w+)$/.test(option)) return isTrue;
   if (/^max(imum)?_qos$/.test(option)) return word !== "2";
   if (option === "max_connections") return word !== "-1";
@@ -70,14 +70,14 @@ function isLocalOnly({ version, listeners, defaultListener }: Conf): boolean {
 function sectionsOf(conf: Conf, draft: Draft): readonly Section[] {
   const { defaultListener, listeners } = conf;
   if (isLocalOnly(conf))
-    draft.say(
+    draft.addVerdict(
       undefined,
       "carried",
       "without a listener, mosquitto 2 serves this machine alone, and so does the node; if the file is of mosquitto 1.6, which served the network, add --mosquitto-version 1.6",
     );
   if (listeners.length === 0 || defaultListener.lines.some(opensDefault))
     return [defaultListener, ...listeners];
-  defaultListener.sayOfRest(
+  defaultListener.addVerdictToRest(
     "unneeded",
     "no listener line comes before it in its file, so it is for the default listener, which mosquitto did not open",
   );
@@ -99,16 +99,22 @@ function listenerOf(conf: Conf, section: Section, draft: Draft): Listener | unde
   const isWeb = protocol?.word === "websockets";
   const isTls = section.get("certfile") !== undefined;
   const obstacle = obstacleOf(section, port, protocol?.word ?? "mqtt");
-  if (port < 0 || port > PORT_MAX) line?.say("failed", `a port is a number from 1 to ${PORT_MAX}`);
+  if (port < 0 || port > PORT_MAX) line?.addVerdict("failed", `a port is a number from 1 to ${PORT_MAX}`);
   else if (protocol?.word === "http_api")
-    section.sayOfRest("unneeded", "the node's HTTP port has a dashboard and an API of its own");
-  else if (obstacle !== undefined) draft.say(line, "dropped", obstacle);
+    section.addVerdictToRest("unneeded", "the node's HTTP port has a dashboard and an API of its own");
+  else if (obstacle !== undefined) draft.addVerdict(line, "dropped", obstacle);
   else {
-    protocol?.say("carried", isWeb ? "the HTTP ports take MQTT over WebSocket at any path" : "MQTT over TCP");
+    protocol?.addVerdict(
+      "carried",
+      isWeb ? "the HTTP ports take MQTT over WebSocket at any path" : "MQTT over TCP",
+    );
     const setting = `${isWeb ? "http" : "mqtt"}${isTls ? "s" : ""}-port` as const;
     return { section, line, port, host: hostOf(conf, section, line), setting, isTls };
   }
-  section.sayOfRest("dropped", `its listener is not carried over; see ${line?.place ?? "the remark below"}`);
+  section.addVerdictToRest(
+    "dropped",
+    `its listener is not carried over; see ${line?.place ?? "the remark below"}`,
+  );
   return undefined;
 }
 
@@ -131,7 +137,7 @@ function obstacleOf(section: Section, port: number, protocol: string): string | 
   return undefined;
 }
 
-function hostOf(conf: Conf, section: Section, line: Line | undefined): string {
+function hostOf(conf: Conf, section: Section, line: ConfLine | undefined): string {
   const [bound, device, domain] = ["bind_address", "bind_interface", "socket_domain"].map((one) =>
     section.get(one),
   );
@@ -144,14 +150,14 @@ function hostOf(conf: Conf, section: Section, line: Line | undefined): string {
     const found = networkInterfaces()[device.word]?.find((one) => one.family === family)?.address;
     host = found ?? LOOPBACK;
     if (found !== undefined)
-      device.say("differs", `a node listens on an address, so it takes the present one, ${found}`);
+      device.addVerdict("differs", `a node listens on an address, so it takes the present one, ${found}`);
     else
-      device.say(
+      device.addVerdict(
         "dropped",
         `this machine has no such interface with an address, so ${LOOPBACK} stands for it; set host in the settings file`,
       );
   }
-  for (const one of [bound, domain]) one?.say("carried", `the listener's address is ${host}`);
+  for (const one of [bound, domain]) one?.addVerdict("carried", `the listener's address is ${host}`);
   return host;
 }
 
@@ -162,7 +168,7 @@ function takePort(listener: Listener, first: Listener, draft: Draft): void {
   const staysOpen = isPlainBesideTls && setting === "mqtt-port" && !isLoopback(host);
   if (staysOpen) draft.set("allow-plain-mqtt", true);
   else if (isPlainBesideTls && !isLoopback(host)) {
-    draft.say(
+    draft.addVerdict(
       line,
       "dropped",
       `a node with a certificate serves its plain WebSocket port ${port} to this machine alone; move the clients on other machines to TLS, or forward ${port} from the machine's address to 127.0.0.1 with a TCP proxy`,
@@ -171,16 +177,16 @@ function takePort(listener: Listener, first: Listener, draft: Draft): void {
   }
   const served = isPlainBesideTls && !staysOpen && !isLoopback(first.host) ? LOOPBACK : first.host;
   const ipv6 = served === "0.0.0.0" ? ' (IPv4; host: "::" adds IPv6)' : "";
-  draft.say(line, "carried", `${setting}: ${port}, on ${served}${ipv6}`);
+  draft.addVerdict(line, "carried", `${setting}: ${port}, on ${served}${ipv6}`);
   if (served === host || (isLoopback(served) && isLoopback(host))) return;
   if (!isLoopback(served))
-    draft.say(
+    draft.addVerdict(
       line,
       "opener",
       `all ports of a node have one address, so port ${port} is on ${served} in place of ${host}; keep it closed with a firewall`,
     );
   if (!isWildcard(served))
-    draft.say(
+    draft.addVerdict(
       line,
       "dropped",
       `all ports of a node have one address, so ${host} is not served; set host: 0.0.0.0 for every address`,
@@ -192,16 +198,17 @@ function leaveToRival({ section, line, port, host }: Listener, rival: Listener, 
     port === rival.port &&
     (isWildcard(rival.host) ? !host.includes(":") : isLoopback(host) && isLoopback(rival.host));
   const other = `port ${rival.port} on ${rival.host}`;
-  if (isServed) draft.say(line, "differs", `${other} serves these clients, by the rules of that listener`);
+  if (isServed)
+    draft.addVerdict(line, "differs", `${other} serves these clients, by the rules of that listener`);
   else
-    draft.say(
+    draft.addVerdict(
       line,
       "dropped",
       port === rival.port
         ? `a node has one address, and takes ${other}; set host: "::" for every address`
         : `a node has one ${rival.setting}, and takes ${other}; move the clients there, or forward ${port} to it with a TCP proxy`,
     );
-  section.sayOfRest(
+  section.addVerdictToRest(
     "dropped",
     `its listener has no port of its own here; see ${line?.place ?? "the remark below"}`,
   );
@@ -227,20 +234,20 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
     fill("https-port", SETTINGS.httpsPort.defaultValue);
   }
   if (first === undefined)
-    draft.say(
+    draft.addVerdict(
       undefined,
       "dropped",
       "no listener is left, so the node serves this machine alone; set host and mqtt-port in the settings file",
     );
   if (first !== undefined && !first.isTls && !isLoopback(first.host) && draft.settings.get("mqtt-port") === 0)
-    draft.say(
+    draft.addVerdict(
       undefined,
       "opener",
       `a node without a certificate also serves MQTT over TCP on ${first.host}, on a free port; set mqtt-port to a port that a firewall closes`,
     );
   const web = first?.isTls ? "https-port" : "http-port";
   if (first !== undefined && !isLoopback(first.host))
-    draft.say(
+    draft.addVerdict(
       undefined,
       "opener",
       `${web} ${draft.settings.get(web)} on ${first.host} serves the dashboard, HTTP and WebSocket, with the same logins and rights as MQTT; use a firewall if the network should not reach it`,
@@ -256,7 +263,7 @@ function takeCertificate(conf: Conf, taken: readonly Listener[], draft: Draft): 
     const path = conf.locate(cert.value);
     if (served !== undefined && served !== path) {
       for (const line of [cert, key])
-        line?.say(
+        line?.addVerdict(
           "dropped",
           `a node has one certificate, and takes ${served}; issue that one for the names of both listeners`,
         );
@@ -265,7 +272,7 @@ function takeCertificate(conf: Conf, taken: readonly Listener[], draft: Draft): 
       if (key !== undefined) draft.set("tls-key", conf.locate(key.value), key);
     } else
       for (const line of [cert, key])
-        if (!line?.isJudged) line?.say("carried", "once its other file is mended");
+        if (!line?.hasVerdict) line?.addVerdict("carried", "once its other file is mended");
     served ??= path;
   }
 }
@@ -277,7 +284,7 @@ function takeOrigins(taken: readonly Listener[], draft: Draft): void {
     draft.set("cors-origins", [...new Set(lines.map(({ word }) => word))].join(","), line);
   if (lines.length > 0 || web.length === 0) return;
   draft.set("cors-origins", "*");
-  draft.say(
+  draft.addVerdict(
     web[0]?.line,
     "opener",
     'cors-origins: "*" lets the pages of any site connect, as mosquitto did, and lets them call the HTTP routes too; name your sites there instead',

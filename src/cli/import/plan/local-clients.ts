@@ -3,29 +3,29 @@
  * socket, and clients that connected anonymously while all others had to authenticate.
  */
 import { isLoopback } from "../../../config/hosts.js";
-import type { Line, Section } from "../conf/line.js";
+import type { ConfLine, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
 import type { Draft } from "./draft.js";
 import type { Listener } from "./listeners.js";
-import type { Logins } from "./logins.js";
+import type { AuthPlan } from "./logins.js";
 
 const SPARE_PORT = 1884;
 
-export function planLocalClients(conf: Conf, taken: readonly Listener[], logins: Logins, draft: Draft): void {
+export function planLocalClients(conf: Conf, taken: readonly Listener[], auth: AuthPlan, draft: Draft): void {
   for (const section of conf.listeners) {
     const [line] = section.all("listener");
     const place = line?.words[1] ?? "";
     const isSocket = line?.integer === 0;
     if (line === undefined || place === "" || !(isSocket || isLoopback(place))) continue;
-    const needsLogin = !logins.isAnonymous && allowsAnonymous(conf, section);
-    if (!needsLogin && !isSocket) continue;
-    const { address, before } = doorOf(conf, line, taken, draft);
+    const needsCredentials = !auth.isAnonymous && allowsAnonymous(conf, section);
+    if (!needsCredentials && !isSocket) continue;
+    const { address, before } = relayTargetOf(conf, line, taken, draft);
     // Discard the earlier verdicts, because their advice (another port or a TCP proxy) would not work for
     // these clients.
     line.verdicts.length = 0;
-    line.say(
+    line.addVerdict(
       "dropped",
-      needsLogin
+      needsCredentials
         ? `a node has ${isSocket ? "no Unix socket, and " : ""}the same rules for all clients, so these would need a login; to serve them as they are, ${before}run jangada user add local and jangada grant local read,write '#', and keep a mosquitto with this listener alone and the lines "connection node", "address ${address}", "topic # both 1", "notifications false", "remote_username local" and "remote_password PASSWORD"`
         : `a node has no Unix socket; let these clients connect over TCP, or ${before}keep the socket with: socat UNIX-LISTEN:${place},fork,unlink-early TCP:${address}`,
     );
@@ -42,9 +42,9 @@ function allowsAnonymous(conf: Conf, section: Section): boolean {
  * Returns the node's plain MQTT `address` for a relay that replaces the listener on `line`. `before`
  * describes any settings to change first, to free the listener's port.
  */
-function doorOf(
+function relayTargetOf(
   conf: Conf,
-  line: Line,
+  line: ConfLine,
   taken: readonly Listener[],
   { settings }: Draft,
 ): { readonly address: string; readonly before: string } {

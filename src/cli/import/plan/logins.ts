@@ -2,22 +2,22 @@
  * Plans the import of authentication and authorization. mosquitto can configure them per listener, whereas a
  * cluster has one set of rules.
  */
-import type { Line, Section } from "../conf/line.js";
+import type { ConfLine, Section } from "../conf/line.js";
 import { PLUGIN_OPTION } from "../conf/options.js";
 import { readText } from "../conf/paths.js";
 import type { Conf } from "../conf/read-conf.js";
-import { sayOfBackends } from "./auth-plugins.js";
+import { addBackendVerdicts } from "./auth-plugins.js";
 import { type Draft, fileOfLine } from "./draft.js";
 import { isAnonymousByDefault, type Listener } from "./listeners.js";
 import { authoritiesOfLine } from "./tls-files.js";
 
 export interface RulesFile {
-  readonly line: Line;
+  readonly line: ConfLine;
   readonly path: string;
   readonly text: string;
 }
 
-export interface Logins {
+export interface AuthPlan {
   /** Whether mosquitto had no access control, so that any client could do anything with any credentials. */
   readonly isOpen: boolean;
   readonly isAnonymous: boolean;
@@ -31,12 +31,12 @@ export interface Logins {
 }
 
 /** The authentication and ACL configuration of one mosquitto listener. */
-interface ListenerLogins {
+interface ListenerAuth {
   readonly listener: Listener;
-  readonly passwords: readonly Line[];
-  readonly acls: readonly Line[];
+  readonly passwords: readonly ConfLine[];
+  readonly acls: readonly ConfLine[];
   readonly hasUnknownRules: boolean;
-  readonly anonymousLine: Line | undefined;
+  readonly anonymousLine: ConfLine | undefined;
   /** The effective value of `allow_anonymous`, after applying mosquitto's default. */
   readonly allowsAnonymous: boolean;
   readonly needsCertificate: boolean;
@@ -45,7 +45,7 @@ interface ListenerLogins {
 const PLUGINS = ["auth_plugin", "plugin", "global_plugin"];
 const HARMLESS_PLUGINS = /persist[-_]sqlite|sparkplug[-_]aware/;
 
-export function planLogins(conf: Conf, listeners: readonly Listener[], draft: Draft): Logins {
+export function planAuth(conf: Conf, listeners: readonly Listener[], draft: Draft): AuthPlan {
   const guards = listeners.map((listener) => guardOf(conf, listener));
   const isAnonymous =
     guards.length > 0 && guards.every((one) => one.allowsAnonymous && !one.needsCertificate);
@@ -68,23 +68,23 @@ export function planLogins(conf: Conf, listeners: readonly Listener[], draft: Dr
  * If `loader` loads mosquitto 2.1's built-in password file or ACL file plugin, returns the option line that
  * names the file.
  */
-function fileOfPlugin(loader: Line, options: Section, kind: "password" | "acl"): Line | undefined {
+function fileOfPlugin(loader: ConfLine, options: Section, kind: "password" | "acl"): ConfLine | undefined {
   if (!new RegExp(`${kind}[-_]file[^/\\\\]*$`).test(loader.value)) return undefined;
   return options.get(`plugin_opt_${kind}_file`, `auth_opt_${kind}_file`);
 }
 
-function guardOf(conf: Conf, listener: Listener): ListenerLogins {
+function guardOf(conf: Conf, listener: Listener): ListenerAuth {
   const { section, isTls } = listener;
   const own = conf.isPerListener ? section : conf.broker;
   const used = section.all("plugin_use").map((line) => {
     const loader = conf.broker.all("plugin_load").find(({ word }) => word === line.word);
-    if (loader === undefined) line.say("failed", "no plugin_load has this name; correct it");
-    else line.say("carried", `see ${loader.place}`);
+    if (loader === undefined) line.addVerdict("failed", "no plugin_load has this name; correct it");
+    else line.addVerdict("carried", `see ${loader.place}`);
     return loader;
   });
   const loaders = [...own.all(...PLUGINS), ...conf.broker.all("global_plugin"), ...used];
   const plugins = [...conf.plugins].filter(([line]) => loaders.includes(line));
-  const filesOf = (kind: "password" | "acl"): Line[] =>
+  const filesOf = (kind: "password" | "acl"): ConfLine[] =>
     [own.get(`${kind}_file`), ...plugins.map((one) => fileOfPlugin(...one, kind))].flatMap(
       (line) => line ?? [],
     );
@@ -98,7 +98,7 @@ function guardOf(conf: Conf, listener: Listener): ListenerLogins {
       ),
   );
   const anonymousLine = section.get("listener_allow_anonymous") ?? own.get("allow_anonymous");
-  const hasLogins = passwords.length > 0 || hasUnknownRules || own.all("psk_file").length > 0;
+  const hasAuthentication = passwords.length > 0 || hasUnknownRules || own.all("psk_file").length > 0;
   const isEncrypted = isTls || section.all("enable_proxy_protocol").length > 0;
   return {
     listener,
@@ -107,120 +107,121 @@ function guardOf(conf: Conf, listener: Listener): ListenerLogins {
     hasUnknownRules,
     anonymousLine,
     allowsAnonymous:
-      anonymousLine?.isTrue ?? (isAnonymousByDefault(conf) && !(conf.version === "1.6" && hasLogins)),
+      anonymousLine?.isTrue ?? (isAnonymousByDefault(conf) && !(conf.version === "1.6" && hasAuthentication)),
     needsCertificate: isEncrypted && section.get("require_certificate")?.isTrue === true,
   };
 }
 
 function sayOfAnonymous(
-  guard: ListenerLogins,
-  all: Pick<Logins, "isOpen" | "isAnonymous">,
+  guard: ListenerAuth,
+  all: Pick<AuthPlan, "isOpen" | "isAnonymous">,
   draft: Draft,
 ): void {
   const { anonymousLine: line, listener, passwords } = guard;
   if (all.isOpen)
-    draft.say(
+    draft.addVerdict(
       line,
       "opener",
       "allow-anonymous: true lets every client in, as mosquitto did, and also lets it manage the node over HTTP; jangada user add NAME ends both",
     );
   else if (all.isAnonymous) {
-    draft.say(line, "carried", "clients without a name get the grants of @anonymous and @everyone");
+    draft.addVerdict(line, "carried", "clients without a name get the grants of @anonymous and @everyone");
     if (passwords.length === 0)
-      draft.say(
+      draft.addVerdict(
         line,
         "differs",
         "without a password file mosquitto believed any name; here a client that sends a name needs a password: jangada user add NAME",
       );
-  } else if (guard.needsCertificate) line?.say("carried", `clients of port ${listener.port} must log in`);
+  } else if (guard.needsCertificate)
+    line?.addVerdict("carried", `clients of port ${listener.port} must log in`);
   else if (guard.allowsAnonymous)
-    draft.say(
+    draft.addVerdict(
       line,
       "dropped",
       `all ports have the same rules and another listener asks for a login, so clients of port ${listener.port} need one too; give them one with jangada user add, or open topics on every port, also to the network, with jangada grant @anonymous`,
     );
   else if (line !== undefined || passwords.length > 0 || guard.hasUnknownRules)
-    line?.say("carried", "clients must log in");
+    line?.addVerdict("carried", "clients must log in");
   else
-    draft.say(
+    draft.addVerdict(
       listener.line,
       "differs",
       "mosquitto 2 lets no client in without allow_anonymous or a password file, and neither does the node; add users with jangada user add, or --mosquitto-version 1.6 if the file is of that version",
     );
 }
 
-function takeClientCertificates(conf: Conf, guard: ListenerLogins, draft: Draft): void {
+function takeClientCertificates(conf: Conf, guard: ListenerAuth, draft: Draft): void {
   const { section, isTls } = guard.listener;
   const required = section.get("require_certificate");
   if (!guard.needsCertificate || required === undefined) return;
   const byName = section.get("use_identity_as_username");
   const bySubject = section.get("use_subject_as_username");
-  const isLogin = byName?.isTrue || bySubject?.isTrue;
+  const isIdentity = byName?.isTrue || bySubject?.isTrue;
   if (!isTls) {
-    required.say(
+    required.addVerdict(
       "dropped",
       "a node reads no certificate from a PROXY header; let the proxy pass TLS through, or give the clients passwords",
     );
     return;
   }
-  if (!isLogin && (guard.passwords.length > 0 || guard.hasUnknownRules || !guard.allowsAnonymous)) {
+  if (!isIdentity && (guard.passwords.length > 0 || guard.hasUnknownRules || !guard.allowsAnonymous)) {
     // Do not set `tls-client-ca`: mosquitto also required a password, but a node would accept the certificate
     // alone.
-    required.say(
+    required.addVerdict(
       "opener",
       "a node cannot ask for both a certificate and a password, so the password alone lets a client in; to keep both, check the certificates at a proxy",
     );
     for (const line of section.all("cafile", "capath"))
-      line.say("dropped", `client certificates are not checked; see ${required.place}`);
+      line.addVerdict("dropped", `client certificates are not checked; see ${required.place}`);
     return;
   }
   takeClientCa(conf, section, required, draft);
-  required.say(
+  required.addVerdict(
     "opener",
     "a certificate is one way to log in, and a user with a password needs none; give passwords only to the users who may connect without one",
   );
   if (byName?.isTrue)
-    byName.say("carried", "the certificate's CN is the user, unless that user has a password");
+    byName.addVerdict("carried", "the certificate's CN is the user, unless that user has a password");
   else
-    (bySubject?.isTrue ? bySubject : required).say(
+    (bySubject?.isTrue ? bySubject : required).addVerdict(
       "differs",
       "the certificate's CN is the user here; grant the rights to these names or to @users with jangada grant",
     );
 }
 
-function takeClientCa(conf: Conf, section: Section, required: Line, draft: Draft): void {
+function takeClientCa(conf: Conf, section: Section, required: ConfLine, draft: Draft): void {
   const file = section.get("cafile");
   const folder = section.get("capath");
   const remedy = "put the authorities' certificates in one file, and set tls-client-ca to it";
-  folder?.say("dropped", `a node reads no folder of authorities; ${remedy}`);
+  folder?.addVerdict("dropped", `a node reads no folder of authorities; ${remedy}`);
   if (file === undefined) {
-    required.say("dropped", `there is no cafile, so no certificate logs in; ${remedy}`);
+    required.addVerdict("dropped", `there is no cafile, so no certificate logs in; ${remedy}`);
     return;
   }
   const path = conf.locate(file.value);
   const taken = draft.settings.get("tls-client-ca");
   if (taken !== undefined && taken !== path)
-    file.say("dropped", `a node has one file of authorities, and takes ${taken}; ${remedy}`);
+    file.addVerdict("dropped", `a node has one file of authorities, and takes ${taken}; ${remedy}`);
   else if (authoritiesOfLine(conf, file) !== undefined) draft.set("tls-client-ca", path, file);
 }
 
-function read(conf: Conf, line: Line): RulesFile | undefined {
+function read(conf: Conf, line: ConfLine): RulesFile | undefined {
   const path = conf.locate(line.value);
   return fileOfLine(line, () => ({ line, path, text: readText(path) }));
 }
 
-function takePasswords(conf: Conf, guards: readonly ListenerLogins[], draft: Draft): readonly RulesFile[] {
+function takePasswords(conf: Conf, guards: readonly ListenerAuth[], draft: Draft): readonly RulesFile[] {
   const files = new Map<string, RulesFile>();
   for (const line of new Set(guards.flatMap(({ passwords }) => passwords))) {
     const file = read(conf, line);
     if (file === undefined) continue;
     files.set(file.path, files.get(file.path) ?? file);
-    line.say("carried", `the users of ${file.path}, with their passwords`);
+    line.addVerdict("carried", `the users of ${file.path}, with their passwords`);
     const other = guards.find(
       ({ passwords }) => !passwords.some(({ value }) => conf.locate(value) === file.path),
     );
     if (other !== undefined)
-      draft.say(
+      draft.addVerdict(
         line,
         "opener",
         `all ports have the same users, so these can also log in at port ${other.listener.port}; lock out those who must not with jangada user block`,
@@ -233,59 +234,59 @@ function takePasswords(conf: Conf, guards: readonly ListenerLogins[], draft: Dra
  * Reads the ACL file of the first listener that has one. Other ACL files are dropped, because grants are
  * additive and merging would allow more than either file did.
  */
-function takeAcl(conf: Conf, guards: readonly ListenerLogins[], draft: Draft): RulesFile | undefined {
+function takeAcl(conf: Conf, guards: readonly ListenerAuth[], draft: Draft): RulesFile | undefined {
   const [first] = guards.flatMap(({ acls }) => acls);
   if (first === undefined) return undefined;
   const path = conf.locate(first.value);
   const file = read(conf, first);
   for (const { acls, listener } of guards) {
     if (acls.length === 0)
-      draft.say(
+      draft.addVerdict(
         listener.line,
         "differs",
         `this listener had no ACL, and now has that of ${path}, as all ports do; give its users more with jangada grant`,
       );
     for (const line of acls) {
       if (conf.locate(line.value) !== path) {
-        line.say(
+        line.addVerdict(
           "dropped",
           `all ports have the same rules, those of ${path}; jangada access import --acl FILE adds this file's`,
         );
-        line.say(
+        line.addVerdict(
           "opener",
           `the clients of port ${listener.port} get the rights of ${path}; check them with jangada access why`,
         );
-      } else if (file !== undefined) line.say("carried", `the rules of ${path}, as grants`);
+      } else if (file !== undefined) line.addVerdict("carried", `the rules of ${path}, as grants`);
     }
   }
   return file;
 }
 
-function sayOfPlugin(line: Line, options: Section): void {
+function sayOfPlugin(line: ConfLine, options: Section): void {
   const file = fileOfPlugin(line, options, "password") ?? fileOfPlugin(line, options, "acl");
   if (file !== undefined) {
-    if (!file.isJudged) file.say("unneeded", "no listener that is carried over uses this plugin");
-    line.say("unneeded", `a node needs no plugin for such a file; see ${file.place}`);
+    if (!file.hasVerdict) file.addVerdict("unneeded", "no listener that is carried over uses this plugin");
+    line.addVerdict("unneeded", `a node needs no plugin for such a file; see ${file.place}`);
   } else if (/persist[-_]sqlite/.test(line.value))
-    line.say("unneeded", "a node stores everything in its data directory");
+    line.addVerdict("unneeded", "a node stores everything in its data directory");
   else if (HARMLESS_PLUGINS.test(line.value))
-    line.say(
+    line.addVerdict(
       "dropped",
       "a node loads no plugins, so it makes no $sparkplug/certificates topics; read the births from the topics' history",
     );
   else if (/dynamic[-_]security/.test(line.value))
-    line.say(
+    line.addVerdict(
       "dropped",
       "the clients, groups and roles of dynamic security are not read, so those clients cannot log in; list them with mosquitto_ctrl dynsec listClients and listRoles, and make them with jangada user add NAME --ask --groups @ROLE and jangada grant @ROLE",
     );
-  else if (!sayOfBackends(line, options))
-    line.say(
+  else if (!addBackendVerdicts(line, options))
+    line.addVerdict(
       "dropped",
       "a node loads no plugins, and the import grants nothing that this one may have forbidden; make its users with jangada user add or jangada issuer add, and their rights with jangada grant, or let --login-url ask a service of your own",
     );
   const isLost = line.verdicts[0]?.kind === "dropped";
-  for (const option of options.lines.filter(({ isJudged }) => !isJudged))
-    option.say(
+  for (const option of options.lines.filter(({ hasVerdict }) => !hasVerdict))
+    option.addVerdict(
       isLost && PLUGIN_OPTION.test(option.option) ? "dropped" : "unneeded",
       `it is for the plugin; see ${line.place}`,
     );

@@ -1,15 +1,15 @@
 /** The import's verdicts for mosquitto options that do not map to a setting, a user or a bridge field. */
-import type { Line, VerdictKind } from "../conf/line.js";
+import type { ConfLine, VerdictKind } from "../conf/line.js";
 
 /**
  * A verdict for a space-separated list of options. The first row that lists the option and whose `when`
  * condition holds is used.
  */
-type Row = readonly [options: string, kind: VerdictKind, detail: string, when?: (line: Line) => boolean];
+type Row = readonly [options: string, kind: VerdictKind, detail: string, when?: (line: ConfLine) => boolean];
 
-const isOn = ({ isTrue }: Line): boolean => isTrue;
-const isOff = ({ isTrue }: Line): boolean => !isTrue;
-const isLimit = ({ integer }: Line): boolean => integer > 0;
+const isOn = ({ isTrue }: ConfLine): boolean => isTrue;
+const isOff = ({ isTrue }: ConfLine): boolean => !isTrue;
+const isLimit = ({ integer }: ConfLine): boolean => integer > 0;
 
 // biome-ignore format: a table, with one row for each verdict.
 const ROWS: readonly Row[] = [
@@ -83,10 +83,10 @@ const ROWS: readonly Row[] = [
 ];
 
 /** Records the verdict from `ROWS` for a line that no other planning step has handled. */
-export function sayOfOther(line: Line): void {
+export function addDefaultVerdict(line: ConfLine): void {
   const row = ROWS.find(
     ([options, , , when]) => options.split(" ").includes(line.option) && (when?.(line) ?? true),
   );
   if (row === undefined) throw new Error(`the import has no verdict on ${line.option} at ${line.place}`);
-  line.say(row[1], row[2]);
+  line.addVerdict(row[1], row[2]);
 }

@@ -11,8 +11,8 @@ import { Draft, type SettingValue } from "./draft.js";
 import { planLimits } from "./limits.js";
 import { type Listener, planListeners } from "./listeners.js";
 import { planLocalClients } from "./local-clients.js";
-import { type Logins, planLogins } from "./logins.js";
-import { sayOfOther } from "./other-options.js";
+import { type AuthPlan, planAuth } from "./logins.js";
+import { addDefaultVerdict } from "./other-options.js";
 import { checkRules } from "./rules.js";
 
 export interface Plan {
@@ -20,7 +20,7 @@ export interface Plan {
   readonly settings: ReadonlyMap<string, SettingValue>;
   readonly remarks: readonly Verdict[];
   readonly listeners: readonly Listener[];
-  readonly logins: Logins;
+  readonly auth: AuthPlan;
   /**
    * The users and grants to import, or `undefined` if mosquitto had no access control or a password or ACL
    * file is malformed.
@@ -33,19 +33,19 @@ export function planOf(conf: Conf, dataDir: string): Plan {
   const draft = new Draft();
   draft.set("data-dir", dataDir);
   const listeners = planListeners(conf, draft);
-  const logins = planLogins(conf, listeners, draft);
-  planLocalClients(conf, listeners, logins, draft);
+  const auth = planAuth(conf, listeners, draft);
+  planLocalClients(conf, listeners, auth, draft);
   planLimits(conf, listeners, draft);
   const bridges = planBridges(conf);
-  const rules = checkRules(logins);
-  for (const line of conf.lines) if (!line.isJudged) sayOfOther(line);
-  const plan = { conf, settings: draft.settings, remarks: draft.remarks, listeners, logins, rules, bridges };
+  const rules = checkRules(auth);
+  for (const line of conf.lines) if (!line.hasVerdict) addDefaultVerdict(line);
+  const plan = { conf, settings: draft.settings, remarks: draft.remarks, listeners, auth, rules, bridges };
   try {
     if (errorCount(plan) === 0)
-      configOf(JSON.stringify(Object.fromEntries(draft.settings)), "the new settings");
+      parseServeConfig(JSON.stringify(Object.fromEntries(draft.settings)), "the new settings");
   } catch (error) {
     if (!(error instanceof ConfigError)) throw error;
-    draft.say(
+    draft.addVerdict(
       undefined,
       "failed",
       `${error.message.replace(/^file "[^"]*",? ?/, "")}; correct the line that it comes from`,
@@ -55,7 +55,7 @@ export function planOf(conf: Conf, dataDir: string): Plan {
 }
 
 /** Parses the text of a settings file as `jangada serve` would. Throws `ConfigError` if it is invalid. */
-export function configOf(text: string, path: string): ServeConfig {
+export function parseServeConfig(text: string, path: string): ServeConfig {
   return loadConfig({ argv: ["--config", path], environment: {}, readFile: () => text }) as ServeConfig;
 }
 

@@ -8,7 +8,7 @@ import {
   importOfMosquitto,
   type MosquittoFiles,
 } from "../../../services/security/mosquitto-files.js";
-import type { Logins, RulesFile } from "./logins.js";
+import type { AuthPlan, RulesFile } from "./logins.js";
 
 /**
  * The administrator that the import adds if there are no other users. Nobody can act as this administrator
@@ -20,7 +20,7 @@ export const ADMINISTRATOR = "jangada-admin";
  * An ACL that grants nothing. It is needed because the node rejects an empty ACL, and grants everything if
  * the ACL is omitted.
  */
-const NO_RIGHTS = `user ${ADMINISTRATOR}\n`;
+const NO_PERMISSIONS = `user ${ADMINISTRATOR}\n`;
 
 const isEntry = (line: string): boolean => /^\s*[^#\s]/.test(line);
 const hasEntries = ({ text }: RulesFile): boolean => text.split("\n").some(isEntry);
@@ -29,14 +29,14 @@ const hasEntries = ({ text }: RulesFile): boolean => text.split("\n").some(isEnt
  * Returns each user's password file line, keyed by user name. If several files list a user, the first one
  * wins.
  */
-export function passwordLines({ passwords }: Logins): ReadonlyMap<string, string> {
+export function passwordLines({ passwords }: AuthPlan): ReadonlyMap<string, string> {
   const lines = new Map<string, string>();
   for (const { text, line: source } of passwords) {
     for (const line of text.split("\n").filter(isEntry)) {
       const name = line.slice(0, line.indexOf(":")).trim();
       if (!lines.has(name)) lines.set(name, line);
       else if (lines.get(name) !== line)
-        source.say(
+        source.addVerdict(
           "differs",
           `${JSON.stringify(name)} is in an earlier password file too, whose password counts; jangada user passwd sets another`,
         );
@@ -49,16 +49,16 @@ export function passwordLines({ passwords }: Logins): ReadonlyMap<string, string
  * An ACL that allows everything, as mosquitto does without an ACL file. Its patterns also cover clients with
  * certificates, which no password file lists.
  */
-const ALL_RIGHTS = "pattern readwrite #\npattern read $SYS/#\n";
+const ALL_PERMISSIONS = "pattern readwrite #\npattern read $SYS/#\n";
 
 /**
  * Builds the body of `POST /access/import` from password `lines` and the ACL. If the cluster already has
  * rules (`hasGrants`), a missing ACL file grants nothing instead of everything.
  */
-export function filesOf(logins: Logins, lines: readonly string[], hasGrants: boolean): MosquittoFiles {
-  const { acl, hasUnknownRules, isAnonymous } = logins;
-  const withoutFile = hasUnknownRules || hasGrants ? NO_RIGHTS : ALL_RIGHTS;
-  const ofFile = acl && (hasEntries(acl) ? acl.text : NO_RIGHTS);
+export function filesOf(auth: AuthPlan, lines: readonly string[], hasGrants: boolean): MosquittoFiles {
+  const { acl, hasUnknownRules, isAnonymous } = auth;
+  const withoutFile = hasUnknownRules || hasGrants ? NO_PERMISSIONS : ALL_PERMISSIONS;
+  const ofFile = acl && (hasEntries(acl) ? acl.text : NO_PERMISSIONS);
   return {
     ...(lines.length > 0 && { passwords: lines.join("\n") }),
     acl: ofFile ?? withoutFile,
@@ -74,20 +74,20 @@ export function translated(files: MosquittoFiles, users: Iterable<string>): Impo
  * Validates the password and ACL files, and returns the users and grants that an empty cluster would get. For
  * a malformed file, marks the line that names it as failed and returns `undefined`.
  */
-export function checkRules(logins: Logins): Imported | undefined {
-  const { passwords, acl } = logins;
-  const isSound = (file: RulesFile): boolean => {
+export function checkRules(auth: AuthPlan): Imported | undefined {
+  const { passwords, acl } = auth;
+  const isValid = (file: RulesFile): boolean => {
     try {
       if (hasEntries(file)) translated(file === acl ? { acl: file.text } : { passwords: file.text }, []);
       return true;
     } catch (error) {
       if (!(error instanceof JangadaError)) throw error;
       file.line.verdicts.length = 0;
-      file.line.say("failed", `${file.path}: ${error.message.replace("nothing was imported: ", "")}`);
+      file.line.addVerdict("failed", `${file.path}: ${error.message.replace("nothing was imported: ", "")}`);
       return false;
     }
   };
   const files = acl === undefined ? passwords : [...passwords, acl];
-  if (logins.isOpen || files.map(isSound).includes(false)) return undefined;
-  return translated(filesOf(logins, [...passwordLines(logins).values()], false), []);
+  if (auth.isOpen || files.map(isValid).includes(false)) return undefined;
+  return translated(filesOf(auth, [...passwordLines(auth).values()], false), []);
 }

@@ -9,14 +9,18 @@ import {
   pairOf,
   type TlsFile,
 } from "../../../services/security/certificate-files.js";
-import type { Line } from "../conf/line.js";
-import { readBytes, UnusableFile, unusable } from "../conf/paths.js";
+import type { ConfLine } from "../conf/line.js";
+import { readFileBytes, UnusableFile, unusableFileError } from "../conf/paths.js";
 import type { Conf } from "../conf/read-conf.js";
 import { fileOfLine } from "./draft.js";
 
-const tlsFile = (path: string): TlsFile => ({ place: path, bytes: readBytes(path) });
+const tlsFile = (path: string): TlsFile => ({ place: path, bytes: readFileBytes(path) });
 
-export function pairOfLines(conf: Conf, cert: Line, key: Line | undefined): CertificatePair | undefined {
+export function pairOfLines(
+  conf: Conf,
+  cert: ConfLine,
+  key: ConfLine | undefined,
+): CertificatePair | undefined {
   const [certFile, keyFile] = [cert, key ?? cert].map((line) =>
     fileOfLine(line, () => tlsFile(conf.locate(line.value))),
   );
@@ -26,7 +30,7 @@ export function pairOfLines(conf: Conf, cert: Line, key: Line | undefined): Cert
 /**
  * Returns the PEM certificates that a `cafile` or `capath` line names, or `undefined` if they cannot be read.
  */
-export function authoritiesOfLine(conf: Conf, line: Line): readonly string[] | undefined {
+export function authoritiesOfLine(conf: Conf, line: ConfLine): readonly string[] | undefined {
   const path = conf.locate(line.value);
   return fileOfLine(line, () => {
     const files = line.option.endsWith("capath") ? hashedIn(path) : [path];
@@ -43,7 +47,7 @@ function hashedIn(folder: string): readonly string[] {
   try {
     names = readdirSync(folder).filter((name) => /^[\da-f]{8}\.\d+$/.test(name));
   } catch (error) {
-    throw unusable(folder, error);
+    throw unusableFileError(folder, error);
   }
   if (names.length > 0) return names.sort().map((name) => join(folder, name));
   throw new UnusableFile(

@@ -4,7 +4,7 @@
  */
 
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import type { ErrorCode } from "../../../base/errors.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
@@ -19,9 +19,14 @@ import { pathOf } from "../request/topic-path.js";
 const CHANGES_PER_LINE = 100;
 const FORWARDED_LENGTH_MAX = 256;
 
-export type Actor = Pick<Login, "user" | "issuer"> & { readonly by: Login["by"] | "cluster-secret" };
+export type AuditActor = Pick<Identity, "user" | "issuer"> & {
+  readonly by: Identity["by"] | "cluster-secret";
+};
 
-function factsOf({ headers, method, socket, url = "" }: RequestHead, { user, by, issuer }: Actor): object {
+function factsOf(
+  { headers, method, socket, url = "" }: RequestHead,
+  { user, by, issuer }: AuditActor,
+): object {
   return {
     act: `${method} ${withoutReplySecret(pathOf(url))}`,
     user,
@@ -55,7 +60,7 @@ export class Audit {
    * Returns a function that writes the request's audit line once the outcome is known. The remote address is
    * read now, because the client may have disconnected by then.
    */
-  begin(request: RequestHead, actor: Actor): (outcome: "done" | ErrorCode) => void {
+  begin(request: RequestHead, actor: AuditActor): (outcome: "done" | ErrorCode) => void {
     const facts = factsOf(request, actor);
     return (outcome) => {
       const all = this.#notes.get(request) ?? [];
@@ -65,7 +70,7 @@ export class Audit {
   }
 
   /** Writes an audit line for a rejected request, at most once a minute per address, user and error code. */
-  refused(request: RequestHead, actor: Actor, outcome: ErrorCode): void {
+  refused(request: RequestHead, actor: AuditActor, outcome: ErrorCode): void {
     const kind = `${request.socket.remoteAddress} ${outcome} ${actor.user}`;
     this.#refusals.warn(kind, { ...factsOf(request, actor), outcome }, "audit");
   }

@@ -8,7 +8,7 @@ import { invalid } from "../../../base/errors.js";
  * Quotes a name if it is empty or could be misread. The regular expression searches for one special
  * character, because matching an entire name of several megabytes overflows the stack.
  */
-function word(text: string): string {
+function quoteIfNeeded(text: string): string {
   return text === "" || /[\s",\p{C}]/u.test(text) ? JSON.stringify(text) : text;
 }
 
@@ -16,31 +16,31 @@ function fieldsOf({ password, groups, blocked }: Partial<User>): string {
   const fields: string[] = [];
   if (password !== undefined) fields.push(password === "" ? "no password" : "new password");
   if (groups !== undefined)
-    fields.push(groups.length === 0 ? "no groups" : `groups ${groups.map(word).join(" ")}`);
+    fields.push(groups.length === 0 ? "no groups" : `groups ${groups.map(quoteIfNeeded).join(" ")}`);
   if (blocked !== undefined) fields.push(blocked ? "blocked" : "not blocked");
   return fields.join(", ");
 }
 
 /** Returns a one-line, human-readable description of an access change. It contains no secrets. */
-export function wordsOf(change: AccessChange): string {
+export function describeAccessChange(change: AccessChange): string {
   switch (change.op) {
     case "add-user":
-      return `add user ${word(change.name)}: ${fieldsOf(change)}`;
+      return `add user ${quoteIfNeeded(change.name)}: ${fieldsOf(change)}`;
     case "set-user":
-      return `set user ${word(change.name)}: ${fieldsOf(change)}`;
+      return `set user ${quoteIfNeeded(change.name)}: ${fieldsOf(change)}`;
     case "set-issuer": {
       const group = adminGroupOf(change);
-      return `set issuer ${word(change.name)}${group && `: ${word(group)} are administrators`}`;
+      return `set issuer ${quoteIfNeeded(change.name)}${group && `: ${quoteIfNeeded(group)} are administrators`}`;
     }
     case "remove-user":
     case "remove-issuer":
-      return `${change.op.replace("-", " ")} ${word(change.name)}`;
+      return `${change.op.replace("-", " ")} ${quoteIfNeeded(change.name)}`;
     case "grant":
     case "revoke":
-      return `${change.op} ${word(change.to)} ${change.right} ${word(change.filter)}`;
+      return `${change.op} ${quoteIfNeeded(change.to)} ${change.right} ${quoteIfNeeded(change.filter)}`;
     case "set-limits": {
       const set = LIMIT_NAMES.filter((name) => change.limits[name] !== 0);
-      return `limit ${word(change.to)}: ${set.map((name) => `${name} ${change.limits[name]}`).join(", ") || "none"}`;
+      return `limit ${quoteIfNeeded(change.to)}: ${set.map((name) => `${name} ${change.limits[name]}`).join(", ") || "none"}`;
     }
     case "set-key":
       return "make the key for cookies";
@@ -58,7 +58,7 @@ export function sortedGroups(groups: readonly string[]): string[] {
  * The maximum length of a change's description in an error message. An invalid change can be as long as the
  * request body.
  */
-const WORDS_LENGTH_MAX = 1_000;
+const DESCRIPTION_LENGTH_MAX = 1_000;
 
 /** Throws `invalid_request` for the first change that is not valid. */
 export function assertValid(changes: readonly AccessChange[]): void {
@@ -66,7 +66,9 @@ export function assertValid(changes: readonly AccessChange[]): void {
     const problem = problemOfChange(change);
     if (problem === null) continue;
     throw invalid(
-      changes.length > 1 ? `${problem} (${wordsOf(change).slice(0, WORDS_LENGTH_MAX)})` : problem,
+      changes.length > 1
+        ? `${problem} (${describeAccessChange(change).slice(0, DESCRIPTION_LENGTH_MAX)})`
+        : problem,
     );
   }
 }

@@ -3,7 +3,7 @@
  * has no client ids, so the events are keyed by user and address.
  */
 import type { ClientEvents } from "../../../services/overview/clients/events.js";
-import type { Problem } from "../problem.js";
+import type { HttpProblem } from "../problem.js";
 import type { RequestHead } from "../request/request-head.js";
 import type { Guard } from "./guard.js";
 
@@ -19,16 +19,16 @@ const DENIALS: ReadonlySet<string> = new Set(["login_failed", "not_authorized", 
  */
 export interface DenialContext {
   readonly clientEvents?: ClientEvents;
-  readonly guard?: Pick<Guard, "knownLogin">;
+  readonly guard?: Pick<Guard, "knownIdentity">;
 }
 
 export function noteDenial(
   { clientEvents, guard }: DenialContext,
   request: RequestHead,
-  { code, body }: Problem,
+  { code, body }: HttpProblem,
 ): void {
   if (!DENIALS.has(code)) return;
-  const user = guard?.knownLogin(request)?.user ?? "";
+  const user = guard?.knownIdentity(request)?.user ?? "";
   // Omit the detail of a permission error, because it names a topic that some monitoring users may not read.
   const detail: string = code === "not_authorized" ? "" : JSON.parse(body).detail;
   clientEvents?.noteNameless(

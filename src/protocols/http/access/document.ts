@@ -32,7 +32,7 @@ export const subject = z.string().describe("A user name, or a group name startin
 export const grantFilter = z
   .string()
   .describe("A topic filter, in which `%u` is replaced by the user name and `%c` by the MQTT client id.");
-export const grantRight = lenient(
+export const grantPermission = lenient(
   String,
   z.enum(["read", "write"], "must be read or write; to allow both, write two grants"),
 );
@@ -40,7 +40,7 @@ export const blockedFlag = lenient(
   (text) => (/^(true|false)$/.test(text) ? text === "true" : text),
   z.boolean("must be true or false"),
 );
-const ceiling = lenient(
+const userLimit = lenient(
   (text) => (/^\d+$/.test(text) ? Number(text) : text),
   z.int("must be a whole number").min(0),
 )
@@ -49,15 +49,15 @@ const ceiling = lenient(
 
 export const limitsSchema = z
   .strictObject({
-    connections: ceiling,
-    subscriptions: ceiling,
-    publishesPerSecond: ceiling,
-    bytesPerSecond: ceiling,
+    connections: userLimit,
+    subscriptions: userLimit,
+    publishesPerSecond: userLimit,
+    bytesPerSecond: userLimit,
   })
   .meta({ id: "LimitsChange" });
 
 export const grantRow = z
-  .strictObject({ to: subject, right: grantRight, filter: grantFilter })
+  .strictObject({ to: subject, right: grantPermission, filter: grantFilter })
   .meta({ id: "Grant" });
 const limitsRow = z.strictObject({ to: subject, ...limitsSchema.shape }).meta({ id: "DocumentLimits" });
 const issuerRow = z

@@ -5,23 +5,23 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity, OPEN_IDENTITY } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
-import { limits, loginLimits } from "../../../base/limits/limits.js";
+import { authenticationLimits, limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { ClusterControl } from "../../../replica/cluster-control.js";
 import { certificateOf } from "../../../services/security/client-certificate.js";
 import type { Credentials } from "../../../services/security/credentials.js";
 import type { Gate } from "../../../services/security/gate.js";
 import { type Ticket, Tickets } from "../../../services/security/tickets.js";
 import { cookieName, cookieValue, credentialsOf } from "./headers.js";
-import { assertMet, isRefusal } from "./requirement.js";
+import { assertMet, isAccessError } from "./requirement.js";
 
 type Request = Pick<IncomingMessage, "headers" | "socket">;
 
 interface GuardOptions {
-  readonly broker: Broker;
+  readonly broker: NodeBroker;
   readonly clock: Clock;
   readonly cluster: ClusterControl;
   readonly cors: { takesCookies(headers: IncomingHttpHeaders): boolean };
@@ -32,10 +32,10 @@ interface GuardOptions {
  * The cached result of a connection's most recent authentication. The header is compared on every request,
  * because a proxy sends the requests of many users over one connection.
  */
-interface Proved {
+interface CachedAuthentication {
   readonly header: string;
   readonly isAuthorization: boolean;
-  readonly login: Login;
+  readonly identity: Identity;
   /**
    * The monotonic time at which a cached result from the login service expires, or `null` for other methods.
    * Without it, a busy connection could keep using a password that the service has revoked.
@@ -56,13 +56,13 @@ export class Guard {
    * Identities that come from a ticket or were verified by an edge. They are stored per request, because they
    * do not apply to the next request on the same connection.
    */
-  readonly #given = new WeakMap<Request, Login>();
-  readonly #proved = new WeakMap<Socket, Proved>();
+  readonly #given = new WeakMap<Request, Identity>();
+  readonly #cached = new WeakMap<Socket, CachedAuthentication>();
   /**
    * The identity that the login service returned for each request. A request is authorized again after
    * waiting, and that must not need a second call to the service.
    */
-  readonly #answered = new WeakMap<Request, Login>();
+  readonly #serviceIdentities = new WeakMap<Request, Identity>();
 
   constructor(context: GuardOptions) {
     this.#context = context;
@@ -73,40 +73,44 @@ export class Guard {
    * Returns the request's identity if it is known without verifying credentials, or else `undefined`. A
    * cached identity may have expired or been revoked, in which case it has no permissions.
    */
-  knownLogin(request: Request): Login | undefined {
-    if (this.#context.gate.isOpen) return OPEN_LOGIN;
+  knownIdentity(request: Request): Identity | undefined {
+    if (this.#context.gate.isOpen) return OPEN_IDENTITY;
     const header = this.#headerOf(request);
-    if (header === "") return NO_LOGIN;
-    const proved = this.#proved.get(request.socket);
+    if (header === "") return ANONYMOUS_IDENTITY;
+    const cached = this.#cached.get(request.socket);
     // Compare the kind of header as well as its value. Otherwise a cookie sent in `Authorization` would count
     // as verified credentials, and could be exchanged for a new cookie that survives the logout.
     const isSame =
-      proved?.header === header && proved.isAuthorization === Boolean(request.headers.authorization);
-    if (isSame && proved.untilMs === null) return proved.login;
-    const answered = this.#answered.get(request);
-    if (answered !== undefined || !isSame || (proved.untilMs ?? 0) <= this.#context.clock.monotonicMs())
-      return answered;
-    this.#answered.set(request, proved.login);
-    return proved.login;
+      cached?.header === header && cached.isAuthorization === Boolean(request.headers.authorization);
+    if (isSame && cached.untilMs === null) return cached.identity;
+    const serviceIdentity = this.#serviceIdentities.get(request);
+    if (
+      serviceIdentity !== undefined ||
+      !isSame ||
+      (cached.untilMs ?? 0) <= this.#context.clock.monotonicMs()
+    )
+      return serviceIdentity;
+    this.#serviceIdentities.set(request, cached.identity);
+    return cached.identity;
   }
 
   /**
-   * Authenticates the request and returns the result of calling `judge` with its identity. `judge` throws to
+   * Authenticates the request and returns the result of calling `authorize` with its identity. `authorize` throws to
    * deny access, and may then be called again with newer access rules.
    */
-  admit<Result>(request: Request, judge: (login: Login) => Result): Promise<Result> {
-    return this.#withFreshRules(async () => judge(await this.#logIn(request)));
+  admit<Result>(request: Request, authorize: (identity: Identity) => Result): Promise<Result> {
+    return this.#withFreshRules(async () => authorize(await this.#authenticate(request)));
   }
 
   /**
    * Verifies credentials and returns the identity. Rejects like `Gate.logIn`, and also if the credentials are
    * valid but the identity may not use this node.
    */
-  async verify(credentials: Credentials, address: string): Promise<Login> {
+  async verify(credentials: Credentials, address: string): Promise<Identity> {
     const { gate } = this.#context;
-    const login = await gate.logIn(credentials, address);
-    assertMet(gate, login, "admission");
-    return login;
+    const identity = await gate.logIn(credentials, address);
+    assertMet(gate, identity, "admission");
+    return identity;
   }
 
   /**
@@ -117,13 +121,13 @@ export class Guard {
     const { gate } = this.#context;
     return this.#withFreshRules(async () => {
       const ticket = this.tickets.read(value);
-      await gate.authenticator.withdrawals?.lookUpKey(ticket.login);
-      if (!gate.admits(ticket.login))
+      await gate.authenticator.withdrawals?.lookUpKey(ticket.identity);
+      if (!gate.admits(ticket.identity))
         throw new JangadaError(
           "login_failed",
           "the credentials that created the ticket are no longer valid; ask for a new ticket",
         );
-      this.#given.set(request, ticket.login);
+      this.#given.set(request, ticket.identity);
       return ticket;
     });
   }
@@ -132,8 +136,8 @@ export class Guard {
    * Makes `admit` authorize a forwarded request with the identity that the edge verified. This applies even
    * if authentication is enabled only on the edge.
    */
-  takeLogin(request: Request, login: Login): void {
-    this.#given.set(request, login);
+  useIdentity(request: Request, identity: Identity): void {
+    this.#given.set(request, identity);
   }
 
   /**
@@ -144,7 +148,7 @@ export class Guard {
     return this.#context.gate.isOpen || this.#given.get(request)?.by === "open";
   }
 
-  givenLogin(request: Request): Login | undefined {
+  givenIdentity(request: Request): Identity | undefined {
     return this.#given.get(request);
   }
 
@@ -156,13 +160,13 @@ export class Guard {
     if (headers.authorization === undefined) return false;
     const { authenticator } = this.#context.gate;
     try {
-      const login = await authenticator.verify(
+      const identity = await authenticator.verify(
         credentialsOf(headers.authorization),
         socket.remoteAddress ?? "",
       );
-      return login.by === "local";
+      return identity.by === "local";
     } catch (error) {
-      if (isRefusal(error)) return false;
+      if (isAccessError(error)) return false;
       throw error;
     }
   }
@@ -177,8 +181,8 @@ export class Guard {
     try {
       return await attempt();
     } catch (error) {
-      if (isRefusal(error)) await this.catchUp();
-      if (!isRefusal(error) || broker.state.access.revision === revision) throw error;
+      if (isAccessError(error)) await this.catchUp();
+      if (!isAccessError(error) || broker.state.access.revision === revision) throw error;
       return attempt();
     }
   }
@@ -204,11 +208,11 @@ export class Guard {
     if (authorization !== "") return authorization;
     // Accept a cookie or client certificate only from trusted origins, because a browser sends both
     // automatically, even for pages of other sites.
-    const unasked = cookie || (certificateOf(socket) === null ? "" : CERTIFICATE_ONLY);
-    return unasked !== "" && this.#context.cors.takesCookies(headers) ? unasked : "";
+    const implicit = cookie || (certificateOf(socket) === null ? "" : CERTIFICATE_ONLY);
+    return implicit !== "" && this.#context.cors.takesCookies(headers) ? implicit : "";
   }
 
-  async #logIn(request: Request): Promise<Login> {
+  async #authenticate(request: Request): Promise<Identity> {
     const { gate } = this.#context;
     const given = this.#given.get(request);
     if (given !== undefined) {
@@ -217,47 +221,51 @@ export class Guard {
       await gate.authenticator.withdrawals?.lookUpKey(given);
       return given;
     }
-    const known = this.knownLogin(request);
-    if (known !== undefined && (known === NO_LOGIN || gate.admits(known))) return known;
+    const known = this.knownIdentity(request);
+    if (known !== undefined && (known === ANONYMOUS_IDENTITY || gate.admits(known))) return known;
     const { headers, socket } = request;
     const header = this.#headerOf(request);
     const address = socket.remoteAddress ?? "";
     // Clear the connection's cached identity. Otherwise password guesses sent through a proxy would be
     // compared with the cached header, bypassing the rate limit.
-    this.#proved.delete(socket);
+    this.#cached.delete(socket);
     const isAuthorization = Boolean(headers.authorization);
-    const login = await (isAuthorization
+    const identity = await (isAuthorization
       ? this.verify(credentialsOf(header), address)
-      : this.#logInUnasked(header, socket, address));
-    const isAnswered = isAuthorization && login.by === "service";
-    if (isAnswered) this.#answered.set(request, login);
-    const untilMs = isAnswered ? this.#context.clock.monotonicMs() + loginLimits.connectionCacheMs : null;
-    if (login.user !== "") this.#proved.set(socket, { header, isAuthorization, login, untilMs });
-    return login;
+      : this.#authenticateImplicitly(header, socket, address));
+    const isFromService = isAuthorization && identity.by === "service";
+    if (isFromService) this.#serviceIdentities.set(request, identity);
+    const untilMs = isFromService
+      ? this.#context.clock.monotonicMs() + authenticationLimits.connectionCacheMs
+      : null;
+    if (identity.user !== "") this.#cached.set(socket, { header, isAuthorization, identity, untilMs });
+    return identity;
   }
 
   /**
    * Authenticates with the credentials that a browser sends automatically. A cookie takes precedence over a
    * client certificate, because it represents a password or token.
    */
-  async #logInUnasked(header: string, socket: Socket, address: string): Promise<Login> {
-    const login = await this.#logInByCookie(header, address);
+  async #authenticateImplicitly(header: string, socket: Socket, address: string): Promise<Identity> {
+    const identity = await this.#authenticateByCookie(header, address);
     const certificate = header === "" ? null : certificateOf(socket);
-    return login === NO_LOGIN && certificate !== null ? this.verify(certificate, address) : login;
+    return identity === ANONYMOUS_IDENTITY && certificate !== null
+      ? this.verify(certificate, address)
+      : identity;
   }
 
   /**
    * Authenticates with the login cookie. A stale cookie is treated as absent, because browsers send it
    * automatically and public topics must stay readable.
    */
-  async #logInByCookie(header: string, address: string): Promise<Login> {
+  async #authenticateByCookie(header: string, address: string): Promise<Identity> {
     const { broker } = this.#context;
     const value = cookieValue(header, cookieName(broker.state.access.key));
-    if (value === undefined) return NO_LOGIN;
+    if (value === undefined) return ANONYMOUS_IDENTITY;
     try {
       return await this.#withFreshRules(() => this.verify({ kind: "cookie", value }, address));
     } catch (error) {
-      if (isRefusal(error)) return NO_LOGIN;
+      if (isAccessError(error)) return ANONYMOUS_IDENTITY;
       throw error;
     }
   }

@@ -80,7 +80,7 @@ function isHttps({ headers, socket }: IncomingMessage): boolean {
  * Returns a `Set-Cookie` header value. `Path` is omitted so that the browser uses the directory of the
  * `/login` URL (RFC 6265, 5.1.4). That includes any proxy's path prefix, even one unknown to the node.
  */
-export function setCookie(request: IncomingMessage, name: string, value: string, lifeMs: number): string {
-  const seconds = Math.max(0, Math.ceil(lifeMs / 1_000));
+export function setCookie(request: IncomingMessage, name: string, value: string, lifetimeMs: number): string {
+  const seconds = Math.max(0, Math.ceil(lifetimeMs / 1_000));
   return `${name}=${value}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${isHttps(request) ? "; Secure" : ""}`;
 }

@@ -2,19 +2,19 @@
  * Lists only the topics that a client may read. Pages are filled after filtering, so neither their size nor
  * their cursors reveal other topics.
  */
-import type { Rights } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/rights.js";
 import { stemsOf } from "../../../base/topic-names/topic-name.js";
-import type { Broker, TopicView } from "../../../replica/broker.js";
+import type { NodeBroker, TopicView } from "../../../replica/broker.js";
 
 const TOPICS_PER_STEP = 256;
-const SHARE = /^\$share\/[^/]*\//;
+const SHARED_SUBSCRIPTION_PREFIX = /^\$share\/[^/]*\//;
 
 /**
  * Returns whether a monitoring route may show a topic name, filter or shared subscription to a client. The
  * client must have permission to read every topic that the name matches.
  */
-export function mayName(rights: Rights, name: string): boolean {
-  return rights.mayRead(name.replace(SHARE, ""));
+export function mayName(permissions: Permissions, name: string): boolean {
+  return permissions.mayRead(name.replace(SHARED_SUBSCRIPTION_PREFIX, ""));
 }
 
 /**
@@ -22,21 +22,21 @@ export function mayName(rights: Rights, name: string): boolean {
  * permissions, so a device that reads its own topics does not scan those of the whole fleet.
  */
 export function readableTopics(
-  broker: Pick<Broker, "topics">,
-  rights: Rights,
+  broker: Pick<NodeBroker, "topics">,
+  permissions: Permissions,
   {
     prefix,
     after,
     limit,
   }: { readonly prefix: string; readonly after: string | null; readonly limit: number },
 ): readonly TopicView[] {
-  if (rights.isAdmin) return broker.topics.page(prefix, after, limit);
+  if (permissions.isAdmin) return broker.topics.page(prefix, after, limit);
   const found: TopicView[] = [];
-  for (const stem of stemsOf(rights.read, prefix)) {
+  for (const stem of stemsOf(permissions.read, prefix)) {
     let last: string | null | undefined = after;
     while (last !== undefined && found.length < limit) {
       const step = broker.topics.page(stem, last, TOPICS_PER_STEP);
-      found.push(...step.filter(({ name }) => rights.mayRead(name)));
+      found.push(...step.filter(({ name }) => permissions.mayRead(name)));
       last = step.at(TOPICS_PER_STEP - 1)?.name;
     }
   }

@@ -2,8 +2,8 @@
  * Defines the access requirements that a route can declare, and the errors for a client that does not meet
  * them.
  */
-import type { Login } from "../../../base/access/model.js";
-import { JangadaError, LOGIN_ENDED } from "../../../base/errors.js";
+import type { Identity } from "../../../base/access/model.js";
+import { AUTHENTICATION_ENDED, JangadaError } from "../../../base/errors.js";
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
 import type { Gate } from "../../../services/security/gate.js";
 
@@ -29,60 +29,67 @@ const BY_TOKEN =
   ", or a token with the --admin-group of its issuer; GET /login shows the groups that this token has";
 
 /**
- * Returns the error for a denied action: 401 for an unauthenticated client, otherwise 403. `deed` is the verb
+ * Returns the error for a denied action: 401 for an unauthenticated client, otherwise 403. `action` is the verb
  * phrase that follows "may not" in the message.
  */
-export function refusal(
-  { user }: Login,
-  deed: string,
+export function accessError(
+  { user }: Identity,
+  action: string,
   remedy = "an administrator can grant it",
 ): JangadaError {
   return user === ""
-    ? new JangadaError("login_required", `an unauthenticated client may not ${deed}: ${HOW_TO_LOG_IN}`)
-    : new JangadaError("not_authorized", `${JSON.stringify(user)} may not ${deed}: ${remedy}`);
+    ? new JangadaError("login_required", `an unauthenticated client may not ${action}: ${HOW_TO_LOG_IN}`)
+    : new JangadaError("not_authorized", `${JSON.stringify(user)} may not ${action}: ${remedy}`);
 }
 
 /**
  * Throws a 401 or 403 error unless the identity meets the requirement. `topic` is used only for "read" and
  * "write".
  */
-export function assertMet(gate: Gate, login: Login, requirement: Requirement, topic = ""): void {
-  if (!isMet(gate, login, requirement, topic)) throw refusalOf(gate, login, requirement, topic);
+export function assertMet(gate: Gate, identity: Identity, requirement: Requirement, topic = ""): void {
+  if (!isMet(gate, identity, requirement, topic))
+    throw requirementErrorOf(gate, identity, requirement, topic);
 }
 
-function isMet(gate: Gate, login: Login, requirement: Requirement, topic: string): boolean {
+function isMet(gate: Gate, identity: Identity, requirement: Requirement, topic: string): boolean {
   switch (requirement) {
     case "write":
-      return gate.rightsOf(login).mayWrite(topic) || (isReplyTopic(topic) && gate.admits(login));
+      return gate.permissionsOf(identity).mayWrite(topic) || (isReplyTopic(topic) && gate.admits(identity));
     case "read":
-      return gate.rightsOf(login).mayRead(topic);
+      return gate.permissionsOf(identity).mayRead(topic);
     case "nothing":
       return true;
     case "admission":
-      return gate.admits(login);
+      return gate.admits(identity);
     case "monitor":
-      return gate.rightsOf(login).mayRead("$SYS/#");
+      return gate.permissionsOf(identity).mayRead("$SYS/#");
     case "admin":
     case "admin-or-node":
-      return gate.rightsOf(login).isAdmin;
+      return gate.permissionsOf(identity).isAdmin;
   }
 }
 
-function refusalOf(gate: Gate, login: Login, requirement: Requirement, topic: string): JangadaError {
-  if (login.user !== "" && !gate.admits(login)) return new JangadaError("login_failed", LOGIN_ENDED);
+function requirementErrorOf(
+  gate: Gate,
+  identity: Identity,
+  requirement: Requirement,
+  topic: string,
+): JangadaError {
+  if (identity.user !== "" && !gate.admits(identity))
+    return new JangadaError("login_failed", AUTHENTICATION_ENDED);
   if (requirement === "read" || requirement === "write")
-    return refusal(login, `${requirement} ${JSON.stringify(topic)}`);
-  if (requirement === "admission") return refusal(login, "use this node");
-  const deed = requirement === "monitor" ? "monitor the cluster" : "manage the cluster";
-  const hint = login.by === "token" && requirement !== "monitor" ? BY_TOKEN : "";
-  return refusal(login, deed, `that needs ${REQUIREMENTS[requirement]}${hint}`);
+    return accessError(identity, `${requirement} ${JSON.stringify(topic)}`);
+  if (requirement === "admission") return accessError(identity, "use this node");
+  const action = requirement === "monitor" ? "monitor the cluster" : "manage the cluster";
+  const hint = identity.by === "token" && requirement !== "monitor" ? BY_TOKEN : "";
+  return accessError(identity, action, `that needs ${REQUIREMENTS[requirement]}${hint}`);
 }
 
 /**
  * Returns whether the error is an authentication or permission failure, which different access rules could
  * have avoided.
  */
-export function isRefusal(error: unknown): error is JangadaError {
+export function isAccessError(error: unknown): error is JangadaError {
   return (
     error instanceof JangadaError && ["login_required", "login_failed", "not_authorized"].includes(error.code)
   );

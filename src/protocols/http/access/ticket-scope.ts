@@ -3,14 +3,14 @@
  * authorizes.
  */
 import type { IncomingMessage } from "node:http";
-import { NO_LOGIN } from "../../../base/access/model.js";
+import { ANONYMOUS_IDENTITY } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import type { TicketScope } from "../../../services/security/tickets.js";
 import { Query } from "../request/query.js";
 import { REDEEMED } from "../request/ticket-address.js";
 import type { Audit } from "./audit.js";
 import type { Guard } from "./guard.js";
-import { isRefusal } from "./requirement.js";
+import { isAccessError } from "./requirement.js";
 
 function pairs(name: string, values: readonly string[]): string[] {
   return values.map((value) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`);
@@ -54,7 +54,8 @@ export async function redeemTicket(
     const { scope } = await guard.takeTicket(request, asked.one("ticket") ?? "");
     request.url = REDEEMED + queryWithin(scope, asked);
   } catch (error) {
-    if (isRefusal(error) && error.code === "login_failed") audit.refused(request, NO_LOGIN, error.code);
+    if (isAccessError(error) && error.code === "login_failed")
+      audit.refused(request, ANONYMOUS_IDENTITY, error.code);
     throw error;
   }
 }

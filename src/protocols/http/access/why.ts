@@ -3,7 +3,13 @@
  * the protocol servers use, and this module only derives the reason.
  */
 import { expand, overlap } from "../../../base/access/filters.js";
-import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../base/access/model.js";
+import {
+  type AccessGrant,
+  ADMINS,
+  ANONYMOUS_IDENTITY,
+  type Identity,
+  type Permission,
+} from "../../../base/access/model.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { bridgeOf, isTopicFilter, isTopicName } from "../../../base/topic-names/topic-name.js";
@@ -13,7 +19,7 @@ import { grantRows } from "./document.js";
 export interface Question {
   /** The user name, or "" for an unauthenticated client. */
   readonly user: string;
-  readonly right: Right;
+  readonly right: Permission;
   /** The topic name. A question about read permission may also give a topic filter. */
   readonly topic: string;
   readonly clientId: string;
@@ -34,11 +40,11 @@ export interface Explanation {
  * Builds the identity to evaluate for the user in question. A user without a password is treated as
  * authenticated by certificate, which gives the same permissions as a token but needs no issuer.
  */
-function loginOf(rules: AccessRules, { user, groups }: Question): Login {
-  if (user === "") return NO_LOGIN;
-  const login = { ...NO_LOGIN, user, revision: rules.revision };
-  if ((rules.user(user)?.password ?? "") !== "") return { ...login, by: "password" };
-  return { ...login, by: "certificate", groups };
+function identityOf(rules: AccessRules, { user, groups }: Question): Identity {
+  if (user === "") return ANONYMOUS_IDENTITY;
+  const identity = { ...ANONYMOUS_IDENTITY, user, revision: rules.revision };
+  if ((rules.user(user)?.password ?? "") !== "") return { ...identity, by: "password" };
+  return { ...identity, by: "certificate", groups };
 }
 
 function noteOn(rules: AccessRules, { user, groups }: Question): string {
@@ -60,16 +66,16 @@ export function explain(rules: AccessRules, gate: Gate, question: Question): Exp
   if (gate.isOpen)
     return { allowed: true, reason: "the node is open until the first user is added", grants: [] };
   if (rules.user(user)?.blocked === true) return { allowed: false, reason: `${user} is blocked`, grants: [] };
-  const login = loginOf(rules, question);
-  const rights = rules.rightsOf(login, clientId);
-  if (rights.isAdmin) return { allowed: true, reason: `${user} is in ${ADMINS}`, grants: [] };
+  const identity = identityOf(rules, question);
+  const permissions = rules.permissionsOf(identity, clientId);
+  if (permissions.isAdmin) return { allowed: true, reason: `${user} is in ${ADMINS}`, grants: [] };
 
-  const subjects = rules.subjectsOf(login);
+  const subjects = rules.subjectsOf(identity);
   const held = grantRows(subjects.flatMap((to) => rules.grantsTo(to))).filter(
     (grant) => grant.right === right,
   );
   const note = noteOn(rules, question);
-  if (right === "write" ? rights.mayWrite(topic, clientId) : rights.mayRead(topic)) {
+  if (right === "write" ? permissions.mayWrite(topic, clientId) : permissions.mayRead(topic)) {
     const grants = held.filter(({ filter }) => {
       const expanded = expand(filter, user, clientId);
       const isOfBridge = right === "write" && filter === "#" && bridgeOf(topic) === clientId;
@@ -82,7 +88,7 @@ export function explain(rules: AccessRules, gate: Gate, question: Question): Exp
     };
   }
   const reasons = [`no ${right} grant to ${subjects.join(", ")} covers ${topic}`];
-  const parts = right === "read" ? (rights.within(topic) ?? []) : [];
+  const parts = right === "read" ? (permissions.within(topic) ?? []) : [];
   if (parts.length > 0) reasons.push(`a subscription is narrowed to ${parts.join(", ")}`);
   if (held.some(({ filter }) => expand(filter, user, clientId) === null))
     reasons.push("%u and %c match nothing for a name or client id that is empty or has +, # or /");

@@ -2,30 +2,30 @@
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
 import { formatDurationMs, readDuration } from "../../../config/units.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import { jsonValueOf } from "../../../state-machine/alarms/alarm-message.js";
 import type { AlarmRule, Watch } from "../../../state-machine/alarms/alarm-rule.js";
 import { problemOfAlarm } from "../../../state-machine/alarms/criteria.js";
 import type { AlarmSettings } from "../../../state-machine/command.js";
 import { refuseAmbiguous } from "../../duration-rules.js";
 import { timestamp } from "../message/envelope.js";
-import { count, type Json } from "../routes/route.js";
+import { countSchema, type Json } from "../routes/route.js";
 
 const DURATION_RULE = 'a duration with a unit, such as "90s", "10m" or "2h"';
 
-export const duration = z.string(`expected ${DURATION_RULE}`).max(100);
+export const durationSchema = z.string(`expected ${DURATION_RULE}`).max(100);
 const condition = z.string('expected one condition, such as "temperature > -15"').min(1, "is empty");
 
 export const alarmBody = z
   .strictObject({
     filter: z.string("expected a topic filter, such as shops/+/freezer"),
-    silent: duration
+    silent: durationSchema
       .nullish()
       .describe("Raises an alarm when a topic receives no message for this duration."),
     when: condition
       .nullish()
       .describe("Raises an alarm while this condition is true. A rule has either `when` or `silent`."),
-    for: duration
+    for: durationSchema
       .nullish()
       .describe("How long the `when` condition must be true before the alarm is raised."),
     until: condition
@@ -104,10 +104,10 @@ export const alarmSchema = settingsSchema
       .describe(
         "False if setting the rule was interrupted before all existing topics were watched. In that case, set the rule again.",
       ),
-    watched: count,
-    raised: count,
-    waiting: count,
-    unreadable: count,
+    watched: countSchema,
+    raised: countSchema,
+    waiting: countSchema,
+    unreadable: countSchema,
     topics: z
       .array(watchSchema)
       .describe(
@@ -116,7 +116,7 @@ export const alarmSchema = settingsSchema
   })
   .meta({ id: "Alarm" });
 
-type Clocks = Pick<Broker, "state" | "nowMs">;
+type Clocks = Pick<NodeBroker, "state" | "nowMs">;
 
 export function alarmJson(rule: AlarmRule, limit: number, broker: Clocks): Json<typeof alarmSchema> {
   const { name, settings, criteria, counts, mutedUntilMs, watches } = rule;

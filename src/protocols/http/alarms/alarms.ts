@@ -10,10 +10,10 @@ import { isSameKind, isSameSettings } from "../../../state-machine/alarms/criter
 import { GRACE_MS } from "../../../state-machine/alarms/uptime.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
-import { managed } from "../context.js";
+import { submitAsAdmin } from "../context.js";
 import { flag } from "../request/query.js";
 import {
-  count,
+  countSchema,
   type Json,
   NO_CONTENT,
   type Route,
@@ -25,13 +25,13 @@ import {
   alarmBody,
   alarmJson,
   alarmSchema,
-  duration,
   durationMsOf,
+  durationSchema,
   settingsJson,
   settingsOf,
   settingsSchema,
 } from "./alarm-json.js";
-import { type Survey, survey } from "./last-readings.js";
+import { collectLastReadings, type LastReadings } from "./last-readings.js";
 
 /** The number of topics per `watch-topics` command. This bounds the alarms that one log entry publishes. */
 const PAGE_TOPICS = 250;
@@ -50,10 +50,12 @@ const changeSchema = z
     dryRun: z.boolean(),
     rule: settingsSchema,
     previous: settingsSchema.nullable().describe("The rule that this request replaces, if any."),
-    topics: count.describe("The number of existing topics that the rule watches."),
-    raised: count.describe("The number of topics whose alarm is raised now, unless the rule is muted."),
-    waiting: count.describe("The number of topics for which `when` is true, but not yet for long enough."),
-    unreadable: count.describe(
+    topics: countSchema.describe("The number of existing topics that the rule watches."),
+    raised: countSchema.describe("The number of topics whose alarm is raised now, unless the rule is muted."),
+    waiting: countSchema.describe(
+      "The number of topics for which `when` is true, but not yet for long enough.",
+    ),
+    unreadable: countSchema.describe(
       "The number of topics whose last message has no value that the rule can compare.",
     ),
     raisedTopics: z.array(z.string()).describe(`The first ${NAMED_MAX} topics with a raised alarm.`),
@@ -61,12 +63,12 @@ const changeSchema = z
   })
   .meta({ id: "AlarmChange" });
 
-type Figures = Pick<
+type AlarmCounts = Pick<
   Json<typeof changeSchema>,
   "topics" | "raised" | "waiting" | "unreadable" | "raisedTopics"
 >;
 
-function figuresOf(rule: AlarmRule, { broker }: RouteContext): Figures {
+function alarmCountsOf(rule: AlarmRule, { broker }: RouteContext): AlarmCounts {
   const { watched, raised, waiting, unreadable, topics } = alarmJson(rule, NAMED_MAX, broker);
   const raisedTopics = topics.filter(({ state }) => state === "raised").map(({ topic }) => topic);
   return { topics: watched, raised, waiting, unreadable, raisedTopics };
@@ -88,13 +90,14 @@ function isInGrace({ broker }: RouteContext, { forMs }: AlarmSettings): boolean 
 function predicted(
   context: RouteContext,
   settings: AlarmSettings,
-  { readings }: Survey,
+  { readings }: LastReadings,
   previous?: AlarmRule,
-): Figures {
-  const kept = previous && isSameKind(previous.settings, settings) ? previous.watches : null;
+): AlarmCounts {
+  const existingWatches = previous && isSameKind(previous.settings, settings) ? previous.watches : null;
   const nowMs = isInGrace(context, settings) ? 0 : context.broker.nowMs();
   const isRaised = (it: LastReading): boolean =>
-    isOverdue(settings, it, nowMs) || (it.verdict !== "ends" && kept?.get(it.topic)?.phase === "raised");
+    isOverdue(settings, it, nowMs) ||
+    (it.verdict !== "ends" && existingWatches?.get(it.topic)?.phase === "raised");
   const raised = readings.filter(isRaised);
   return {
     topics: readings.length,
@@ -108,8 +111,8 @@ function predicted(
 function warningsOf(
   context: RouteContext,
   settings: AlarmSettings,
-  { topics, unreadable }: Figures,
-  found: Survey,
+  { topics, unreadable }: AlarmCounts,
+  found: LastReadings,
 ): string[] {
   const nowMs = context.broker.nowMs();
   const spared = isInGrace(context, settings)
@@ -134,16 +137,23 @@ async function set(
   request: IncomingMessage,
   name: string,
   settings: AlarmSettings,
-): Promise<Survey> {
-  await managed(context, request, { kind: "set-alarm", name, settings });
+): Promise<LastReadings> {
+  await submitAsAdmin(context, request, { kind: "set-alarm", name, settings });
   // Read the rule back, because a concurrent request may have changed it again.
   const { revision, settings: current } = ruleOf(context, name);
-  const found = await survey(context, current);
+  const found = await collectLastReadings(context, current);
   const { troubleMs } = context.broker.state.alarms;
   for (let from = 0, isLast = false; !isLast; from += PAGE_TOPICS) {
     const readings = found.readings.slice(from, from + PAGE_TOPICS);
     isLast = readings.length < PAGE_TOPICS;
-    await managed(context, request, { kind: "watch-topics", name, revision, troubleMs, readings, isLast });
+    await submitAsAdmin(context, request, {
+      kind: "watch-topics",
+      name,
+      revision,
+      troubleMs,
+      readings,
+      isLast,
+    });
   }
   return found;
 }
@@ -162,7 +172,7 @@ export const alarmRoutes: readonly Route[] = [
     path: "/alarms",
     summary: "Lists the alarm rules, each with its raised alarms",
     query: { limit: limit(20, NAMED_MAX), consistency },
-    answer: {
+    response: {
       status: 200,
       description: "The alarm rules, sorted by name.",
       body: z.object({ alarms: z.array(alarmSchema) }).meta({ id: "Alarms" }),
@@ -187,7 +197,7 @@ export const alarmRoutes: readonly Route[] = [
     path: "/alarms/:name",
     summary: "Shows an alarm rule, with the topics that are raised, unreadable or about to be raised",
     query: { limit: limit(1_000, LISTED_MAX), consistency },
-    answer: { status: 200, description: "The alarm rule.", body: alarmSchema },
+    response: { status: 200, description: "The alarm rule.", body: alarmSchema },
     errors: ["alarm_not_found", "no_leader"],
     async handle({ params, query }, context) {
       await awaitConsistency(context, query);
@@ -205,7 +215,11 @@ export const alarmRoutes: readonly Route[] = [
     atOnce: 2,
     query: { dryRun: flag.describe("Reports which alarms would be raised now, without setting the rule.") },
     body: alarmBody,
-    answer: { status: 200, description: "The rule and the current state of its topics.", body: changeSchema },
+    response: {
+      status: 200,
+      description: "The rule and the current state of its topics.",
+      body: changeSchema,
+    },
     errors: ["too_many_alarms", ...CHANGE_ERRORS],
     async handle({ params: { name }, query: { dryRun }, body, request }, context) {
       const settings = settingsOf(name, body);
@@ -217,12 +231,15 @@ export const alarmRoutes: readonly Route[] = [
       // Skip a rule that is already set with the same settings. Repeating the request thus does not bring
       // back the topics that were removed with /alarms/NAME/forget.
       const isSet = present?.isComplete === true && isSameSettings(present.settings, settings);
-      let found: Survey = { readings: [], passedOver: 0 };
-      if (!isSet) found = await (dryRun ? survey(context, settings) : set(context, request, name, settings));
+      let found: LastReadings = { readings: [], passedOver: 0 };
+      if (!isSet)
+        found = await (dryRun
+          ? collectLastReadings(context, settings)
+          : set(context, request, name, settings));
       const figures =
         dryRun && !isSet
           ? predicted(context, settings, found, present)
-          : figuresOf(ruleOf(context, name), context);
+          : alarmCountsOf(ruleOf(context, name), context);
       return { dryRun, rule, previous, ...figures, warnings: warningsOf(context, settings, figures, found) };
     },
   }),
@@ -233,11 +250,11 @@ export const alarmRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/alarms/:name",
     summary: "Removes an alarm rule, and clears its alarms",
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: CHANGE_ERRORS,
     async handle({ params: { name }, request }, context) {
       context.audit.note(request, [`remove alarm ${JSON.stringify(name)}`]);
-      await managed(context, request, { kind: "remove-alarm", name });
+      await submitAsAdmin(context, request, { kind: "remove-alarm", name });
     },
   }),
 
@@ -248,14 +265,16 @@ export const alarmRoutes: readonly Route[] = [
     path: "/alarms/:name/mute",
     summary: "Mutes an alarm rule for a period; alarms whose cause persists are raised when the period ends",
     body: z
-      .strictObject({ for: duration.describe('How long to mute the rule, such as "8h". "0" unmutes it.') })
+      .strictObject({
+        for: durationSchema.describe('How long to mute the rule, such as "8h". "0" unmutes it.'),
+      })
       .meta({ id: "AlarmMuting" }),
-    answer: { status: 200, description: "The rule, without its topics.", body: alarmSchema },
+    response: { status: 200, description: "The rule, without its topics.", body: alarmSchema },
     errors: CHANGE_ERRORS,
     async handle({ params: { name }, body, request }, context) {
       const forMs = durationMsOf("for", body.for);
       context.audit.note(request, [`mute alarm ${JSON.stringify(name)} for ${forMs} ms`]);
-      await managed(context, request, { kind: "mute-alarm", name, forMs });
+      await submitAsAdmin(context, request, { kind: "mute-alarm", name, forMs });
       return alarmJson(ruleOf(context, name), 0, context.broker);
     },
   }),
@@ -267,11 +286,11 @@ export const alarmRoutes: readonly Route[] = [
     path: "/alarms/:name/forget",
     summary: "Clears the alarm of a topic, and stops watching it until its next message",
     body: z.strictObject({ topic: z.string().min(1) }).meta({ id: "ForgottenTopic" }),
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["topic_not_found", ...CHANGE_ERRORS],
     async handle({ params: { name }, body: { topic }, request }, context) {
       context.audit.note(request, [`forget ${JSON.stringify(topic)} in alarm ${JSON.stringify(name)}`]);
-      await managed(context, request, { kind: "forget-topic", name, topic });
+      await submitAsAdmin(context, request, { kind: "forget-topic", name, topic });
     },
   }),
 ];

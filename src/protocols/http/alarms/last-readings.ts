@@ -7,12 +7,12 @@ import { FieldScanner } from "../../../base/fields/scanner.js";
 import { prefixRange } from "../../../base/topic-names/prefix-range.js";
 import { filterMatches, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../replica/broker.js";
-import { Criteria, keptValue, NO_READING } from "../../../state-machine/alarms/criteria.js";
+import { Criteria, NO_READING, truncatedCopy } from "../../../state-machine/alarms/criteria.js";
 import type { AlarmSettings, LastReading } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { HttpContext } from "../context.js";
 
-export interface Survey {
+export interface LastReadings {
   /** The last reading of each topic to watch, newest first. */
   readonly readings: readonly LastReading[];
   /**
@@ -22,7 +22,10 @@ export interface Survey {
   readonly passedOver: number;
 }
 
-export async function survey({ broker, clock }: HttpContext, settings: AlarmSettings): Promise<Survey> {
+export async function collectLastReadings(
+  { broker, clock }: HttpContext,
+  settings: AlarmSettings,
+): Promise<LastReadings> {
   const { filter, where } = settings;
   const criteria = new Criteria(settings);
   const scanner = new FieldScanner(criteria.paths);
@@ -45,7 +48,7 @@ export async function survey({ broker, clock }: HttpContext, settings: AlarmSett
     const { verdict, value } = reading ?? NO_READING;
     const sinceMs = (reading && message?.timestampMs) ?? broker.nowMs();
     const countedFromMs = sinceMs + broker.state.calendar.downtimeSince(sinceMs);
-    readings.push({ topic: name, position, verdict, value: keptValue(value), sinceMs, countedFromMs });
+    readings.push({ topic: name, position, verdict, value: truncatedCopy(value), sinceMs, countedFromMs });
   }
   return { readings: readings.sort((a, b) => b.countedFromMs - a.countedFromMs), passedOver };
 }

@@ -1,10 +1,10 @@
 /** Finds the consumer that a request names, and decides whether the client may use it. */
 import * as z from "zod";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import type { Gate } from "../../../services/security/gate.js";
 import { type Consumer, mayPull, problemOfName } from "../../../state-machine/consumers/consumer-view.js";
-import { assertMet, refusal } from "../access/requirement.js";
+import { accessError, assertMet } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
 
 type Context = Pick<HttpContext, "broker" | "cluster" | "consumers" | "gate">;
@@ -28,12 +28,16 @@ const WORKERS =
  * Returns whether a client may pull from the consumer. Unlike `mayPull`, this also rejects expired
  * credentials and tokens whose signing key was withdrawn.
  */
-export function isWorker({ broker, gate }: Context, login: Login, { settings }: Consumer): boolean {
-  return gate.admits(login) && mayPull(broker.state.access, login, settings);
+export function isAuthorizedWorker(
+  { broker, gate }: Context,
+  identity: Identity,
+  { settings }: Consumer,
+): boolean {
+  return gate.admits(identity) && mayPull(broker.state.access, identity, settings);
 }
 
-export function mayMonitor(gate: Gate, login: Login): boolean {
-  return gate.rightsOf(login).mayRead("$SYS/#");
+export function mayMonitor(gate: Gate, identity: Identity): boolean {
+  return gate.permissionsOf(identity).mayRead("$SYS/#");
 }
 
 export function notFound(name: string): JangadaError {
@@ -44,14 +48,19 @@ export function notFound(name: string): JangadaError {
 /**
  * Returns the named consumer if the client may pull from it, and throws otherwise. A client that may not list
  * consumers gets the same error for a missing consumer as for a forbidden one, so it cannot probe for names.
- * `deed` is the verb that follows "may not" in the error message.
+ * `action` is the verb that follows "may not" in the error message.
  */
-export function consumerOfWorker(context: Context, login: Login, name: string, deed: string): Consumer {
+export function consumerOfWorker(
+  context: Context,
+  identity: Identity,
+  name: string,
+  action: string,
+): Consumer {
   const consumer = context.consumers.byName(name);
-  if (consumer !== undefined && isWorker(context, login, consumer)) return consumer;
-  assertMet(context.gate, login, "admission");
-  if (consumer === undefined && mayMonitor(context.gate, login)) throw notFound(name);
-  throw refusal(login, `${deed} the consumer ${JSON.stringify(name)}`, WORKERS);
+  if (consumer !== undefined && isAuthorizedWorker(context, identity, consumer)) return consumer;
+  assertMet(context.gate, identity, "admission");
+  if (consumer === undefined && mayMonitor(context.gate, identity)) throw notFound(name);
+  throw accessError(identity, `${action} the consumer ${JSON.stringify(name)}`, WORKERS);
 }
 
 /**
@@ -69,8 +78,8 @@ const DUE_TO_LAG: ReadonlySet<string> = new Set([
  * Returns the named pull consumer if the client may pull from it. Throws like `consumerOfWorker`, and throws
  * `consumer_pushed` for a webhook or a bridge.
  */
-export function pulledConsumer(context: Context, login: Login, name: string): Consumer {
-  const consumer = consumerOfWorker(context, login, name, "pull from");
+export function pulledConsumer(context: Context, identity: Identity, name: string): Consumer {
+  const consumer = consumerOfWorker(context, identity, name, "pull from");
   // Reject webhooks and bridges: the node that pushes them would mistake a client's acknowledgement for one
   // of its own.
   if (consumer.settings.destination !== "") throw new JangadaError("consumer_pushed");
@@ -83,18 +92,21 @@ export function pulledConsumer(context: Context, login: Login, name: string): Co
  */
 export function asWorker<Result>(
   context: Context,
-  login: Login,
+  identity: Identity,
   name: string,
   use: (consumer: Consumer) => Promise<Result>,
 ): Promise<Result> {
-  return despiteLag(context, () => use(pulledConsumer(context, login, name)));
+  return retryAfterCatchUp(context, () => use(pulledConsumer(context, identity, name)));
 }
 
 /**
  * Runs `attempt`. If it fails with an error that replication lag could explain, waits until this node has
  * caught up and runs it once more.
  */
-export async function despiteLag<Result>(context: Context, attempt: () => Promise<Result>): Promise<Result> {
+export async function retryAfterCatchUp<Result>(
+  context: Context,
+  attempt: () => Promise<Result>,
+): Promise<Result> {
   try {
     return await attempt();
   } catch (error) {

@@ -1,12 +1,16 @@
 /** The JSON representation of a consumer in HTTP responses. */
 import * as z from "zod";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
 import { readBridge } from "../../../services/consumers/bridge/bridge-settings.js";
 import { stateOf } from "../../../services/overview/consumers.js";
 import { type LagTable, NO_LAG } from "../../../services/overview/lags.js";
 import { CONSUMER_STATES } from "../../../services/overview/report.js";
-import { type Consumer, hasOwnRetries, isBridge } from "../../../state-machine/consumers/consumer-view.js";
+import {
+  type Consumer,
+  hasOwnRetries,
+  isBridgeDestination,
+} from "../../../state-machine/consumers/consumer-view.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { describeBridge } from "../../bridge/destination.js";
 import { describeDestination, type ShownDestination } from "../../webhook/destination.js";
@@ -14,7 +18,7 @@ import { mayName } from "../access/readable-topics.js";
 import type { HttpContext } from "../context.js";
 import { timestamp } from "../message/envelope.js";
 import { bridgeFields, bridgeState } from "./bridge-fields.js";
-import { isWorker } from "./consumer-access.js";
+import { isAuthorizedWorker } from "./consumer-access.js";
 import { retryFields } from "./retries.js";
 
 /** The placeholder that replaces a value which the client may not see. */
@@ -114,23 +118,23 @@ export type ConsumerJson = z.output<typeof consumerSchema>;
 
 export function consumerJson(
   context: HttpContext,
-  login: Login,
+  identity: Identity,
   consumer: Consumer,
   lags: LagTable,
 ): ConsumerJson {
   const { name, settings, counts, lastError } = consumer;
-  const rights = context.gate.rightsOf(login);
+  const permissions = context.gate.permissionsOf(identity);
   const pushed = pushOf(settings.destination);
-  const isOwn = isWorker(context, login, consumer);
+  const isOwn = isAuthorizedWorker(context, identity, consumer);
   const { lag, lagExact } = lags.get(name) ?? NO_LAG;
   // Show the error of a webhook or bridge only to administrators. It may quote a message or the destination
   // URL, whose path can be a secret.
-  const maySeeError = rights.isAdmin || (isOwn && pushed === null);
+  const maySeeError = permissions.isAdmin || (isOwn && pushed === null);
   const { calendar } = context.broker.state;
   return {
     name,
-    filters: settings.filters.filter((filter) => isOwn || mayName(rights, filter)),
-    to: pushed && (rights.isAdmin ? pushed.to : HIDDEN),
+    filters: settings.filters.filter((filter) => isOwn || mayName(permissions, filter)),
+    to: pushed && (permissions.isAdmin ? pushed.to : HIDDEN),
     body: pushed?.body ?? "record",
     as: settings.user === "" ? null : settings.user,
     ...(settings.workers && pushed === null && { workers: [...settings.workers] }),
@@ -139,7 +143,7 @@ export function consumerJson(
     ackWaitSeconds: settings.ackWaitMs / 1_000,
     maxAttempts: settings.maxAttempts,
     backoffSeconds: settings.backoffMs.map((ms) => ms / 1_000),
-    ...(pushed && !isBridge(settings.destination) && { ownRetries: hasOwnRetries(settings) }),
+    ...(pushed && !isBridgeDestination(settings.destination) && { ownRetries: hasOwnRetries(settings) }),
     ...(pushed && { giveUpSeconds: (settings.giveUpMs ?? limits.giveUpMs) / 1_000 }),
     paused: consumer.isPaused,
     state: stateOf(consumer),
@@ -157,14 +161,15 @@ export function consumerJson(
       at: calendar.dateOf(lastError.atMs),
     },
     createdAt: calendar.dateOf(consumer.createdAtMs),
-    ...(isBridge(settings.destination) && linkOf(consumer, calendar)),
-    ...(rights.isAdmin && pushed),
+    ...(isBridgeDestination(settings.destination) && linkOf(consumer, calendar)),
+    ...(permissions.isAdmin && pushed),
   };
 }
 
 /** Returns the webhook or bridge settings that administrators see, or `null` for a pull consumer. */
 function pushOf(destination: string): Pick<ShownDestination, "to" | "body"> | null {
-  if (isBridge(destination)) return { ...describeBridge(readBridge(destination)), body: "payload" };
+  if (isBridgeDestination(destination))
+    return { ...describeBridge(readBridge(destination)), body: "payload" };
   return destination === "" ? null : describeDestination(destination);
 }
 

@@ -5,25 +5,33 @@ import { overlap } from "../../../base/access/filters.js";
 import type { AccessRules } from "../../../base/access/rules.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
 import { SET_ASIDE_SINCE } from "../../../state-machine/behaviour.js";
 import { type ConsumerSettings, SEEK_LATEST } from "../../../state-machine/command.js";
 import {
   DEFAULT_RETRIES,
-  isBridge,
+  isBridgeDestination,
+  permissionsOfUser,
   problemOfFilter,
-  rightsOfUser,
 } from "../../../state-machine/consumers/consumer-view.js";
-import { isBrokerAddress } from "../../bridge/address.js";
-import { BRIDGE_FIELDS, makeBridge } from "../../bridge/destination.js";
+import { hasBrokerScheme } from "../../bridge/address.js";
+import { BRIDGE_ONLY_FIELDS, makeBridge } from "../../bridge/destination.js";
 import { checkTopics, incomingFilters, mappedFilters } from "../../bridge/topic-checks.js";
 import { describeDestination, makeDestination, urlOf } from "../../webhook/destination.js";
 import { readCursor } from "../stream/cursor.js";
 import { bridgeFields } from "./bridge-fields.js";
-import { GIVE_UP_SECONDS, isEcho, millisecondsOf, retriesOf, retryFields, seconds, upTo } from "./retries.js";
+import {
+  GIVE_UP_SECONDS,
+  isEcho,
+  millisecondsOf,
+  retriesOf,
+  retryFields,
+  secondsSchema,
+  upTo,
+} from "./retries.js";
 
-export { millisecondsOf, seconds };
+export { millisecondsOf, secondsSchema as seconds };
 
 const RATE_MIN = 0.001;
 const RATE_MAX = 1_000_000;
@@ -121,7 +129,7 @@ const optionalFields = {
     .describe(
       `The maximum number of messages in progress at a time. Defaults to ${PULLED.maxOpen} for a pull consumer, ${PUSHED.maxOpen} for a webhook and ${BRIDGED.maxOpen} for a bridge.`,
     ),
-  ackWaitSeconds: seconds(0.001)
+  ackWaitSeconds: secondsSchema(0.001)
     .optional()
     .describe(
       "The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds.",
@@ -157,7 +165,7 @@ export const patchSchema = z
 
 type Given = z.output<typeof patchSchema>;
 
-export interface Settled {
+export interface ResolvedConsumerSettings {
   readonly settings: ConsumerSettings;
   /** The webhook's signing secret if this change generated one, otherwise `null`. */
   readonly secret: string | null;
@@ -165,20 +173,24 @@ export interface Settled {
 
 function defaultsOf(destination: string): Pick<ConsumerSettings, "order" | "maxOpen"> {
   if (destination === "") return PULLED;
-  return isBridge(destination) ? BRIDGED : PUSHED;
+  return isBridgeDestination(destination) ? BRIDGED : PUSHED;
 }
 
 /**
  * Returns a consumer's settings after a PUT, in which omitted fields get their defaults. Only the secrets and
  * a bridge's client id are carried over from `before`.
  */
-export function replaced(name: string, before: ConsumerSettings | undefined, given: Given): Settled {
-  const { to = null, body = isBrokerAddress(to ?? "") ? "payload" : "record" } = given;
-  const kept = before?.destination ?? "";
-  const unset = BRIDGE_FIELDS.filter((field) => field !== "clientId").map((field) => [field, null]);
-  return patched(
+export function replaceConsumerSettings(
+  name: string,
+  before: ConsumerSettings | undefined,
+  given: Given,
+): ResolvedConsumerSettings {
+  const { to = null, body = hasBrokerScheme(to ?? "") ? "payload" : "record" } = given;
+  const previousDestination = before?.destination ?? "";
+  const unset = BRIDGE_ONLY_FIELDS.filter((field) => field !== "clientId").map((field) => [field, null]);
+  return patchConsumerSettings(
     name,
-    { ...DEFAULTS, ...defaultsOf(kept), destination: kept },
+    { ...DEFAULTS, ...defaultsOf(previousDestination), destination: previousDestination },
     {
       ...Object.fromEntries(unset),
       headers: null,
@@ -192,8 +204,13 @@ export function replaced(name: string, before: ConsumerSettings | undefined, giv
 }
 
 /** Returns a consumer's settings after a PATCH, in which omitted fields keep their values from `before`. */
-export function patched(name: string, before: ConsumerSettings, given: Given): Settled {
-  const isBridged = given.to === undefined ? isBridge(before.destination) : isBrokerAddress(given.to ?? "");
+export function patchConsumerSettings(
+  name: string,
+  before: ConsumerSettings,
+  given: Given,
+): ResolvedConsumerSettings {
+  const isBridged =
+    given.to === undefined ? isBridgeDestination(before.destination) : hasBrokerScheme(given.to ?? "");
   const { destination, secret, filters } = isBridged ? asBridge(name, before, given) : asOther(before, given);
   const was = defaultsOf(before.destination);
   const is = defaultsOf(destination);
@@ -217,18 +234,18 @@ export function patched(name: string, before: ConsumerSettings, given: Given): S
   return { settings, secret };
 }
 
-type Course = Pick<ConsumerSettings, "destination" | "filters"> & Pick<Settled, "secret">;
+type Routing = Pick<ConsumerSettings, "destination" | "filters"> & Pick<ResolvedConsumerSettings, "secret">;
 
 const ONLY_WEBHOOKS = "headers: only a webhook has them, whose `to` begins with http:// or https://";
 
-function asBridge(name: string, before: ConsumerSettings, given: Given): Course {
+function asBridge(name: string, before: ConsumerSettings, given: Given): Routing {
   if (given.order === "topic")
     throw invalid("order: a bridge keeps the order of all its messages; leave it out");
   if (given.body === "record") throw invalid("body: a bridge sends the messages as they are; leave it out");
   if (given.backoffSeconds?.length)
     throw invalid("backoffSeconds: a bridge chooses its own pauses; leave it out");
   if (given.headers) throw invalid(ONLY_WEBHOOKS);
-  const earlier = isBridge(before.destination) ? readBridge(before.destination) : null;
+  const earlier = isBridgeDestination(before.destination) ? readBridge(before.destination) : null;
   const bridge = makeBridge(name, given, earlier);
   const mapped = mappedFilters(bridge.mappings, "out");
   // Separate the consumer's own filters from those derived from mappings. The stored list contains both, and
@@ -239,9 +256,9 @@ function asBridge(name: string, before: ConsumerSettings, given: Given): Course 
   return { destination: writeBridge(bridge), secret: null, filters: [...own, ...mapped] };
 }
 
-function asOther(before: ConsumerSettings, given: Given): Course {
-  const made = destinationOf(isBridge(before.destination) ? "" : before.destination, given);
-  const stray = BRIDGE_FIELDS.find((field) => !Object.hasOwn(pushFields, field) && isSet(given[field]));
+function asOther(before: ConsumerSettings, given: Given): Routing {
+  const made = destinationOf(isBridgeDestination(before.destination) ? "" : before.destination, given);
+  const stray = BRIDGE_ONLY_FIELDS.find((field) => !Object.hasOwn(pushFields, field) && isSet(given[field]));
   if (stray !== undefined)
     throw invalid(
       `${stray}: only a bridge has it, whose \`to\` begins with mqtt://, mqtts://, ws:// or wss://`,
@@ -278,13 +295,13 @@ function destinationOf(before: string, given: Given): { destination: string; sec
  * Throws `upgrade_pending` if the request uses a setting that the cluster version does not support yet. A
  * member on an older release would silently push without that setting.
  */
-export function assertKnown(behaviour: number, given: Given): void {
+export function assertSettingsSupported(clusterVersion: number, given: Given): void {
   const asked = {
     ...given,
     giveUpSeconds: given.giveUpSeconds === GIVE_UP_SECONDS ? null : given.giveUpSeconds,
   };
   const field = (["headers", "maxRate", "giveUpSeconds"] as const).find((name) => isSet(asked[name]));
-  if (field !== undefined && behaviour < SET_ASIDE_SINCE)
+  if (field !== undefined && clusterVersion < SET_ASIDE_SINCE)
     throw new JangadaError(
       "upgrade_pending",
       `${field}: not every member is known to run a release that has this setting; upgrade or start the others, or leave it out`,
@@ -295,9 +312,9 @@ export function assertKnown(behaviour: number, given: Given): void {
  * Removes the `hasOwnRetries` flag from the settings while older members may be unable to decode it. Retry
  * settings that differ from the defaults count as explicitly set even without the flag.
  */
-export function storable(behaviour: number, settings: ConsumerSettings): ConsumerSettings {
+export function storable(clusterVersion: number, settings: ConsumerSettings): ConsumerSettings {
   const { hasOwnRetries: _flag, ...older } = settings;
-  return behaviour < SET_ASIDE_SINCE ? older : settings;
+  return clusterVersion < SET_ASIDE_SINCE ? older : settings;
 }
 
 /**
@@ -305,23 +322,25 @@ export function storable(behaviour: number, settings: ConsumerSettings): Consume
  * topic of a bridge's incoming filter. The consumer would wait forever for those messages, and the bridge
  * would drop them.
  */
-export function assertRights(
+export function assertUserPermissions(
   access: AccessRules,
   { user, filters: all, destination }: ConsumerSettings,
 ): void {
   if (user === "") return;
-  const rights = rightsOfUser(access, user);
-  const incoming = isBridge(destination) ? incomingFilters(readBridge(destination)) : [];
-  const unreadable = all.find((filter) => rights.within(filter)?.length === 0);
+  const permissions = permissionsOfUser(access, user);
+  const incoming = isBridgeDestination(destination) ? incomingFilters(readBridge(destination)) : [];
+  const unreadable = all.find((filter) => permissions.within(filter)?.length === 0);
   const barred =
     unreadable ??
-    incoming.find((filter) => rights.write.every((granted) => overlap(granted, filter) === null));
+    incoming.find((filter) => permissions.write.every((granted) => overlap(granted, filter) === null));
   if (barred === undefined) return;
-  const right = unreadable === undefined ? "write" : "read";
+  const permission = unreadable === undefined ? "write" : "read";
   const remedy = access.user(user)?.blocked
     ? "the user is blocked; unblock it, or name another"
-    : `grant the user permission to ${right} it first (\`jangada grant\`), or leave \`as\` out`;
-  throw invalid(`as: ${JSON.stringify(user)} may ${right} nothing of ${JSON.stringify(barred)}: ${remedy}`);
+    : `grant the user permission to ${permission} it first (\`jangada grant\`), or leave \`as\` out`;
+  throw invalid(
+    `as: ${JSON.stringify(user)} may ${permission} nothing of ${JSON.stringify(barred)}: ${remedy}`,
+  );
 }
 
 /**
@@ -329,7 +348,7 @@ export function assertRights(
  * secrets, so they must not be shown.
  */
 export function addressesOf(destination: string): readonly string[] {
-  if (!isBridge(destination)) return destination === "" ? [] : [urlOf(destination)];
+  if (!isBridgeDestination(destination)) return destination === "" ? [] : [urlOf(destination)];
   const { url, fallbacks } = readBridge(destination);
   return [url, ...fallbacks];
 }
@@ -337,7 +356,7 @@ export function addressesOf(destination: string): readonly string[] {
 /**
  * Converts a `from` or `seek` value to the position after which the consumer reads. Throws `invalid_cursor`.
  */
-export function positionOf(broker: Broker, field: "from" | "seek", given: string): number {
+export function positionOf(broker: NodeBroker, field: "from" | "seek", given: string): number {
   if (given === "earliest") return 0;
   if (given === "latest") return SEEK_LATEST;
   try {
@@ -361,7 +380,7 @@ const UNLOGGED: ReadonlySet<string> = new Set(["password", "key", "cert", "ca"])
  * Describes the fields of a consumer change for the audit log. URLs are reduced to their origin, because many
  * services put a token in the path.
  */
-export function wordsOfChange(
+export function describeConsumerChange(
   given: z.output<typeof putSchema> | Given,
   { destination }: ConsumerSettings,
 ): string[] {

@@ -1,6 +1,6 @@
 /** The JSON representation of a failing job or a dead letter in HTTP responses. */
 import * as z from "zod";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { FailedJob } from "../../../services/consumers/failed-jobs.js";
 import { eventId, timestamp } from "../message/envelope.js";
 
@@ -52,7 +52,7 @@ function stateOf({ job }: FailedJob): JobJson["state"] {
   return job.state === "held" ? "held" : "waiting";
 }
 
-export function jobJson(broker: Pick<Broker, "eventId" | "state">, found: FailedJob): JobJson {
+export function jobJson(broker: Pick<NodeBroker, "eventId" | "state">, found: FailedJob): JobJson {
   const { id, message, job, letter, attempts, reason } = found;
   return {
     id,

@@ -3,13 +3,13 @@
  * loses its permission, or when the node stops.
  */
 import type { ServerResponse } from "node:http";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
-import type { Delivery, Pull, PullRequest } from "../../../services/consumers/consumers.js";
+import type { JobDelivery, Pull, PullRequest } from "../../../services/consumers/consumers.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import type { HttpContext } from "../context.js";
-import { consumerOfWorker, isWorker } from "./consumer-access.js";
+import { consumerOfWorker, isAuthorizedWorker } from "./consumer-access.js";
 
 /**
  * Constants for estimating a response's size: the approximate bytes of a JSON record without its payload and
@@ -20,7 +20,7 @@ const JSON_GROWTH = 1.5;
 
 interface Open {
   readonly name: string;
-  readonly login: Login;
+  readonly identity: Identity;
   readonly response: ServerResponse;
   readonly pull: Pull;
 }
@@ -32,13 +32,13 @@ export class OpenPulls {
   constructor(context: HttpContext) {
     this.#context = context;
     context.gate.onChange((isTouched) => {
-      for (const { name, login, pull } of this.#open) {
-        if (!isTouched(login)) continue;
+      for (const { name, identity, pull } of this.#open) {
+        if (!isTouched(identity)) continue;
         // Refresh the user's limits, so that a new limit counts the pulls that are already waiting, including
         // those in the node's other processes.
-        context.gate.usage.of(login.user, context.gate.rightsOf(login).limits);
+        context.gate.usage.of(identity.user, context.gate.permissionsOf(identity).limits);
         const consumer = context.consumers.byName(name);
-        if (consumer !== undefined && !isWorker(context, login, consumer)) pull.cancel();
+        if (consumer !== undefined && !isAuthorizedWorker(context, identity, consumer)) pull.cancel();
       }
     });
   }
@@ -50,40 +50,45 @@ export class OpenPulls {
   async pull(
     response: ServerResponse,
     consumer: Consumer,
-    login: Login,
+    identity: Identity,
     asked: Pick<PullRequest, "max" | "waitMs">,
-  ): Promise<readonly Delivery[]> {
+  ): Promise<readonly JobDelivery[]> {
     const { gate } = this.#context;
-    const { limits } = gate.rightsOf(login);
+    const { limits } = gate.permissionsOf(identity);
     if (asked.waitMs === 0 || !gate.usage.mustAsk(limits, "connections"))
-      return this.#pull(response, consumer, login, asked);
+      return this.#pull(response, consumer, identity, asked);
     // Look the consumer up again after the node-wide quota check: it may be deleted, or the permission
     // revoked, while the check is in progress.
-    return gate.usage.withRoom(login.user, limits, { connections: 1, subscriptions: 0 }, () =>
-      this.#pull(response, consumerOfWorker(this.#context, login, consumer.name, "pull from"), login, asked),
+    return gate.usage.withCapacity(identity.user, limits, { connections: 1, subscriptions: 0 }, () =>
+      this.#pull(
+        response,
+        consumerOfWorker(this.#context, identity, consumer.name, "pull from"),
+        identity,
+        asked,
+      ),
     );
   }
 
   async #pull(
     response: ServerResponse,
     consumer: Consumer,
-    login: Login,
+    identity: Identity,
     { max, waitMs }: Pick<PullRequest, "max" | "waitMs">,
-  ): Promise<readonly Delivery[]> {
-    const { answers, consumers, gate, isStopping } = this.#context;
+  ): Promise<readonly JobDelivery[]> {
+    const { responseBudget, consumers, gate, isStopping } = this.#context;
     if (isStopping()) throw new JangadaError("shutting_down");
     if (response.destroyed) return [];
-    const leavePlace = waitMs > 0 ? this.#takePlace(login) : undefined;
+    const releaseConnection = waitMs > 0 ? this.#reserveConnection(identity) : undefined;
     const pull = consumers.pull(consumer, {
       max,
       waitMs,
-      login,
+      identity,
       reserve: (messages, bytes, read) =>
-        answers.make(response, messages * RECORD_BYTES + JSON_GROWTH * bytes, read),
+        responseBudget.make(response, messages * RECORD_BYTES + JSON_GROWTH * bytes, read),
     });
-    const open: Open = { name: consumer.name, login, response, pull };
+    const open: Open = { name: consumer.name, identity, response, pull };
     const cancel = (): void => pull.cancel();
-    const cancelExpiry = gate.atExpiry(login, cancel);
+    const cancelExpiry = gate.atExpiry(identity, cancel);
     response.once("close", cancel);
     this.#open.add(open);
     try {
@@ -91,7 +96,7 @@ export class OpenPulls {
       try {
         // Check the permission again, so that a pull cancelled by a revocation fails instead of looking
         // empty.
-        consumerOfWorker(this.#context, login, consumer.name, "pull from");
+        consumerOfWorker(this.#context, identity, consumer.name, "pull from");
       } catch (error) {
         this.#release(consumer, deliveries);
         throw error;
@@ -102,7 +107,7 @@ export class OpenPulls {
       this.#open.delete(open);
       response.off("close", cancel);
       cancelExpiry();
-      leavePlace?.();
+      releaseConnection?.();
     }
   }
 
@@ -121,10 +126,10 @@ export class OpenPulls {
    * Counts a waiting pull against the user's connection limit, and returns a function that undoes this.
    * Throws `quota_exceeded`.
    */
-  #takePlace(login: Login): Cancel {
+  #reserveConnection(identity: Identity): Cancel {
     const { gate } = this.#context;
-    const account = gate.usage.of(login.user, gate.rightsOf(login).limits);
-    if (!account.hasRoom("connections", 1))
+    const account = gate.usage.of(identity.user, gate.permissionsOf(identity).limits);
+    if (!account.hasCapacity("connections", 1))
       throw new JangadaError(
         "quota_exceeded",
         `the user's limit of connections on this node is ${account.limits.connections}, and a pull that waits counts as one: use fewer workers, or have the limit raised`,
@@ -136,7 +141,7 @@ export class OpenPulls {
   }
 
   /** Releases the leases of undelivered messages. A failure is ignored, because the leases expire anyway. */
-  #release(consumer: Consumer, deliveries: readonly Delivery[]): void {
+  #release(consumer: Consumer, deliveries: readonly JobDelivery[]): void {
     const answers = deliveries.map(({ receipt }) => ({ receipt, outcome: "release" as const }));
     this.#context.consumers.ack(consumer, answers).catch(() => undefined);
   }

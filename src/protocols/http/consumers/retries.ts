@@ -10,9 +10,12 @@ const ATTEMPTS_MAX = 1_000_000;
 export const GIVE_UP_SECONDS = limits.giveUpMs / 1_000;
 const GIVE_UP_SECONDS_MAX = 365 * 86_400;
 
-export type Retries = Pick<ConsumerSettings, "maxAttempts" | "backoffMs" | "giveUpMs" | "hasOwnRetries">;
+export type RetrySettings = Pick<
+  ConsumerSettings,
+  "maxAttempts" | "backoffMs" | "giveUpMs" | "hasOwnRetries"
+>;
 
-export function seconds(min = 0, max = SECONDS_MAX): z.ZodNumber {
+export function secondsSchema(min = 0, max = SECONDS_MAX): z.ZodNumber {
   return z.number(`must be a number of seconds from ${min} to ${max}`).min(min).max(max);
 }
 
@@ -32,7 +35,7 @@ export const retryFields = {
     ),
   backoffSeconds: z
     .array(
-      seconds(),
+      secondsSchema(),
       `must be a list of up to ${limits.consumerBackoffsMax} numbers of seconds, such as [1, 5, 30]`,
     )
     .max(limits.consumerBackoffsMax)
@@ -46,7 +49,7 @@ export const retryFields = {
     .describe(
       "Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values.",
     ),
-  giveUpSeconds: seconds(0.001, GIVE_UP_SECONDS_MAX)
+  giveUpSeconds: secondsSchema(0.001, GIVE_UP_SECONDS_MAX)
     .nullish()
     .describe(
       `How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Defaults to ${GIVE_UP_SECONDS} seconds.`,
@@ -60,10 +63,10 @@ export type GivenRetries = z.output<z.ZodObject<typeof retryFields>>;
  * an omitted field keeps its value.
  */
 export function retriesOf(
-  before: Retries,
+  before: RetrySettings,
   given: GivenRetries,
   way: "pulled" | "webhook" | "bridge",
-): Retries {
+): RetrySettings {
   const { maxAttempts, backoffSeconds, giveUpSeconds } = given;
   const giveUpMs =
     giveUpSeconds === undefined ? before.giveUpMs : millisecondsOf(giveUpSeconds ?? GIVE_UP_SECONDS);
@@ -89,7 +92,10 @@ export function retriesOf(
  * that is unaware of `ownRetries` may read both and write them back, which must not mark them as explicitly
  * set.
  */
-export function isEcho(before: Retries | undefined, { maxAttempts, backoffSeconds }: GivenRetries): boolean {
+export function isEcho(
+  before: RetrySettings | undefined,
+  { maxAttempts, backoffSeconds }: GivenRetries,
+): boolean {
   if (before === undefined || before.hasOwnRetries === true || !maxAttempts || !backoffSeconds) return false;
   return (
     maxAttempts === before.maxAttempts &&

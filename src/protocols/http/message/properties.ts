@@ -51,7 +51,7 @@ export const propertyHeaderSchemas = {
 };
 
 /** The OpenAPI schemas of the response headers that `propertyHeaders` returns. */
-export const answeredPropertySchemas = {
+export const responsePropertySchemas = {
   ...propertyHeaderSchemas,
   [OMITTED_HEADER]: z
     .string()
@@ -264,13 +264,13 @@ export function propertyHeaders({
  * Selects by rank the header lines that fit within the size limit, and returns them in their original order.
  */
 function fitting(all: readonly HeaderLine[]): readonly HeaderLine[] {
-  let room: number = limits.propertyHeaderBytesMax;
-  if (all.reduce((bytes, line) => bytes + bytesOf(line), 0) <= room) return all;
+  let remainingBytes: number = limits.propertyHeaderBytesMax;
+  if (all.reduce((bytes, line) => bytes + bytesOf(line), 0) <= remainingBytes) return all;
   const lines = all.map((line) => (line.rank === 0 ? shortened(line) : line));
   const kept = new Set<HeaderLine>();
   for (const line of lines.toSorted((a, b) => a.rank - b.rank)) {
-    if (bytesOf(line) > room) continue;
-    room -= bytesOf(line);
+    if (bytesOf(line) > remainingBytes) continue;
+    remainingBytes -= bytesOf(line);
     kept.add(line);
   }
   return lines.filter((line) => kept.has(line));

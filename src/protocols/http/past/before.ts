@@ -2,9 +2,9 @@
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
 import type { Warn } from "../../../config/units.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
-import { type Past, SINCE_RULE, sinceOf, startOfPast, timeMsOf } from "../../past-rules.js";
+import { findReplayStart, type ReplayWindow, SINCE_RULE, sinceOf, timeMsOf } from "../../past-rules.js";
 import { isLost } from "../consistency.js";
 
 const BEFORE_RULE = `an event id, now, ${SINCE_RULE}`;
@@ -17,7 +17,7 @@ export const beforeParameter = z
   .describe(`The exclusive end of the range: ${BEFORE_RULE}.`);
 
 /** The end of a history range, given as a time or as an event id. */
-export interface End {
+export interface RangeEnd {
   /**
    * The `before` value to use in links to other pages. A relative duration is converted to an absolute time,
    * so that the end does not move between pages.
@@ -33,9 +33,14 @@ export interface End {
  * Parses the `before` parameter, and returns `null` if it is absent. Throws `invalid_request` or
  * `invalid_cursor`.
  */
-export function endOf(broker: Broker, text: string | undefined, past: Past | null, warn: Warn): End | null {
+export function parseRangeEnd(
+  broker: NodeBroker,
+  text: string | undefined,
+  history: ReplayWindow | null,
+  warn: Warn,
+): RangeEnd | null {
   if (text === undefined) return null;
-  const open: End = { text, beforeMs: Number.POSITIVE_INFINITY, through: Number.POSITIVE_INFINITY };
+  const open: RangeEnd = { text, beforeMs: Number.POSITIVE_INFINITY, through: Number.POSITIVE_INFINITY };
   if (text === "now") return open;
   if (EVENT_ID.test(text)) {
     const position = broker.positionOf(text);
@@ -45,7 +50,7 @@ export function endOf(broker: Broker, text: string | undefined, past: Past | nul
   }
   const nowMs = broker.dateMs();
   const beforeMs = timeMsOf(sinceOf(text, "?before=", warn, BEFORE_RULE), nowMs);
-  if (past !== null && timeMsOf(past.since, nowMs) > beforeMs)
+  if (history !== null && timeMsOf(history.since, nowMs) > beforeMs)
     throw invalid(
       "?before= is earlier than ?since=: a range runs from since to before, as in since=2h&before=1h",
     );
@@ -53,15 +58,15 @@ export function endOf(broker: Broker, text: string | undefined, past: Past | nul
 }
 
 /** Resolves the end of a range to the range's last position, which is at most `head`. */
-export async function throughOf(
-  context: { readonly broker: Broker },
+export async function resolveRangeEnd(
+  context: { readonly broker: NodeBroker },
   response: { readonly destroyed: boolean },
   filters: FilterSet,
-  end: End | null,
+  end: RangeEnd | null,
   head: number,
 ): Promise<number> {
   if (end === null) return head;
   if (!Number.isFinite(end.beforeMs)) return Math.min(end.through, head);
-  const fromEnd: Past = { last: Number.POSITIVE_INFINITY, since: { atMs: end.beforeMs } };
-  return startOfPast(context, response, filters, fromEnd, head);
+  const fromEnd: ReplayWindow = { last: Number.POSITIVE_INFINITY, since: { atMs: end.beforeMs } };
+  return findReplayStart(context, response, filters, fromEnd, head);
 }

@@ -3,19 +3,19 @@ import type { ServerResponse } from "node:http";
 import { limits } from "../../../base/limits/limits.js";
 import { bodyBytes, type StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
-import { type Past, startOfPast } from "../../past-rules.js";
+import { findReplayStart, type ReplayWindow } from "../../past-rules.js";
 import type { HttpContext } from "../context.js";
-import { type End, throughOf } from "./before.js";
+import { type RangeEnd, resolveRangeEnd } from "./before.js";
 import { GUESSED_MIN, guessLast } from "./guess-last.js";
-import { readAgainIfOvertaken } from "./overtaken.js";
-import { assertWanted } from "./past-reads.js";
-import type { Source } from "./source.js";
+import { readWithRetentionRetry } from "./overtaken.js";
+import { assertClientConnected } from "./past-reads.js";
+import type { HistorySource } from "./source.js";
 
-export interface PageQuery {
-  /** The position after which the page starts. It applies only if `past` is `null`. */
+export interface HistoryPageQuery {
+  /** The position after which the page starts. It applies only if `history` is `null`. */
   readonly after: number;
-  readonly past: Past | null;
-  readonly end: End | null;
+  readonly history: ReplayWindow | null;
+  readonly end: RangeEnd | null;
   readonly limit: number;
   /** Whether the client pages backwards. If so, the newest messages are kept when not all fit in the page. */
   readonly isBackward: boolean;
@@ -41,35 +41,35 @@ const BACKWARD_BYTES_MAX = limits.historyTextBytesMax / 6;
 export function findPage(
   context: HttpContext,
   response: ServerResponse,
-  source: Source,
-  query: PageQuery,
+  source: HistorySource,
+  query: HistoryPageQuery,
 ): Promise<FoundPage> {
-  return readAgainIfOvertaken(context.broker, {
+  return readWithRetentionRetry(context.broker, {
     source,
     end: query.end,
     read: (from) => pageOf(context, response, from, query),
     // A request with an `after` cursor needs no second read, because its response reports removed messages as
     // a gap.
     isEmpty: ({ messages, isLast }) =>
-      messages.length === 0 && isLast && query.after === 0 && query.past?.last !== 0,
+      messages.length === 0 && isLast && query.after === 0 && query.history?.last !== 0,
   });
 }
 
 async function pageOf(
   context: HttpContext,
   response: ServerResponse,
-  source: Source,
-  { after, past, end, limit, isBackward }: PageQuery,
+  source: HistorySource,
+  { after, history, end, limit, isBackward }: HistoryPageQuery,
 ): Promise<FoundPage> {
   const { filters, newest } = source;
-  const through = await throughOf(context, response, filters, end, source.head);
+  const through = await resolveRangeEnd(context, response, filters, end, source.head);
   const top = Math.min(newest, through);
-  const since = past?.since ?? { atMs: 0 };
-  const last = past?.last ?? Number.POSITIVE_INFINITY;
+  const since = history?.since ?? { atMs: 0 };
+  const last = history?.last ?? Number.POSITIVE_INFINITY;
   const search = (last: number, upTo: number): Promise<number> =>
-    startOfPast(context, response, filters, { since, last }, upTo);
-  const read: Source["read"] = (...range) => {
-    assertWanted(response);
+    findReplayStart(context, response, filters, { since, last }, upTo);
+  const read: HistorySource["read"] = (...range) => {
+    assertClientConnected(response);
     return source.read(...range);
   };
   const isWhole = (page: ReadPage): boolean => page.next >= top || page.messages.length === last;
@@ -86,16 +86,18 @@ async function pageOf(
     return { messages, next: page.next, trimmedThrough, through, isLast: isWhole(page), hasOlder };
   };
   // Reserve memory before reading a page, because all concurrently read pages are in memory at once.
-  const inRoom = <Page>(make: () => Promise<Page>): Promise<Page> =>
-    context.answers.make(response, source.pageBytes, make);
+  const withReservedMemory = <Page>(make: () => Promise<Page>): Promise<Page> =>
+    context.responseBudget.make(response, source.pageBytes, make);
 
   const isByCount = "atMs" in since && since.atMs === 0 && last >= GUESSED_MIN && last <= limit;
   if (isByCount && filters.exactTopic !== null) {
-    const page = await inRoom(() => guessLast({ search, read }, last, top).then((it) => it && found(it)));
+    const page = await withReservedMemory(() =>
+      guessLast({ search, read }, last, top).then((it) => it && found(it)),
+    );
     if (page !== null) return page;
   }
-  const start = past === null ? Math.min(after, through) : await search(last, through);
-  return inRoom(() => read(start, limit, through).then(found));
+  const start = history === null ? Math.min(after, through) : await search(last, through);
+  return withReservedMemory(() => read(start, limit, through).then(found));
 }
 
 /**

@@ -4,14 +4,14 @@
  * an edge that lags behind its member. Without a retry, the client would see an empty topic that was never
  * empty.
  */
-import type { Broker } from "../../../replica/broker.js";
-import type { End } from "./before.js";
-import type { Source } from "./source.js";
+import type { NodeBroker } from "../../../replica/broker.js";
+import type { RangeEnd } from "./before.js";
+import type { HistorySource } from "./source.js";
 
-export interface Reading<Result> {
-  readonly source: Source;
-  readonly end: End | null;
-  read(source: Source): Promise<Result>;
+export interface RetryableRead<Result> {
+  readonly source: HistorySource;
+  readonly end: RangeEnd | null;
+  read(source: HistorySource): Promise<Result>;
   /** Returns whether the result has no messages and reports no gap. */
   isEmpty(result: Result): boolean;
 }
@@ -20,9 +20,9 @@ export interface Reading<Result> {
  * Runs `read`, and repeats it once if it found nothing while new messages arrived in the range. One retry is
  * enough, because retention runs are seconds apart.
  */
-export async function readAgainIfOvertaken<Result>(
-  broker: Pick<Broker, "head" | "dateMs">,
-  { source, end, read, isEmpty }: Reading<Result>,
+export async function readWithRetentionRetry<Result>(
+  broker: Pick<NodeBroker, "head" | "dateMs">,
+  { source, end, read, isEmpty }: RetryableRead<Result>,
 ): Promise<Result> {
   const result = await read(source);
   const isOpen = end === null || (end.through > source.head && end.beforeMs > broker.dateMs());

@@ -6,7 +6,7 @@ import type { ServerResponse } from "node:http";
 import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import { RequestQueue } from "../request-queue.js";
 
 /** The publish rate, in messages per second, below which history reads run without queueing. */
@@ -23,16 +23,16 @@ const TURN_MS_MAX = 100;
  */
 const SMALL_PAGE_WAIT_MS = 1_000;
 
-export class PastReads {
-  readonly #broker: Pick<Broker, "head">;
+export class HistoryReads {
+  readonly #broker: Pick<NodeBroker, "head">;
   readonly #clock: Clock;
   readonly #turns: RequestQueue;
   #sample: { readonly head: number; readonly atMs: number; readonly rate: number } | null = null;
 
-  constructor(broker: Pick<Broker, "head">, clock: Clock, atOnce: number) {
+  constructor(broker: Pick<NodeBroker, "head">, clock: Clock, atOnce: number) {
     this.#broker = broker;
     this.#clock = clock;
-    this.#turns = new RequestQueue(clock, atOnce, { restShare: 0 });
+    this.#turns = new RequestQueue(clock, atOnce, { pauseRatio: 0 });
   }
 
   /**
@@ -45,7 +45,7 @@ export class PastReads {
     limit: number,
     read: () => Promise<Page>,
   ): Promise<Page> {
-    assertWanted(response);
+    assertClientConnected(response);
     if (this.#rate() < QUIET_RATE) return read();
     return new Promise((resolve, reject) => {
       const turn = (): Promise<void> => this.#atMost(TURN_MS_MAX, read().then(resolve, reject));
@@ -75,6 +75,6 @@ export class PastReads {
 }
 
 /** Throws if the client has disconnected, in order to abort the work on its request. */
-export function assertWanted(response: { readonly destroyed: boolean }): void {
+export function assertClientConnected(response: { readonly destroyed: boolean }): void {
   if (response.destroyed) throw invalid("the client left before the response");
 }

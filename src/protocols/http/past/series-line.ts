@@ -8,32 +8,32 @@ import { systemScheduler } from "../../../../common/scheduler.js";
 import type { FieldPath } from "../../../base/fields/syntax.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isCacheable } from "../../../base/topic-names/topic-name.js";
-import type { Broker, TopicView } from "../../../replica/broker.js";
-import { type Line, LineReader, type LineSource } from "../../../store/series/line.js";
-import { hintOf, shown, unreadText } from "../../../store/series/notices.js";
-import type { Point } from "../../../store/series/points.js";
-import { ownTimeOf, type Selection, type Tally } from "../../../store/series/readings.js";
+import type { NodeBroker, TopicView } from "../../../replica/broker.js";
+import { type AggregatedLine, LineReader, type LineSource } from "../../../store/series/line.js";
+import { hintOf, quoteTruncated, unreadText } from "../../../store/series/notices.js";
+import type { AggregatedPoint } from "../../../store/series/points.js";
+import { ownTimeOf, type ReadingSelection, type Tally } from "../../../store/series/readings.js";
 import { RunCache } from "../../../store/series/run-cache.js";
-import { type Past, startOfPast, timeMsOf } from "../../past-rules.js";
+import { findReplayStart, type ReplayWindow, timeMsOf } from "../../past-rules.js";
 import type { HttpContext } from "../context.js";
-import { type End, throughOf } from "./before.js";
-import { assertWanted, type PastReads } from "./past-reads.js";
-import type { Asked } from "./series-query.js";
-import type { Source } from "./source.js";
+import { type RangeEnd, resolveRangeEnd } from "./before.js";
+import { assertClientConnected, type HistoryReads } from "./past-reads.js";
+import type { SeriesRequestOptions } from "./series-query.js";
+import type { HistorySource } from "./source.js";
 
 export interface SeriesCall {
-  readonly context: HttpContext & { readonly pastReads: PastReads; readonly seriesCache: RunCache };
+  readonly context: HttpContext & { readonly historyReads: HistoryReads; readonly seriesCache: RunCache };
   readonly response: ServerResponse;
   readonly user: string;
-  readonly asked: Asked;
-  readonly past: Past | null;
-  readonly end: End | null;
+  readonly asked: SeriesRequestOptions;
+  readonly history: ReplayWindow | null;
+  readonly end: RangeEnd | null;
   /** The time at which the request arrived, in milliseconds since 1970. */
   readonly nowMs: number;
 }
 
 export interface SeriesLine {
-  readonly points: readonly Point[];
+  readonly points: readonly AggregatedPoint[];
   readonly skipped: number;
   readonly hint?: string | undefined;
   readonly expired?: number | undefined;
@@ -45,7 +45,7 @@ export interface SeriesLine {
 
 export interface LineQuery {
   readonly topic: TopicView;
-  readonly source: Source;
+  readonly source: HistorySource;
   readonly path: FieldPath;
   /** The minimum step, which applies when the request leaves the choice of step to the node. */
   readonly leastStepMs: number;
@@ -58,46 +58,47 @@ export interface FoundLine {
   readonly line: SeriesLine;
 }
 
-const ALL_TIME: Past["since"] = { atMs: 0 };
+const ALL_TIME: ReplayWindow["since"] = { atMs: 0 };
 
 export async function readLine(
   call: SeriesCall,
   { topic, source, path, leastStepMs }: LineQuery,
 ): Promise<FoundLine> {
-  const { context, response, user, asked, past, end, nowMs } = call;
-  const { broker, pastReads, answers } = context;
+  const { context, response, user, asked, history, end, nowMs } = call;
+  const { broker, historyReads, responseBudget } = context;
   const { filters } = source;
   const selection = { ...asked.selection, path };
   const inTurn = <Result>(read: () => Promise<Result>): Promise<Result> =>
-    pastReads.run(user, response, limits.historyLimitMax, read);
-  const sinceMs = past === null ? 0 : timeMsOf(past.since, nowMs);
-  const last = past?.last ?? Number.POSITIVE_INFINITY;
+    historyReads.run(user, response, limits.historyLimitMax, read);
+  const sinceMs = history === null ? 0 : timeMsOf(history.since, nowMs);
+  const last = history?.last ?? Number.POSITIVE_INFINITY;
   const isByTime = !Number.isFinite(last);
   const { after, through } = await inTurn(async () => {
-    const through = await throughOf(context, response, filters, end, source.head);
+    const through = await resolveRangeEnd(context, response, filters, end, source.head);
     const start = { last, since: { atMs: sinceMs } };
     const hasExpired = isByTime || selection.hasExpired;
     return {
       through,
-      after: past === null ? 0 : await startOfPast(context, response, filters, start, through, hasExpired),
+      after:
+        history === null ? 0 : await findReplayStart(context, response, filters, start, through, hasExpired),
     };
   });
   const lineSource: LineSource = {
     topicId: topic.id,
     page: (from, upTo, use) => {
       const read = () => broker.messages.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
-      return inTurn(() => answers.make(response, source.pageBytes, read));
+      return inTurn(() => responseBudget.make(response, source.pageBytes, read));
     },
     // A scan bypasses the queue of history reads, because it does almost no work on this thread.
     scan(after, upTo, plan) {
-      assertWanted(response);
+      assertClientConnected(response);
       return broker.messages.scan(
         { topicId: topic.id, after, through: upTo },
         { ...plan, dates: broker.state.calendar.placed },
       );
     },
     startOfLast: (count, upTo) =>
-      inTurn(() => startOfPast(context, response, filters, { last: count, since: ALL_TIME }, upTo, true)),
+      inTurn(() => findReplayStart(context, response, filters, { last: count, since: ALL_TIME }, upTo, true)),
     hasLost: (from, upTo) => broker.messages.trimmedThrough(filters, from, upTo) > 0,
   };
   const beforeMs = end?.beforeMs ?? Number.POSITIVE_INFINITY;
@@ -131,10 +132,10 @@ export async function readLine(
 }
 
 async function described(
-  broker: Broker,
+  broker: NodeBroker,
   topic: TopicView,
-  { path, time }: Selection,
-  { points, tally }: Line,
+  { path, time }: ReadingSelection,
+  { points, tally }: AggregatedLine,
   keptSince: number | undefined,
 ): Promise<SeriesLine> {
   const newest = (cause: keyof Tally) =>
@@ -152,7 +153,7 @@ async function described(
   const warnings = [
     unread && `a skipped message has ${unread}, which is not read as a number`,
     badTimes &&
-      `readings without a readable time are left out (${badTimes}), and the newest has ${written === null ? "none" : shown(written)}: a time is RFC 3339, or seconds or milliseconds since 1970`,
+      `readings without a readable time are left out (${badTimes}), and the newest has ${written === null ? "none" : quoteTruncated(written)}: a time is RFC 3339, or seconds or milliseconds since 1970`,
     expired && `expired messages are left out (${expired}): ask for expired ones to include them`,
     unselected &&
       points.length === 0 &&

@@ -3,21 +3,21 @@ import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
 import {
   CONDITION_RULE,
-  type Condition,
   FIELD_RULE,
+  type FieldCondition,
   type FieldPath,
   parseCondition,
   parseField,
 } from "../../../base/fields/syntax.js";
 import { readDuration, type Warn } from "../../../config/units.js";
 import { ZONE_RULE, zoneNamed } from "../../../config/zone.js";
-import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type Step } from "../../../store/series/grid.js";
+import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type SeriesStep } from "../../../store/series/grid.js";
 import { LocalTime } from "../../../store/series/local-time.js";
-import { KINDS, type Kind } from "../../../store/series/points.js";
-import type { Selection } from "../../../store/series/readings.js";
+import { KINDS, type SeriesKind } from "../../../store/series/points.js";
+import type { ReadingSelection } from "../../../store/series/readings.js";
 import { refuseAmbiguous } from "../../duration-rules.js";
 import { SINCE_RULE } from "../../past-rules.js";
-import { pastQuery } from "../request/past.js";
+import { replayQuery } from "../request/past.js";
 import type { ValuesOf } from "../request/query.js";
 import { beforeParameter } from "./before.js";
 
@@ -39,11 +39,11 @@ export const seriesQuery = {
     .describe(
       "How to interpret the values. `counter` adds `increase` to each point. `state` treats each value as lasting until the next, and adds `integral`.",
     ),
-  since: pastQuery.since.describe(
+  since: replayQuery.since.describe(
     `The start of the range: ${SINCE_RULE}. By default, all stored readings are included.`,
   ),
   before: beforeParameter,
-  last: pastQuery.last.describe("Uses only the last N messages of the range."),
+  last: replayQuery.last.describe("Uses only the last N messages of the range."),
   step: z
     .string()
     .optional()
@@ -77,8 +77,8 @@ export const seriesQuery = {
     .describe("The response format. It overrides the `Accept` header, which a link cannot set."),
 };
 
-export interface Asked {
-  readonly kind: Kind;
+export interface SeriesRequestOptions {
+  readonly kind: SeriesKind;
   /**
    * Whether the request has a parameter that an older node would ignore. If so, the response includes `kind`,
    * which shows that the node understood the request.
@@ -86,13 +86,13 @@ export interface Asked {
   readonly isNew: boolean;
   readonly hasSum: boolean;
   readonly holdMs: number;
-  readonly step: Step | null;
+  readonly step: SeriesStep | null;
   readonly local: LocalTime;
-  readonly selection: Omit<Selection, "path">;
+  readonly selection: Omit<ReadingSelection, "path">;
 }
 
 /** Validates the query of a time series request and returns its options. Throws `invalid_request`. */
-export function askedOf(query: ValuesOf<typeof seriesQuery>, warn: Warn): Asked {
+export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn): SeriesRequestOptions {
   const { kind = "reading", zone, where = [], hold, sum = false, expired = false } = query;
   const time = CACHE_BUSTER.test(query.time ?? "") ? undefined : query.time;
   if (hold !== undefined && kind !== "state") throw invalid("?hold= is for a state: add kind=state");
@@ -125,14 +125,14 @@ export function fieldPathOf(text: string | undefined): FieldPath {
   );
 }
 
-function timeOf(text: string | undefined): Selection["time"] {
+function timeOf(text: string | undefined): ReadingSelection["time"] {
   if (text === undefined) return null;
   return text === STORED
     ? "stored"
     : parseField(text, (cause) => invalid(`?time= ${cause}: it is ${FIELD_RULE}`));
 }
 
-function conditionOf(text: string): Condition {
+function conditionOf(text: string): FieldCondition {
   return parseCondition(text, (cause) =>
     invalid(`?where= ${cause}: it is ${CONDITION_RULE}; repeat it for several`),
   );
@@ -142,7 +142,7 @@ function conditionOf(text: string): Condition {
  * Parses `?step=`. Years are calendar years only with a time zone. Without one, a year is 365 days, for
  * backward compatibility.
  */
-function stepOf(text: string, hasZone: boolean): Step {
+function stepOf(text: string, hasZone: boolean): SeriesStep {
   const [, count, unit] = /^\s*(\d+)\s*(?:(mo|mon|months?)|y|years?)\s*$/i.exec(text) ?? [];
   if (count !== undefined && (unit !== undefined || hasZone)) {
     const months = Number(count) * (unit === undefined ? 12 : 1);

@@ -2,7 +2,7 @@
 import type { ReadPage } from "../../../store/message-store.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
-export interface Source {
+export interface HistorySource {
   readonly filters: FilterSet;
   /** The newest position of the stream when the request began. */
   readonly head: number;
@@ -15,5 +15,5 @@ export interface Source {
    * Returns a copy of this source that includes the messages published since it was created. Throws
    * `topic_not_found` if the topic was deleted.
    */
-  renewed(): Source;
+  renewed(): HistorySource;
 }

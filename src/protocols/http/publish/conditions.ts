@@ -3,10 +3,10 @@
  * for a failed condition.
  */
 import * as z from "zod";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { ERROR_CODES, invalid, JangadaError } from "../../../base/errors.js";
 import type { Warn } from "../../../config/units.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import {
   immediateWrite,
   type PublishCommand,
@@ -14,7 +14,7 @@ import {
   type VersionCondition,
 } from "../../../state-machine/command.js";
 import type { Failed } from "../../../state-machine/effects.js";
-import { asksForAbsence, conditionOf, EMPTY_LOCK } from "../../version-rules.js";
+import { asksForAbsence, EMPTY_LOCK, parseVersionCondition } from "../../version-rules.js";
 import type { HttpContext } from "../context.js";
 import { UnmetCondition } from "../problem.js";
 import type { RequestHead } from "../request/request-head.js";
@@ -42,8 +42,9 @@ export function conditionsOf({ headers }: RequestHead, topic: string): readonly 
   const { "if-match": match, "if-none-match": noneMatch } = headers;
   if (match === undefined && noneMatch === undefined) return NONE;
   const conditions: VersionCondition[] = [];
-  if (match !== undefined) conditions.push(conditionOf(topic, match, "If-Match", false));
-  if (noneMatch !== undefined) conditions.push(conditionOf(topic, noneMatch, "If-None-Match", true));
+  if (match !== undefined) conditions.push(parseVersionCondition(topic, match, "If-Match", false));
+  if (noneMatch !== undefined)
+    conditions.push(parseVersionCondition(topic, noneMatch, "If-None-Match", true));
   return conditions;
 }
 
@@ -93,7 +94,7 @@ export function checkEmptyLocks({ conditions, writes }: TransactionCommand, warn
  */
 export function warnOfLostExpiry(
   { broker, gate }: HttpContext,
-  login: Login,
+  identity: Identity,
   { conditions, writes: [write, another] }: TransactionCommand,
   warn: Warn,
 ): void {
@@ -102,7 +103,7 @@ export function warnOfLostExpiry(
   const message = write.messages.at(-1);
   if (!message?.retain || message.payload.length === 0 || message.expiresAtMs !== 0) return;
   if (!conditions.some((it) => "topic" in it && it.topic === topic && !it.isNegated)) return;
-  if (!gate.rightsOf(login).mayRead(topic)) return;
+  if (!gate.permissionsOf(identity).mayRead(topic)) return;
   const [present] = broker.messages.retained(topic);
   if (present?.expiresAtMs)
     warn(
@@ -115,7 +116,7 @@ export function warnOfLostExpiry(
  * any. `topic` is `undefined` if the condition was a job receipt.
  */
 export function errorOf(
-  broker: Pick<Broker, "eventId">,
+  broker: Pick<NodeBroker, "eventId">,
   { code, detail, unmet }: Failed,
   topic: string | undefined,
   part?: string,

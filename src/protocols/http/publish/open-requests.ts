@@ -4,10 +4,10 @@
  */
 import { randomUUID } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { fieldValueAt } from "../../../base/fields/scanner.js";
-import { fairRoom, GROWTH_SHARE } from "../../../base/limits/fair-share.js";
+import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/fair-share.js";
 import { limits } from "../../../base/limits/limits.js";
 import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.js";
 import { replyTopicOf } from "../../../services/requests/reply-topic.js";
@@ -15,7 +15,7 @@ import type { Caller, RequestOutcome } from "../../../services/requests/requests
 import type { MatchedField } from "../../../services/requests/topic-reply.js";
 import type { OutgoingMessage, PublishCommand } from "../../../state-machine/command.js";
 import { buildMessageProperties, readMessageProperties } from "../../../state-machine/message-properties.js";
-import { assertMet, refusal } from "../access/requirement.js";
+import { accessError, assertMet } from "../access/requirement.js";
 import { type HttpContext, refuse } from "../context.js";
 import { problemOf, problemOfError } from "../problem.js";
 import { replyHeaders } from "./reply-headers.js";
@@ -31,13 +31,13 @@ const CORRELATION_BYTES = 16;
  * A waiting request counts once against the limit of waiting requests per this many bytes of URL and headers,
  * because they stay in memory while it waits.
  */
-const HEAD_BYTES_PER_PLACE = 4_096;
+const HEAD_BYTES_PER_SLOT = 4_096;
 const HEADER_OVERHEAD_BYTES = 64;
 
-export interface AskedRequest {
+export interface PendingRequest {
   readonly request: IncomingMessage;
   readonly response: ServerResponse;
-  readonly login: Login;
+  readonly identity: Identity;
   readonly topic: string;
   readonly target: RequestTarget;
 }
@@ -48,11 +48,11 @@ export interface AskedRequest {
  */
 const secret = (): string => randomUUID().replaceAll("-", "");
 
-function placesOf({ url = "", headers }: IncomingMessage): number {
+function slotsOf({ url = "", headers }: IncomingMessage): number {
   let bytes = url.length;
   for (const [name, value = ""] of Object.entries(headers))
     bytes += HEADER_OVERHEAD_BYTES + name.length + String(value).length;
-  return Math.ceil(bytes / HEAD_BYTES_PER_PLACE);
+  return Math.ceil(bytes / HEAD_BYTES_PER_SLOT);
 }
 
 function addressed(message: OutgoingMessage, responseTopic: string): OutgoingMessage {
@@ -76,8 +76,8 @@ function matchedField({ match: path }: RequestTarget, body: Uint8Array): Matched
 
 export class OpenRequests {
   readonly #context: HttpContext;
-  readonly #placesByUser = new Map<string, number>();
-  #places = 0;
+  readonly #slotsByUser = new Map<string, number>();
+  #slots = 0;
 
   constructor(context: HttpContext) {
     this.#context = context;
@@ -87,15 +87,15 @@ export class OpenRequests {
    * Checks the permissions, the quota, and that the target client is connected. These checks may wait, so
    * they run before the body is read. `key` is the idempotency key in its stored form.
    */
-  async admit(asked: AskedRequest, key: string | undefined): Promise<void> {
+  async admit(asked: PendingRequest, key: string | undefined): Promise<void> {
     const { broker, cluster, gate, guard } = this.#context;
-    const { request, login, topic, target } = asked;
-    await guard.admit(request, () => this.#assertRights(asked));
-    await gate.usage.withRoom(
-      login.user,
-      gate.rightsOf(login).limits,
+    const { request, identity, topic, target } = asked;
+    await guard.admit(request, () => this.#assertPermissions(asked));
+    await gate.usage.withCapacity(
+      identity.user,
+      gate.permissionsOf(identity).limits,
       { connections: 1, subscriptions: 0 },
-      () => this.#takePlace(asked),
+      () => this.#reserveSlots(asked),
     );
     const { client } = target;
     if (client === null || broker.state.sessions.byClientId(client)?.owner) return;
@@ -115,7 +115,7 @@ export class OpenRequests {
    * Publishes the request message. The HTTP response is sent later, when the reply arrives or the request
    * fails. Throws if the request cannot be sent.
    */
-  send(asked: AskedRequest, command: PublishCommand, body: Uint8Array): void {
+  send(asked: PendingRequest, command: PublishCommand, body: Uint8Array): void {
     const { requests, isStopping } = this.#context;
     const { response, target } = asked;
     if (isStopping()) throw new JangadaError("shutting_down");
@@ -129,11 +129,11 @@ export class OpenRequests {
     response.once("close", requests.send({ ...command, messages }, caller));
   }
 
-  #callerOf(asked: AskedRequest, field: MatchedField | null, payloadBytes: number): Caller {
+  #callerOf(asked: PendingRequest, field: MatchedField | null, payloadBytes: number): Caller {
     const { metrics } = this.#context;
-    const { login, response, target } = asked;
+    const { identity, response, target } = asked;
     return {
-      login,
+      identity,
       field,
       filter: target.reply ?? undefined,
       timeoutMs: target.timeoutMs,
@@ -143,40 +143,40 @@ export class OpenRequests {
           metrics.bytesIn.inc(payloadBytes);
         } else if (!response.headersSent) response.setHeader("Idempotent-Replayed", "true");
       },
-      done: (outcome) => this.#answer(asked, outcome),
+      done: (outcome) => this.#respond(asked, outcome),
     };
   }
 
-  #assertRights({ login, topic, target: { reply, client } }: AskedRequest): void {
+  #assertPermissions({ identity, topic, target: { reply, client } }: PendingRequest): void {
     const { gate } = this.#context;
-    assertMet(gate, login, "write", topic);
-    if (reply !== null) assertMet(gate, login, "read", reply);
+    assertMet(gate, identity, "write", topic);
+    if (reply !== null) assertMet(gate, identity, "read", reply);
     if (client === null) return;
-    const rights = gate.rightsOf(login);
+    const permissions = gate.permissionsOf(identity);
     const presence = clientTopicOf(client);
-    if (rights.mayRead(presence) || rights.mayRead("$SYS/#")) return;
+    if (permissions.mayRead(presence) || permissions.mayRead("$SYS/#")) return;
     const remedy = `leave ?client= out, or ask for permission to read ${JSON.stringify(presence)}`;
-    throw refusal(login, "ask whether that client is connected", remedy);
+    throw accessError(identity, "ask whether that client is connected", remedy);
   }
 
   /**
    * Counts the request against the user's connection quota and the node's limit of waiting requests until its
    * response closes. Throws if a limit is reached or memory is full.
    */
-  #takePlace({ login, request, response }: AskedRequest): void {
+  #reserveSlots({ identity, request, response }: PendingRequest): void {
     const { broker, gate, waitingRequestsMax: max } = this.#context;
-    const { user } = login;
+    const { user } = identity;
     // Skip a destroyed response, because it would never emit the `close` event that releases the quota.
     if (response.destroyed) return;
-    const account = gate.usage.of(user, gate.rightsOf(login).limits);
-    if (!account.hasRoom("connections", 1))
+    const account = gate.usage.of(user, gate.permissionsOf(identity).limits);
+    if (!account.hasCapacity("connections", 1))
       throw new JangadaError(
         "quota_exceeded",
         `the user's limit of connections on this node is ${account.limits.connections}, and a request that waits counts as one: send fewer at a time, or have the limit raised`,
       );
-    const places = placesOf(request);
-    const use = { max, used: this.#places, held: this.#placesByUser.get(user) ?? 0 };
-    if (use.used + places > max || (!gate.isOpen && fairRoom(use, GROWTH_SHARE) < places))
+    const slots = slotsOf(request);
+    const use = { max, used: this.#slots, held: this.#slotsByUser.get(user) ?? 0 };
+    if (use.used + slots > max || (!gate.isOpen && remainingQuota(use, GROWTH_QUOTA) < slots))
       throw new JangadaError(
         "overloaded",
         "too many requests wait for their replies at this node: try again later, or shorten their ?timeout=",
@@ -185,10 +185,10 @@ export class OpenRequests {
     if (lack !== null) throw new JangadaError("memory_full", lack);
     const count = (sign: 1 | -1): void => {
       account.connections += sign;
-      this.#places += sign * places;
-      const held = (this.#placesByUser.get(user) ?? 0) + sign * places;
-      if (held === 0) this.#placesByUser.delete(user);
-      else this.#placesByUser.set(user, held);
+      this.#slots += sign * slots;
+      const held = (this.#slotsByUser.get(user) ?? 0) + sign * slots;
+      if (held === 0) this.#slotsByUser.delete(user);
+      else this.#slotsByUser.set(user, held);
     };
     count(1);
     response.once("close", () => count(-1));
@@ -198,7 +198,7 @@ export class OpenRequests {
    * Sends the reply or the failure as the HTTP response. It runs while a log entry is being applied, so it
    * must not throw.
    */
-  #answer(asked: AskedRequest, outcome: RequestOutcome): void {
+  #respond(asked: PendingRequest, outcome: RequestOutcome): void {
     const context = this.#context;
     const { request, response } = asked;
     if (context.isStopping()) response.shouldKeepAlive = false;
@@ -209,8 +209,8 @@ export class OpenRequests {
     try {
       const { reply, topic } = outcome;
       // Check the permissions again, because they may have been revoked during the wait.
-      this.#assertRights(asked);
-      this.#countAnswer(response, reply.payload.length);
+      this.#assertPermissions(asked);
+      this.#countResponse(response, reply.payload.length);
       response.writeHead(200, { ...replyHeaders(reply, topic), ...context.cors.headersOf(request) });
       // Copy the payload. A view would keep the whole log entry in memory until the client has read the
       // response.
@@ -227,9 +227,9 @@ export class OpenRequests {
    * Charges the reply to the response memory budget. If it does not fit, throws `outcome_unknown`, because
    * `overloaded` would wrongly imply that the request was not published.
    */
-  #countAnswer(response: ServerResponse, bytes: number): void {
+  #countResponse(response: ServerResponse, bytes: number): void {
     try {
-      this.#context.answers.count(response, bytes);
+      this.#context.responseBudget.count(response, bytes);
     } catch {
       throw new JangadaError(
         "outcome_unknown",

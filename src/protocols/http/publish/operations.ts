@@ -6,11 +6,11 @@
 import * as z from "zod";
 import { traceHeaderSchemas } from "../../trace.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
-import { answeredPropertySchemas, PropertyHeader, propertyHeaderSchemas } from "../message/properties.js";
-import { delayedAnswer } from "../request/delay.js";
+import { PropertyHeader, propertyHeaderSchemas, responsePropertySchemas } from "../message/properties.js";
+import { delayedResponse } from "../request/delay.js";
 import { keyHeader, replayedHeader } from "../request/idempotency-key.js";
 import { topicParams } from "../request/topic-path.js";
-import { anyBytes, binary, count, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
+import { anyBytes, binary, countSchema, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
 import { conditionHeaders } from "./conditions.js";
 import { publishQuery } from "./publish-target.js";
 import { requestQuery } from "./request-target.js";
@@ -27,7 +27,7 @@ const publishedBatch = z
   })
   .meta({ id: "PublishedBatch" });
 const publishedRecords = z
-  .object({ topic: z.string(), ids: z.array(eventId), firstOffset: offset, timestamp: count })
+  .object({ topic: z.string(), ids: z.array(eventId), firstOffset: offset, timestamp: countSchema })
   .meta({ id: "PublishedRecords" });
 const QUEUED = {
   status: 202,
@@ -66,11 +66,11 @@ export const PUBLISH: Operation = {
         "Up to 10,000 payloads, one per line. They need not be JSON, and are stored without a content type. Blank lines are skipped.",
       ),
   },
-  answers: [
+  responses: [
     {
       status: 201,
       description: "The publish was committed.",
-      body: z.xor([published, publishedBatch, delayedAnswer]),
+      body: z.xor([published, publishedBatch, delayedResponse]),
       headers: replayedHeader,
     },
     QUEUED,
@@ -104,11 +104,11 @@ export const PUBLISH_RECORDS: Operation = {
       ),
     "application/octet-stream": binary.describe("JSON records, one per line, as for `application/x-ndjson`."),
   },
-  answers: [
+  responses: [
     {
       status: 201,
       description: "The publish was committed.",
-      body: z.xor([publishedRecords, delayedAnswer]),
+      body: z.xor([publishedRecords, delayedResponse]),
     },
     QUEUED,
   ],
@@ -124,7 +124,7 @@ export const REQUEST: Operation = {
   query: requestQuery,
   headers: { ...keyHeader, ...traceHeaderSchemas, ...requestProperties },
   body: payloadBody,
-  answers: [
+  responses: [
     {
       status: 200,
       description:
@@ -132,7 +132,7 @@ export const REQUEST: Operation = {
       body: anyBytes("The reply's payload, with its content type."),
       headers: {
         ...replayedHeader,
-        ...answeredPropertySchemas,
+        ...responsePropertySchemas,
         "Jangada-Topic": z
           .string()
           .optional()

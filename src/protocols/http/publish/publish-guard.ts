@@ -4,14 +4,14 @@
  * order.
  */
 import type { Socket } from "node:net";
-import { type Login, NO_LOGIN } from "../../../base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { hasRates } from "../../../services/security/usage.js";
-import { assertMet, isRefusal } from "../access/requirement.js";
+import { assertMet, isAccessError } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
 import type { RequestHead } from "../request/request-head.js";
 
-export interface AskedPublish {
+export interface IncomingPublish {
   readonly request: RequestHead;
   readonly topic: string;
   /**
@@ -32,13 +32,13 @@ export interface AskedPublish {
  */
 export async function withinRate(
   { clock, gate }: HttpContext,
-  login: Login,
+  identity: Identity,
   messages: number,
   bytes: number,
 ): Promise<void> {
-  const { limits } = gate.rightsOf(login);
+  const { limits } = gate.permissionsOf(identity);
   if (!hasRates(limits)) return;
-  const account = gate.usage.of(login.user, limits);
+  const account = gate.usage.of(identity.user, limits);
   const { waitMs } = account;
   if (!account.mayPublish()) {
     const retryAfterSeconds = Math.ceil(waitMs / 1_000);
@@ -53,9 +53,9 @@ export async function withinRate(
  * Charges the user's rate limit for messages and bytes beyond those charged before the body was read. Any
  * resulting delay applies to the user's next publish.
  */
-export function chargeRate({ gate }: HttpContext, login: Login, messages: number, bytes: number): void {
-  const { limits } = gate.rightsOf(login);
-  if (hasRates(limits)) gate.usage.of(login.user, limits).publish(messages, bytes);
+export function chargeRate({ gate }: HttpContext, identity: Identity, messages: number, bytes: number): void {
+  const { limits } = gate.permissionsOf(identity);
+  if (hasRates(limits)) gate.usage.of(identity.user, limits).publish(messages, bytes);
 }
 
 export class PublishGuard {
@@ -73,32 +73,33 @@ export class PublishGuard {
    * Returns the publisher's identity if the publish can proceed immediately. Otherwise returns `undefined`,
    * and the caller must use `admitLater`.
    */
-  admitNow({ request, topic, expectedBytes, head }: AskedPublish): Login | undefined {
+  admitNow({ request, topic, expectedBytes, head }: IncomingPublish): Identity | undefined {
     const { gate, guard } = this.#context;
-    const login = guard.knownLogin(request);
-    if (login === undefined || this.#queues.has(request.socket)) return undefined;
-    const rights = gate.rightsOf(login);
-    if (!rights.mayWrite(topic) || (head.conditions.length > 0 && !rights.mayRead(topic))) return undefined;
-    if (!hasRates(rights.limits)) return login;
-    const account = gate.usage.of(login.user, rights.limits);
+    const identity = guard.knownIdentity(request);
+    if (identity === undefined || this.#queues.has(request.socket)) return undefined;
+    const permissions = gate.permissionsOf(identity);
+    if (!permissions.mayWrite(topic) || (head.conditions.length > 0 && !permissions.mayRead(topic)))
+      return undefined;
+    if (!hasRates(permissions.limits)) return identity;
+    const account = gate.usage.of(identity.user, permissions.limits);
     if (account.waitMs > 0) return undefined;
     account.publish(1, expectedBytes);
-    return login;
+    return identity;
   }
 
   /**
    * Queues a publish behind earlier ones on its connection, then checks its permissions and rate limit. Calls
-   * `goOn` on success and `refused` on failure. `goOn` must resolve once it has submitted or dropped the
+   * `proceed` on success and `refused` on failure. `proceed` must resolve once it has submitted or dropped the
    * publish.
    */
   admitLater(
-    asked: AskedPublish,
-    goOn: (login: Login) => Promise<void>,
+    asked: IncomingPublish,
+    proceed: (identity: Identity) => Promise<void>,
     refused: (error: unknown) => void,
   ): void {
     const { socket } = asked.request;
     const turn: Promise<void> = Promise.resolve(this.#queues.get(socket))
-      .then(() => (socket.destroyed ? undefined : this.#admit(asked).then(goOn)))
+      .then(() => (socket.destroyed ? undefined : this.#admit(asked).then(proceed)))
       .catch(refused)
       .finally(() => {
         if (this.#queues.get(socket) === turn) this.#queues.delete(socket);
@@ -110,35 +111,36 @@ export class PublishGuard {
    * Checks the permissions again just before a publish is submitted, because reading its body may have taken
    * an hour. Throws if access is denied, and otherwise charges the rest of the body to the rate limit.
    */
-  confirm(asked: AskedPublish, login: Login, messages: number, bytes: number): void {
+  confirm(asked: IncomingPublish, identity: Identity, messages: number, bytes: number): void {
     const { expectedBytes } = asked;
-    this.#assertRights(asked, login);
+    this.#assertPermissions(asked, identity);
     if (messages === 1 && bytes <= expectedBytes) return;
-    chargeRate(this.#context, login, messages - 1, bytes - expectedBytes);
+    chargeRate(this.#context, identity, messages - 1, bytes - expectedBytes);
   }
 
-  async #admit(asked: AskedPublish): Promise<Login> {
-    const login = await this.#logIn(asked);
-    await withinRate(this.#context, login, 1, asked.expectedBytes);
-    return login;
+  async #admit(asked: IncomingPublish): Promise<Identity> {
+    const identity = await this.#authenticate(asked);
+    await withinRate(this.#context, identity, 1, asked.expectedBytes);
+    return identity;
   }
 
-  #assertRights({ topic, head }: AskedPublish, login: Login): void {
+  #assertPermissions({ topic, head }: IncomingPublish, identity: Identity): void {
     const { gate } = this.#context;
-    assertMet(gate, login, "write", topic);
-    if (head.conditions.length > 0) assertMet(gate, login, "read", topic);
+    assertMet(gate, identity, "write", topic);
+    if (head.conditions.length > 0) assertMet(gate, identity, "read", topic);
   }
 
-  async #logIn(asked: AskedPublish): Promise<Login> {
+  async #authenticate(asked: IncomingPublish): Promise<Identity> {
     const { audit, guard } = this.#context;
     const { request } = asked;
     try {
-      return await guard.admit(request, (login) => {
-        this.#assertRights(asked, login);
-        return login;
+      return await guard.admit(request, (identity) => {
+        this.#assertPermissions(asked, identity);
+        return identity;
       });
     } catch (error) {
-      if (isRefusal(error) && error.code === "login_failed") audit.refused(request, NO_LOGIN, error.code);
+      if (isAccessError(error) && error.code === "login_failed")
+        audit.refused(request, ANONYMOUS_IDENTITY, error.code);
       throw error;
     }
   }

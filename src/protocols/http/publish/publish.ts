@@ -10,7 +10,7 @@
 
 import { isUtf8 } from "node:buffer";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
@@ -28,17 +28,17 @@ import { refuseUnread } from "../linger.js";
 import { type Marks, marksOf, withMarks } from "../message/marks.js";
 import { isUtf16, splitLines } from "../message/ndjson.js";
 import { propertiesOf } from "../message/properties.js";
-import { type Problem, problemOf, problemOfError } from "../problem.js";
+import { type HttpProblem, problemOf, problemOfError } from "../problem.js";
 import { announcedLength, sendContinue } from "../request/body.js";
-import { delayed, scheduleJson } from "../request/delay.js";
-import { checkedKey, digestOf, keyOf } from "../request/idempotency-key.js";
+import { scheduleJson, toDelayCommand } from "../request/delay.js";
+import { checkedKey, digestOf, storedIdempotencyKey } from "../request/idempotency-key.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import type { Operation } from "../routes/route.js";
-import { assertHeeded } from "../routes/unheeded.js";
+import { assertNoUndeclaredInput } from "../routes/unheeded.js";
 import { conditionalWrite, conditionsOf, errorOf, warnOfLostExpiry } from "./conditions.js";
 import { OpenRequests } from "./open-requests.js";
 import { PUBLISH, PUBLISH_RECORDS, REQUEST } from "./operations.js";
-import { type AskedPublish, PublishGuard } from "./publish-guard.js";
+import { type IncomingPublish, PublishGuard } from "./publish-guard.js";
 import { type PublishTarget, PublishTargets, publishTargetOf } from "./publish-target.js";
 import { contentOfRecord, type MessageContent } from "./records.js";
 import { type RequestTarget, requestTargetOf } from "./request-target.js";
@@ -54,7 +54,7 @@ const LINE_TYPE = "";
  * line feed ensures that no real header equals it.
  */
 const RECORDS_TYPE = "\nrecords";
-const ANSWER_TYPE = "application/json";
+const RESPONSE_TYPE = "application/json";
 
 /** The validated URL and headers of a publish. */
 interface Head {
@@ -70,7 +70,7 @@ interface Head {
 }
 
 /** A publish in progress. */
-interface Exchange extends AskedPublish {
+interface Exchange extends IncomingPublish {
   readonly response: WholeResponse;
   readonly head: Head;
   /** Submits the command and responds with its reply. It is set only for request-reply. */
@@ -152,7 +152,7 @@ function replyOf({ topic, messages: [message, another] }: PublishCommand, isPlai
 function commandOf(
   publish: PublishCommand,
   { head, response }: Exchange,
-  login: Login,
+  identity: Identity,
   context: HttpContext,
 ): Command {
   const { target, conditions } = head;
@@ -160,12 +160,12 @@ function commandOf(
   if (target.isReply) return replyOf(publish, target.delay === null && conditions.length === 0);
   if (conditions.length > 0) {
     const write = conditionalWrite(publish, conditions, target.expiresSeconds);
-    warnOfLostExpiry(context, login, write, warnings.to(response));
+    warnOfLostExpiry(context, identity, write, warnings.to(response));
     return write;
   }
   return target.delay === null
     ? publish
-    : delayed(publish, target.expiresSeconds, target.delay, broker.dateMs());
+    : toDelayCommand(publish, target.expiresSeconds, target.delay, broker.dateMs());
 }
 
 /**
@@ -184,7 +184,7 @@ function marked(messages: readonly OutgoingMessage[], { event, end }: Marks): Ou
   });
 }
 
-function answerText(
+function responseText(
   context: HttpContext,
   { target, isBatch, contentType }: Head,
   result: Published | Delayed,
@@ -212,7 +212,7 @@ function answerText(
   return `{"topic":${target.json},"count":${result.count},${ids},${offsets}}`;
 }
 
-function ceilingText(isBatch: boolean, bytesMax: number): string {
+function sizeLimitText(isBatch: boolean, bytesMax: number): string {
   return isBatch
     ? `a batch is at most ${bytesMax} bytes; send several`
     : `a payload is at most ${bytesMax} bytes (--max-payload-bytes)`;
@@ -252,10 +252,10 @@ export class PublishRoute {
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = exchangeOf(request, response, head, expectedBytes);
       // A pipelined publish is always queued. With an empty body it could otherwise overtake one whose body is still unread.
-      const login =
+      const identity =
         response.socket === null || head.requested !== null ? undefined : this.#guard.admitNow(exchange);
-      if (login === undefined) this.#readLater(exchange);
-      else this.#read(exchange, login);
+      if (identity === undefined) this.#readLater(exchange);
+      else this.#read(exchange, identity);
     } catch (error) {
       refuseUnread(this.#context, request, response, this.#problemOf(error));
     }
@@ -276,18 +276,19 @@ export class PublishRoute {
     }
     const expectedBytes = head.isBatch ? 0 : body.length;
     const exchange = exchangeOf(request, response, head, expectedBytes);
-    const login = this.#guard.admitNow(exchange);
-    if (login !== undefined) this.#publish(exchange, login, body);
-    return login !== undefined;
+    const identity = this.#guard.admitNow(exchange);
+    if (identity !== undefined) this.#publish(exchange, identity, body);
+    return identity !== undefined;
   }
 
   #readLater(exchange: UnreadExchange): void {
     this.#guard.admitLater(
       exchange,
-      async (login) => {
+      async (identity) => {
         const { requested } = exchange.head;
-        const admitted = requested === null ? exchange : await this.#admitRequest(exchange, login, requested);
-        await new Promise<void>((over) => this.#read(admitted, login, over));
+        const admitted =
+          requested === null ? exchange : await this.#admitRequest(exchange, identity, requested);
+        await new Promise<void>((onDone) => this.#read(admitted, identity, onDone));
       },
       (error) => refuseUnread(this.#context, exchange.request, exchange.response, this.#problemOf(error)),
     );
@@ -295,35 +296,35 @@ export class PublishRoute {
 
   async #admitRequest(
     exchange: UnreadExchange,
-    login: Login,
+    identity: Identity,
     target: RequestTarget,
   ): Promise<UnreadExchange> {
     const { request, response, topic, head } = exchange;
-    const asked = { request, response, login, topic, target };
-    await this.#requests.admit(asked, head.key && keyOf(login, head.key));
+    const asked = { request, response, identity, topic, target };
+    await this.#requests.admit(asked, head.key && storedIdempotencyKey(identity, head.key));
     return { ...exchange, sendRequest: (command, body) => this.#requests.send(asked, command, body) };
   }
 
   /**
-   * Reads the request body and publishes it. Calls `over` once the publish has been submitted or rejected.
+   * Reads the request body and publishes it. Calls `onDone` once the publish has been submitted or rejected.
    */
-  #read(exchange: UnreadExchange, login: Login, over?: () => void): void {
+  #read(exchange: UnreadExchange, identity: Identity, onDone?: () => void): void {
     const { request, response, head } = exchange;
     const bytesMax = head.isBatch ? limits.batchBytesMax : this.#context.payloadBytesMax;
     this.#context.bodies.read(
       request,
       bytesMax,
       (body) => {
-        this.#publish(exchange, login, body);
-        over?.();
+        this.#publish(exchange, identity, body);
+        onDone?.();
       },
       (reason) => {
         const isTooLarge = reason instanceof JangadaError && reason.code === "payload_too_large";
         const problem = isTooLarge
-          ? problemOf(reason.code, ceilingText(head.isBatch, bytesMax))
+          ? problemOf(reason.code, sizeLimitText(head.isBatch, bytesMax))
           : this.#problemOf(reason);
         refuseUnread(this.#context, request, response, problem);
-        over?.();
+        onDone?.();
       },
     );
     sendContinue(request, response, bytesMax);
@@ -334,7 +335,7 @@ export class PublishRoute {
     const hasRecords = operation === PUBLISH_RECORDS;
     const target = operation === PUBLISH ? this.#targets.of(url) : publishTargetOf(url);
     const requested = operation === REQUEST ? requestTargetOf(url, target.name) : null;
-    assertHeeded(request, operation);
+    assertNoUndeclaredInput(request, operation);
     const contentType = hasRecords ? RECORDS_TYPE : this.#contentTypeOf(request);
     const key = checkedKey(request);
     const properties = propertiesOf(request);
@@ -357,7 +358,7 @@ export class PublishRoute {
     return this.#lastType.checked;
   }
 
-  #publish(exchange: Exchange, login: Login, body: Buffer): void {
+  #publish(exchange: Exchange, identity: Identity, body: Buffer): void {
     try {
       const { head, response } = exchange;
       const { target, isBatch, contentType, properties, key } = head;
@@ -368,7 +369,7 @@ export class PublishRoute {
       const payloadBytes = isBatch
         ? messages.reduce((bytes, { payload }) => bytes + payload.length, 0)
         : body.length;
-      this.#guard.confirm(exchange, login, messages.length, payloadBytes);
+      this.#guard.confirm(exchange, identity, messages.length, payloadBytes);
       if (target.warnings.length > 0) target.warnings.forEach(this.#context.warnings.to(response));
       const command: PublishCommand = {
         kind: "publish",
@@ -379,20 +380,22 @@ export class PublishRoute {
         ),
         autoCreate: this.#context.autoCreate,
         idempotency:
-          key === undefined ? null : { key: keyOf(login, key), digest: digestOf(optionsOf(head), body) },
+          key === undefined
+            ? null
+            : { key: storedIdempotencyKey(identity, key), digest: digestOf(optionsOf(head), body) },
         publisher: 0,
         receipt: null,
       };
       // Record the publisher's traffic now, because the socket may be closed and have no address by the time
       // of the commit.
       const address = exchange.request.socket.remoteAddress ?? "?";
-      this.#context.meters.ofHttpPublisher(login.user, address).received(messages.length, payloadBytes);
+      this.#context.meters.ofHttpPublisher(identity.user, address).received(messages.length, payloadBytes);
       if (exchange.sendRequest !== undefined) exchange.sendRequest(command, body);
       else
         this.#context.broker.submit(
-          commandOf(command, exchange, login, this.#context),
+          commandOf(command, exchange, identity, this.#context),
           (result) => this.#done(exchange, payloadBytes, result),
-          login,
+          identity,
         );
       if (target.acknowledged || response.headersSent) return;
       this.#send(exchange, 202, "", false);
@@ -426,7 +429,7 @@ export class PublishRoute {
             ? contentOfRecord(line)
             : { payload: line, contentType: LINE_TYPE, properties };
         if (content.payload.length <= payloadBytesMax) return this.#message(head, content);
-        throw new JangadaError("payload_too_large", ceilingText(false, payloadBytesMax));
+        throw new JangadaError("payload_too_large", sizeLimitText(false, payloadBytesMax));
       } catch (error) {
         throw error instanceof JangadaError && lines.length > 1
           ? new JangadaError(error.code, `line ${nth + 1}: ${error.message}`)
@@ -451,7 +454,7 @@ export class PublishRoute {
       this.#context.metrics.bytesIn.inc(payloadBytes);
     }
     if (!exchange.head.target.acknowledged) return;
-    const text = answerText(this.#context, exchange.head, result);
+    const text = responseText(this.#context, exchange.head, result);
     // Respond on the next tick. By then the log has started writing the next batch, so disk I/O overlaps with
     // sending the responses.
     process.nextTick(() => this.#send(exchange, 201, text, result.replayed));
@@ -460,7 +463,7 @@ export class PublishRoute {
   #send({ request, response, head }: Exchange, status: number, text: string, replayed: boolean): void {
     if (response.destroyed) return;
     const headers: Record<string, string | number> = {
-      "Content-Type": ANSWER_TYPE,
+      "Content-Type": RESPONSE_TYPE,
       "Content-Length":
         head.target.isAscii && head.target.delay === null ? text.length : Buffer.byteLength(text),
       "X-Content-Type-Options": "nosniff",
@@ -473,7 +476,7 @@ export class PublishRoute {
     response.end(text);
   }
 
-  #problemOf(error: unknown): Problem {
+  #problemOf(error: unknown): HttpProblem {
     if (!(error instanceof JangadaError)) this.#context.logger.error({ err: error }, "a publish failed");
     return problemOfError(error);
   }

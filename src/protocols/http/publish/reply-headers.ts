@@ -9,10 +9,10 @@ import { payloadHeaders } from "../message/bare-payload.js";
 import { PropertyHeader, propertyHeaders } from "../message/properties.js";
 
 /**
- * Returns the HTTP headers for a reply. `answeredOn` is the topic on which the reply arrived, if the request
+ * Returns the HTTP headers for a reply. `replyTopic` is the topic on which the reply arrived, if the request
  * used `?reply=`.
  */
-export function replyHeaders(reply: Reply, answeredOn: string | undefined): OutgoingHttpHeaders {
+export function replyHeaders(reply: Reply, replyTopic: string | undefined): OutgoingHttpHeaders {
   const { [PropertyHeader.ResponseTopic]: topic, ...properties } = propertyHeaders(reply);
   // Omit a Response Topic that the node generated itself. Many responders simply echo the request's
   // properties.
@@ -20,8 +20,8 @@ export function replyHeaders(reply: Reply, answeredOn: string | undefined): Outg
   return {
     ...properties,
     ...(isOwnTopic && { [PropertyHeader.ResponseTopic]: topic }),
-    ...(answeredOn !== undefined && {
-      "Jangada-Topic": encodeURIComponent(answeredOn).replaceAll("%2F", "/"),
+    ...(replyTopic !== undefined && {
+      "Jangada-Topic": encodeURIComponent(replyTopic).replaceAll("%2F", "/"),
     }),
     ...payloadHeaders(reply.contentType),
     "Content-Length": reply.payload.length,

@@ -74,7 +74,7 @@ class Pieces {
       this.#keep(piece);
       return;
     }
-    if (this.#smallBytes + piece.length > this.#small.length) this.#makeRoom(piece.length);
+    if (this.#smallBytes + piece.length > this.#small.length) this.#grow(piece.length);
     piece.copy(this.#small, this.#smallBytes);
     this.#smallBytes += piece.length;
   }
@@ -88,7 +88,7 @@ class Pieces {
    * Makes space for `bytes` more in the buffer for small chunks. The buffer doubles until it holds
    * `PIECE_BYTES`, and then a new one is started.
    */
-  #makeRoom(bytes: number): void {
+  #grow(bytes: number): void {
     if (this.#smallBytes >= PIECE_BYTES) this.#close();
     const larger = Buffer.allocUnsafeSlow(Math.max(256, 2 * this.#smallBytes, this.#smallBytes + bytes));
     this.#small.copy(larger, 0, 0, this.#smallBytes);
@@ -117,7 +117,7 @@ interface Upload {
 
 export class BodyReader {
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #unpacking = new FairQueue(AT_ONCE_MAX);
+  readonly #decompressions = new FairQueue(AT_ONCE_MAX);
   readonly #uploads = new Set<Upload>();
   #bytesUnderWay = 0;
   #bytesHeld = 0;
@@ -152,7 +152,9 @@ export class BodyReader {
       return;
     }
     const whole =
-      coding === null ? taken : (body: Buffer) => this.#unpack(body, { coding, bytesMax, taken, refused });
+      coding === null
+        ? taken
+        : (body: Buffer) => this.#decompress(body, { coding, bytesMax, taken, refused });
     if (length === undefined) {
       // Start reading without waiting for a first chunk, because an empty chunked body emits no `data` event.
       this.#readOn(request, EMPTY, bytesMax, whole, refused);
@@ -189,16 +191,16 @@ export class BodyReader {
     else this.#heldByUser.set(user, held);
   }
 
-  #unpack(
+  #decompress(
     body: Buffer,
     how: { readonly coding: Coding; readonly bytesMax: number; taken: BodyTaken; refused: BodyRefused },
   ): void {
-    const packed = Buffer.from(body);
-    this.#bytesUnderWay += packed.length;
-    this.#unpacking
-      .run("", () => unpacked(packed, how.coding, how.bytesMax))
+    const compressed = Buffer.from(body);
+    this.#bytesUnderWay += compressed.length;
+    this.#decompressions
+      .run("", () => decompress(compressed, how.coding, how.bytesMax))
       .finally(() => {
-        this.#bytesUnderWay -= packed.length;
+        this.#bytesUnderWay -= compressed.length;
       })
       .then(how.taken, how.refused);
   }
@@ -270,8 +272,8 @@ export const ACCEPTED_CODINGS = "gzip, deflate, br";
 /**
  * A `node:zlib` decompression function. With the `info` option, it also reports how much input it consumed.
  */
-type Unpack = (
-  packed: Buffer,
+type Decompress = (
+  compressed: Buffer,
   options: { readonly info: true; readonly maxOutputLength: number; readonly chunkSize: number },
   done: (error: Error | null, result: unknown) => void,
 ) => void;
@@ -280,16 +282,16 @@ type Unpack = (
  * Decompresses a `deflate` body with or without the two-byte zlib header, which some clients omit (RFC 9110,
  * 8.4.1.2).
  */
-const inflateAny: Unpack = (packed, options, done) => {
-  const [first = 0] = packed;
-  (((first & 0x0f) === 8 ? inflate : inflateRaw) as Unpack)(packed, options, done);
+const inflateAny: Decompress = (compressed, options, done) => {
+  const [first = 0] = compressed;
+  (((first & 0x0f) === 8 ? inflate : inflateRaw) as Decompress)(compressed, options, done);
 };
 
 type Coding = "gzip" | "deflate" | "br";
-const UNPACK: Readonly<Record<Coding, Unpack>> = {
-  gzip: gunzip as Unpack,
+const DECOMPRESSORS: Readonly<Record<Coding, Decompress>> = {
+  gzip: gunzip as Decompress,
   deflate: inflateAny,
-  br: brotliDecompress as Unpack,
+  br: brotliDecompress as Decompress,
 };
 
 /**
@@ -325,13 +327,13 @@ const CHUNK_BYTES = 64 * 1024;
  * Decompresses a request body. Rejects with `payload_too_large` if the output exceeds `bytesMax`, and with
  * `invalid_request` for corrupt or truncated data.
  */
-function unpacked(packed: Buffer, coding: Coding, bytesMax: number): Promise<Buffer> {
+function decompress(compressed: Buffer, coding: Coding, bytesMax: number): Promise<Buffer> {
   const options = { info: true, maxOutputLength: bytesMax, chunkSize: CHUNK_BYTES } as const;
   return new Promise((resolve, reject) => {
-    UNPACK[coding](packed, options, (error, result) => {
+    DECOMPRESSORS[coding](compressed, options, (error, result) => {
       if (error === null) {
         const { buffer, engine } = result as { buffer: Buffer; engine: { bytesWritten: number } };
-        if (engine.bytesWritten === packed.length) resolve(buffer);
+        if (engine.bytesWritten === compressed.length) resolve(buffer);
         else reject(invalid(`the body continues after the end of its ${coding} data`));
       } else if (systemCode(error) === "ERR_BUFFER_TOO_LARGE") {
         reject(new JangadaError("payload_too_large"));

@@ -10,19 +10,19 @@ import { CRON_RULE } from "../../../services/schedules/cron.js";
 import type { DelayCommand, PublishCommand, Schedule } from "../../../state-machine/command.js";
 import {
   DELAY_RULE,
+  type DelayTiming,
   delayMsOf,
   EVERY_RULE,
   isDelayKey,
   KEY_RULE,
   scheduleOf,
-  type Timing,
   timingAt,
 } from "../../delay-rules.js";
 import { TIME_RULE, timeOf } from "../../past-rules.js";
 import type { Query } from "./query.js";
 
 /** The timing and key of a delayed publish. At most one of `delayMs` and `atMs` is nonzero. */
-export interface Delay extends Timing {
+export interface Delay extends DelayTiming {
   /**
    * The key that identifies the delayed message within its topic, or `undefined` to have the node generate
    * one.
@@ -30,7 +30,7 @@ export interface Delay extends Timing {
   readonly key: string | undefined;
 }
 
-const MADE_KEY_BYTES = 12;
+const GENERATED_KEY_BYTES = 12;
 
 /** The OpenAPI schemas of the delay and schedule parameters, which `delayOf` parses. */
 export const delayQuery = {
@@ -66,7 +66,7 @@ export const scheduleFields = {
   cron: z.string().optional().describe("The schedule's cron expression."),
   zone: z.string().optional().describe("The time zone in which `cron` is evaluated."),
 };
-export const delayedAnswer = z
+export const delayedResponse = z
   .object({ topic: z.string(), key: delayKey, due, ...scheduleFields })
   .meta({ id: "Delayed" });
 
@@ -114,14 +114,14 @@ export function delayOf(query: Pick<Query, "one">, warn: Warn): Delay | null {
  * Converts a publish command into a delay command. `expiresSeconds` is 0 for no expiry, and `nowMs` is
  * wall-clock time. Throws `invalid_request`.
  */
-export function delayed(
+export function toDelayCommand(
   publish: PublishCommand,
   expiresSeconds: number,
   delay: Delay,
   nowMs: number,
 ): DelayCommand {
   const { topic, messages, autoCreate, idempotency, publisher, receipt } = publish;
-  const { key = madeKey(idempotency) } = delay;
+  const { key = generateKey(idempotency) } = delay;
   const expirySeconds = expiresSeconds === 0 ? null : expiresSeconds;
   return {
     kind: "delay",
@@ -142,8 +142,8 @@ export function delayed(
  * Generates a key for a delayed publish that has none. With an `Idempotency-Key` the result is deterministic,
  * because a retry must get the same response.
  */
-function madeKey(idempotency: PublishCommand["idempotency"]): string {
-  if (idempotency === null) return randomBytes(MADE_KEY_BYTES).toString("hex");
+function generateKey(idempotency: PublishCommand["idempotency"]): string {
+  if (idempotency === null) return randomBytes(GENERATED_KEY_BYTES).toString("hex");
   const hash = createHash("sha256").update(`${idempotency.key}\n${idempotency.digest}`);
-  return hash.digest().toString("hex", 0, MADE_KEY_BYTES);
+  return hash.digest().toString("hex", 0, GENERATED_KEY_BYTES);
 }

@@ -4,7 +4,7 @@
 import { createHash } from "node:crypto";
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { RequestHead } from "./request-head.js";
@@ -47,7 +47,7 @@ export function checkedKey(request: RequestHead | IncomingMessage): string | und
  * a guess at another user's payload. The leading line feed, which no header contains, prevents collisions
  * with the keys of unauthenticated clients.
  */
-export function keyOf({ user }: Login, key: string): string {
+export function storedIdempotencyKey({ user }: Identity, key: string): string {
   return user === "" ? key : `\n${createHash("sha256").update(`${user}\n${key}`).digest("base64url")}`;
 }
 

@@ -92,7 +92,7 @@ function endOfString(text: string, start: number): number {
  * The maximum length of a validation error message. It quotes unknown field names, which may make up most of
  * the body.
  */
-const COMPLAINT_LENGTH_MAX = 300;
+const ERROR_LENGTH_MAX = 300;
 const CHARSET = /;\s*charset="?([\w-]+)/i;
 
 /**
@@ -109,7 +109,7 @@ export function isLarge(body: unknown): body is Buffer {
   return Buffer.isBuffer(body) && body.length > limits.managementBodyBytesMax;
 }
 
-function assertRoom(neededBytes: number, spareBytes: number): void {
+function assertHeapCapacity(neededBytes: number, spareBytes: number): void {
   if (neededBytes <= spareBytes) return;
   const mib = (bytes: number): number => Math.ceil(bytes / 2 ** 20);
   throw new JangadaError(
@@ -146,10 +146,10 @@ function jsonOf(
   // Assume two bytes per character unless the body is ASCII, because one character outside Latin-1 makes V8
   // widen the whole string.
   const textBytes = isLarge(body) ? (isAscii(body) ? 1 : 2) * body.length : 0;
-  assertRoom(textBytes, spareBytes);
+  assertHeapCapacity(textBytes, spareBytes);
   const text = textOf(body, type);
   const size = assertParsable(text, entries);
-  assertRoom(textBytes + bodyHeapBytes(size), spareBytes);
+  assertHeapCapacity(textBytes + bodyHeapBytes(size), spareBytes);
   try {
     return { json: JSON.parse(text), size };
   } catch (error) {
@@ -164,7 +164,7 @@ function jsonOf(
  * a form. An optional schema accepts an empty body. Throws `unsupported_media_type`, or `invalid_request`
  * naming the first invalid field.
  */
-export function bodyOf<Shape>(
+export function parseJsonBody<Shape>(
   request: FastifyRequest,
   shape: z.ZodType<Shape>,
   within: BodyLimits,
@@ -185,5 +185,5 @@ export function bodyOf<Shape>(
   const issue =
     issues.find(({ code, path }) => code === "unrecognized_keys" && path.join(".") === holder) ?? issues[0];
   const where = issue === undefined || issue.path.length === 0 ? "the body" : issue.path.join(".");
-  throw invalid(`${where}: ${issue?.message.slice(0, COMPLAINT_LENGTH_MAX) ?? "not valid"}`);
+  throw invalid(`${where}: ${issue?.message.slice(0, ERROR_LENGTH_MAX) ?? "not valid"}`);
 }

@@ -194,7 +194,7 @@ export class HostNames {
   readonly #certificate: ServedCertificate | undefined;
   #pair: CertificatePair | undefined;
   /** Caches accepted `Host` values. */
-  readonly #right = new Set<string>();
+  readonly #accepted = new Set<string>();
 
   /**
    * Accepts the configured names, the hosts of allowed origins, the machine's name and the names in the current
@@ -220,14 +220,14 @@ export class HostNames {
    */
   has(host: string | undefined): boolean {
     const pair = this.#certificate?.pair();
-    if (pair !== this.#pair) this.#right.clear();
+    if (pair !== this.#pair) this.#accepted.clear();
     this.#pair = pair;
-    if (this.#any || host === undefined || host === "" || this.#right.has(host)) return true;
+    if (this.#any || host === undefined || host === "" || this.#accepted.has(host)) return true;
     const name = nameIn(host);
-    const isRight = isIP(name) !== 0 || name.endsWith(".localhost") || this.#names.has(name);
-    if (!isRight && !(pair !== undefined && isCertified(pair, name))) return false;
-    if (this.#right.size >= limits.hostsRememberedMax) this.#right.clear();
-    this.#right.add(host);
+    const isAllowed = isIP(name) !== 0 || name.endsWith(".localhost") || this.#names.has(name);
+    if (!isAllowed && !(pair !== undefined && isCertified(pair, name))) return false;
+    if (this.#accepted.size >= limits.hostsRememberedMax) this.#accepted.clear();
+    this.#accepted.add(host);
     return true;
   }
 }

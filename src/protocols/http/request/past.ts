@@ -5,11 +5,11 @@
 import * as z from "zod";
 import { limits } from "../../../base/limits/limits.js";
 import type { Warn } from "../../../config/units.js";
-import { type Past, SINCE_RULE, sinceOf } from "../../past-rules.js";
+import { type ReplayWindow, SINCE_RULE, sinceOf } from "../../past-rules.js";
 import type { Query } from "./query.js";
 
-/** The OpenAPI schemas of the `last` and `since` parameters, which `pastOf` parses. */
-export const pastQuery = {
+/** The OpenAPI schemas of the `last` and `since` parameters, which `parseReplayQuery` parses. */
+export const replayQuery = {
   last: z
     .int()
     .min(0)
@@ -30,7 +30,7 @@ export const pastQuery = {
  * Parses `?last=` and `?since=` into the history to replay. Returns `null` if neither is given. Throws
  * `invalid_request`.
  */
-export function pastOf(query: Query, warn: Warn): Past | null {
+export function parseReplayQuery(query: Query, warn: Warn): ReplayWindow | null {
   const last = query.integer("last", 0, limits.lastMax);
   const since = query.one("since");
   if (last === undefined && since === undefined) return null;

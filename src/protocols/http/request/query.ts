@@ -105,8 +105,8 @@ export class Query {
 }
 
 /** The schemas of a route's query parameters, path parameters or headers, by name. */
-export type Fields = Readonly<Record<string, z.ZodType>>;
-export type ValuesOf<Declared extends Fields> = {
+export type ParameterSchemas = Readonly<Record<string, z.ZodType>>;
+export type ValuesOf<Declared extends ParameterSchemas> = {
   readonly [Name in keyof Declared]: z.output<Declared[Name]>;
 };
 
@@ -125,7 +125,7 @@ function converted(schema: z.core.$ZodType, texts: readonly string[]): unknown {
 }
 
 /** Returns the default error message for an invalid query parameter, used when its schema defines none. */
-function complaintAbout(name: string, schema: z.core.$ZodType, value: unknown): string {
+function errorMessageFor(name: string, schema: z.core.$ZodType, value: unknown): string {
   if (value === undefined) return missing(name);
   if (schema instanceof z.ZodNumber)
     return notInRange(name, Math.max(0, schema.minValue ?? 0), schema.maxValue ?? Number.MAX_SAFE_INTEGER);
@@ -139,12 +139,15 @@ function complaintAbout(name: string, schema: z.core.$ZodType, value: unknown): 
  * accepts `true` or `false`, and `z.array()` accepts a repeated parameter. Throws `invalid_request` for the
  * first invalid parameter.
  */
-export function queryOf<Declared extends Fields>(url: string, fields: Declared): ValuesOf<Declared> {
+export function queryOf<Declared extends ParameterSchemas>(
+  url: string,
+  fields: Declared,
+): ValuesOf<Declared> {
   const query = new Query(url);
   const values = Object.entries(fields).map(([name, field]) => {
     const schema = innerOf(field);
     const value = converted(schema, query.all(name));
-    const parsed = field.safeParse(value, { error: () => complaintAbout(name, schema, value) });
+    const parsed = field.safeParse(value, { error: () => errorMessageFor(name, schema, value) });
     if (parsed.success) return [name, parsed.data];
     if (Array.isArray(value) && !(schema instanceof z.ZodArray)) throw invalid(repeated(name));
     throw invalid(parsed.error.issues[0]?.message ?? missing(name));
@@ -177,7 +180,7 @@ export const pageQuery = {
     .describe("The maximum number of entries to return."),
   cursor: z.string().optional().describe("The pagination cursor from the previous page's `next` field."),
 };
-export type AskedPage = ValuesOf<typeof pageQuery>;
+export type PageRequest = ValuesOf<typeof pageQuery>;
 
 export const nextCursor = z
   .string()
@@ -197,7 +200,7 @@ export function keyOfCursor(cursor: string | undefined, isKey: (key: string) => 
   throw invalid("?cursor= is not one that this route gave; leave it out for the first page");
 }
 
-export interface Page<Row> {
+export interface ListPage<Row> {
   readonly rows: readonly Row[];
   /** The cursor for the next page, or `null` on the last page. */
   readonly next: string | null;
@@ -207,7 +210,11 @@ export interface Page<Row> {
  * Returns the first `limit` rows and the cursor for the next page. If there is a next page, `found` must
  * include one extra row.
  */
-export function pageOf<Row>(found: readonly Row[], limit: number, keyOf: (row: Row) => string): Page<Row> {
+export function pageOf<Row>(
+  found: readonly Row[],
+  limit: number,
+  keyOf: (row: Row) => string,
+): ListPage<Row> {
   const rows = found.slice(0, limit);
   const last = found.length > limit ? rows.at(-1) : undefined;
   return { rows, next: last === undefined ? null : cursorOfKey(keyOf(last)) };

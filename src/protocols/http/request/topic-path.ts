@@ -13,7 +13,7 @@ import {
   isTopicFilter,
   isTopicName,
 } from "../../../base/topic-names/topic-name.js";
-import { type Fields, Query, type ValuesOf } from "./query.js";
+import { type ParameterSchemas, Query, type ValuesOf } from "./query.js";
 
 const TOPICS_PREFIX = "/topics/";
 /** The segments that may follow the topic in a path. */
@@ -76,7 +76,7 @@ export function decodeSegment(segment: string): string {
  * Extracts and validates a URL's path parameters, which are written as `:name` in the route's `path`. Throws
  * `invalid_request` with the schema's message, or the error code that a refinement sets in `params.code`.
  */
-export function paramsOf<Declared extends Fields>(
+export function paramsOf<Declared extends ParameterSchemas>(
   url: string,
   path: string,
   fields: Declared,

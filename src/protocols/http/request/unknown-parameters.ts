@@ -8,7 +8,7 @@ import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import { nearestWord } from "../../../config/nearest.js";
-import type { Fields } from "./query.js";
+import type { ParameterSchemas } from "./query.js";
 import type { RequestHead } from "./request-head.js";
 
 export const UNKNOWN_PARAMETERS_HEADER = "Jangada-Unknown-Parameters";
@@ -63,8 +63,8 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
 /** The part of a route's declaration that names its parameters. */
 interface Described {
   readonly operationId: string;
-  readonly params?: Fields;
-  readonly query?: Fields;
+  readonly params?: ParameterSchemas;
+  readonly query?: ParameterSchemas;
 }
 
 interface Known {
@@ -76,7 +76,7 @@ interface Known {
   readonly suspect: RegExp;
 }
 
-export interface Unknown {
+export interface UnknownParameter {
   readonly name: string;
   readonly nearest: string | undefined;
 }
@@ -106,19 +106,19 @@ function knownTo(route: Described): Known {
   return known;
 }
 
-export interface Undeclared {
+export interface UndeclaredParameter {
   readonly name: string;
   /** The parameter's value, or `undefined` if it has no equals sign. */
   readonly value: string | undefined;
   readonly isFirst: boolean;
 }
 
-const NONE: readonly Undeclared[] = [];
+const NONE: readonly UndeclaredParameter[] = [];
 
 /**
  * Returns the URL's query parameters that the route does not declare. It allocates nothing if there are none.
  */
-export function undeclaredIn(url: string, route: Described): readonly Undeclared[] {
+export function undeclaredIn(url: string, route: Described): readonly UndeclaredParameter[] {
   if (!url.includes("?")) return NONE;
   const { suspect } = knownTo(route);
   if (!suspect.test(url)) return NONE;
@@ -143,7 +143,7 @@ export function nearestParameter(name: string, route: Described): string | undef
  * Formats the `Jangada-Unknown-Parameters` header, such as `ttl; nearest=expires, colour`. Names are
  * percent-encoded.
  */
-export function unknownHeader(unknown: readonly Unknown[]): string {
+export function unknownHeader(unknown: readonly UnknownParameter[]): string {
   return unknown
     .map(({ name, nearest }) => `${encodeURIComponent(name)}${nearest ? `; nearest=${nearest}` : ""}`)
     .join(", ");
@@ -161,7 +161,7 @@ export class UnknownParameters {
    * Returns a request's unknown query parameters with suggested corrections, or `null` if it has none. The
    * usual case allocates nothing.
    */
-  of({ url = "" }: RequestHead, route: Described): readonly Unknown[] | null {
+  of({ url = "" }: RequestHead, route: Described): readonly UnknownParameter[] | null {
     const undeclared = undeclaredIn(url, route);
     if (undeclared.length === 0) return null;
     const found = new Set<string>();
@@ -174,7 +174,11 @@ export class UnknownParameters {
       : [...found].map((name) => ({ name, nearest: nearestParameter(name, route) }));
   }
 
-  log({ socket }: RequestHead, { operationId: route }: Described, unknown: readonly Unknown[]): void {
+  log(
+    { socket }: RequestHead,
+    { operationId: route }: Described,
+    unknown: readonly UnknownParameter[],
+  ): void {
     for (const { name, nearest } of unknown) {
       const mistake = `${route} ${name}`;
       if (this.#mistakes.size < MISTAKES_MAX) this.#mistakes.add(mistake);

@@ -13,13 +13,13 @@ import { documentEntriesMax, limits } from "../../../base/limits/limits.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
 import { newSigningKey } from "../../../services/security/cookies.js";
 import { importOfMosquitto } from "../../../services/security/mosquitto-files.js";
-import { assertValid, wordsOf } from "../access/changes.js";
+import { assertValid, describeAccessChange } from "../access/changes.js";
 import {
   changesTo,
   documentOf,
   documentSchema,
   grantFilter,
-  grantRight,
+  grantPermission,
   grantRow,
   grantRows,
   issuerChanges,
@@ -31,15 +31,15 @@ import {
   withLimits,
 } from "../access/document.js";
 import { explain } from "../access/why.js";
-import { type HttpContext, managed } from "../context.js";
+import { type HttpContext, submitAsAdmin } from "../context.js";
 import { entryLimit } from "../request/json-body.js";
 import { flag } from "../request/query.js";
-import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 /**
  * Returns the change that creates the cluster's signing key for cookies and tickets, unless the key exists.
  */
-export function missingKey({ broker }: HttpContext): readonly AccessChange[] {
+export function signingKeyChanges({ broker }: HttpContext): readonly AccessChange[] {
   return broker.state.access.key === "" ? [{ op: "set-key", key: newSigningKey() }] : [];
 }
 
@@ -51,7 +51,7 @@ export const closedFlag = z
  * Commits access changes atomically. In the result, `closed` is true if they made the cluster start requiring
  * authentication.
  */
-export async function commit(
+export async function commitAccessChanges(
   context: HttpContext,
   request: IncomingMessage,
   changes: readonly AccessChange[],
@@ -62,10 +62,13 @@ export async function commit(
   await systemScheduler.nextTurn();
   assertValid(changes);
   if (changes.length === 0) return { closed: false };
-  audit.note(request, changes.map(wordsOf));
+  audit.note(request, changes.map(describeAccessChange));
   await systemScheduler.nextTurn();
   const wasClosed = broker.state.access.isClosed;
-  await managed(context, request, { kind: "change-access", changes: [...missingKey(context), ...changes] });
+  await submitAsAdmin(context, request, {
+    kind: "change-access",
+    changes: [...signingKeyChanges(context), ...changes],
+  });
   return { closed: !wasClosed && broker.state.access.isClosed };
 }
 
@@ -87,7 +90,7 @@ const READ_ERRORS = ["invalid_request", "no_leader"] as const;
 
 const differenceSchema = z
   .object({
-    line: count,
+    line: countSchema,
     detail: z.string(),
     offers: z.array(
       z.object({ effect: z.string(), to: z.string(), rights: z.array(z.string()), filter: z.string() }),
@@ -104,7 +107,7 @@ const documentRoutes: readonly Route[] = [
     tag: "access",
     summary: "Exports all users, grants, limits and token issuers",
     requires: "admin",
-    answer: {
+    response: {
       status: 200,
       description: "The access rules, sorted. They include password hashes, but not HMAC secrets.",
       body: documentSchema,
@@ -129,7 +132,7 @@ const documentRoutes: readonly Route[] = [
         "the most that this node's heap holds; --max-old-space-size raises the limit",
       ),
     bodyBytesMax: limits.accessDocumentBytesMax,
-    answer: {
+    response: {
       status: 200,
       description: "A human-readable list of the changes.",
       body: z
@@ -141,8 +144,8 @@ const documentRoutes: readonly Route[] = [
       await systemScheduler.nextTurn();
       const changes = changesTo(context.broker.state.access, body);
       if (dryRun) assertValid(changes);
-      const { closed } = await commit(context, request, dryRun ? [] : changes);
-      return { changes: changes.map(wordsOf), closed, ...warningsOf(changes) };
+      const { closed } = await commitAccessChanges(context, request, dryRun ? [] : changes);
+      return { changes: changes.map(describeAccessChange), closed, ...warningsOf(changes) };
     },
   }),
 
@@ -167,16 +170,16 @@ const documentRoutes: readonly Route[] = [
       })
       .meta({ id: "AccessImport" }),
     bodyBytesMax: limits.accessDocumentBytesMax,
-    answer: {
+    response: {
       status: 200,
       description:
         "The numbers of imported users and grants, and the ACL lines that behave differently than in mosquitto.",
       body: z
         .object({
-          users: count,
-          grants: count,
+          users: countSchema,
+          grants: countSchema,
           closed: closedFlag,
-          differenceCount: count.optional(),
+          differenceCount: countSchema.optional(),
           differences: z.array(differenceSchema).optional(),
         })
         .meta({ id: "ImportedAccess" }),
@@ -199,7 +202,7 @@ const documentRoutes: readonly Route[] = [
         users: countOf("set-user"),
         grants: countOf("grant"),
         ...(differenceCount === 0 ? {} : { differences, differenceCount }),
-        ...(await commit(context, request, isDryRun ? [] : changes)),
+        ...(await commitAccessChanges(context, request, isDryRun ? [] : changes)),
       };
     },
   }),
@@ -226,7 +229,7 @@ const grantRoutes: readonly Route[] = [
     summary: "Lists grants",
     requires: "admin",
     query: { to: subject.optional() },
-    answer: {
+    response: {
       status: 200,
       description: "The grants, sorted.",
       body: z.object({ grants: grantList }).meta({ id: "GrantList" }),
@@ -245,9 +248,9 @@ const grantRoutes: readonly Route[] = [
     summary: "Grants permissions (`rights`) on a topic filter",
     requires: "admin",
     body: z
-      .strictObject({ to: subject, rights: z.array(grantRight).min(1), filter: grantFilter })
+      .strictObject({ to: subject, rights: z.array(grantPermission).min(1), filter: grantFilter })
       .meta({ id: "NewGrant" }),
-    answer: {
+    response: {
       status: 201,
       description: "The grants, whether they are new or already existed.",
       body: z.object({ grants: grantList, warnings: warningList }).meta({ id: "Granted" }),
@@ -256,7 +259,7 @@ const grantRoutes: readonly Route[] = [
     async handle({ body: { to, rights, filter }, request }, context) {
       const grants = [...new Set(rights)].map((right) => ({ to, right, filter }));
       const changes = grants.map((grant): AccessChange => ({ ...grant, op: "grant" }));
-      await commit(context, request, changes);
+      await commitAccessChanges(context, request, changes);
       return { grants, ...warningsOf(changes) };
     },
   }),
@@ -278,13 +281,13 @@ const grantRoutes: readonly Route[] = [
         .describe("The permissions to revoke: `read`, `write` or `read,write`."),
       filter: z.string().min(1).describe("The filter, exactly as it was granted."),
     },
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["grant_not_found", ...WRITE_ERRORS],
     async handle({ query: { to, rights, filter }, request }, context) {
       const held = grantRows(context.broker.state.access.grantsTo(to));
       const grants = held.filter((grant) => grant.filter === filter && rights.includes(grant.right));
       if (grants.length === 0) throw grantNotFound(to, held);
-      await commit(
+      await commitAccessChanges(
         context,
         request,
         grants.map((grant) => ({ ...grant, op: "revoke" })),
@@ -310,7 +313,7 @@ const grantRoutes: readonly Route[] = [
         .optional()
         .describe("The groups that the user's token would carry, separated by commas."),
     },
-    answer: {
+    response: {
       status: 200,
       description: "The authorization decision and its reason.",
       body: z
@@ -331,13 +334,13 @@ const grantRoutes: readonly Route[] = [
   }),
 ];
 
-const ceiling = count.describe("The limit per user on each node. 0 means no limit.");
+const userLimit = countSchema.describe("The limit per user on each node. 0 means no limit.");
 const userLimits = z
   .object({
-    connections: ceiling,
-    subscriptions: ceiling,
-    publishesPerSecond: ceiling,
-    bytesPerSecond: ceiling,
+    connections: userLimit,
+    subscriptions: userLimit,
+    publishesPerSecond: userLimit,
+    bytesPerSecond: userLimit,
   })
   .meta({ id: "UserLimits" });
 const listedLimits = z.object({ to: subject, ...userLimits.shape }).meta({ id: "ListedLimits" });
@@ -350,7 +353,7 @@ const limitRoutes: readonly Route[] = [
     tag: "access",
     summary: "Lists the limits of users and groups",
     requires: "admin",
-    answer: {
+    response: {
       status: 200,
       description: "The limits, sorted.",
       body: z.object({ limits: z.array(listedLimits) }).meta({ id: "LimitsList" }),
@@ -368,11 +371,11 @@ const limitRoutes: readonly Route[] = [
     requires: "admin",
     query: { to: subject.min(1) },
     body: limitsSchema,
-    answer: { status: 200, description: "The updated limits.", body: listedLimits },
+    response: { status: 200, description: "The updated limits.", body: listedLimits },
     errors: WRITE_ERRORS,
     async handle({ query: { to }, body, request }, context) {
       const changed = withLimits(context.broker.state.access.limitsTo(to), body);
-      await commit(context, request, [{ op: "set-limits", to, limits: changed }]);
+      await commitAccessChanges(context, request, [{ op: "set-limits", to, limits: changed }]);
       return { to, ...changed };
     },
   }),
@@ -384,7 +387,7 @@ const limitRoutes: readonly Route[] = [
     tag: "access",
     summary: "Lists each user's resource usage on this node",
     requires: "admin",
-    answer: {
+    response: {
       status: 200,
       description: "The users that are active on this node.",
       body: z
@@ -393,10 +396,10 @@ const limitRoutes: readonly Route[] = [
             z
               .object({
                 user: z.string(),
-                connections: count,
-                subscriptions: count,
-                slowed: count,
-                refused: count,
+                connections: countSchema,
+                subscriptions: countSchema,
+                slowed: countSchema,
+                refused: countSchema,
                 limits: userLimits,
               })
               .meta({ id: "Usage" }),
@@ -447,7 +450,7 @@ const issuerRoutes: readonly Route[] = [
     tag: "access",
     summary: "Lists the trusted token (JWT) issuers",
     requires: "admin",
-    answer: {
+    response: {
       status: 200,
       description: "The issuers, without their HMAC secrets.",
       body: z.object({ issuers: z.array(issuerSchema) }).meta({ id: "IssuerList" }),
@@ -471,14 +474,14 @@ const issuerRoutes: readonly Route[] = [
         "The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`.",
       )
       .meta({ id: "IssuerSettings" }),
-    answer: {
+    response: {
       status: 200,
       description: "The issuer is now trusted.",
       body: z.object({ closed: closedFlag }).meta({ id: "TrustedIssuer" }),
     },
     errors: WRITE_ERRORS,
     handle: ({ query, body, request }, context) =>
-      commit(context, request, issuerChanges(context.broker.state.access, query.name, body)),
+      commitAccessChanges(context, request, issuerChanges(context.broker.state.access, query.name, body)),
   }),
 
   route({
@@ -489,11 +492,11 @@ const issuerRoutes: readonly Route[] = [
     summary: "Removes an issuer, and revokes the access of clients that authenticated with its tokens",
     requires: "admin",
     query: { name: z.string().min(1).describe("The issuer's name, as in the `iss` claim of its tokens.") },
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["issuer_not_found", ...WRITE_ERRORS],
     async handle({ query: { name }, request }, context) {
       if (context.broker.state.access.issuer(name) === undefined) throw new JangadaError("issuer_not_found");
-      await commit(context, request, [{ op: "remove-issuer", name }]);
+      await commitAccessChanges(context, request, [{ op: "remove-issuer", name }]);
     },
   }),
 ];

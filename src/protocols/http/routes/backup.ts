@@ -13,7 +13,7 @@ import { binary, type Route, route } from "./route.js";
 const TYPE = "application/octet-stream";
 const HEADERS = { "Content-Type": TYPE, "Cache-Control": "no-store", "X-Accel-Buffering": "no" };
 const NO_PAGES = "a web page may not take a backup, whatever --cors-origins says: use jangada backup";
-const NO_STRANGERS =
+const NO_UNAUTHENTICATED =
   "this node is open but has access rules or has issued a ticket, so its backup holds the key that signs cookies and tickets: take it on the node's machine, or add a user first";
 const NO_SECRETS =
   "this node is open and listens beyond loopback, and its backup holds the secrets of webhooks: take it on the node's machine, or add a user first";
@@ -27,7 +27,7 @@ export const backupRoute: Route = route({
     "Streams a backup of all replicated state for `jangada restore`; requests from web pages are rejected",
   requires: "admin",
   isLenient: true,
-  answer: {
+  response: {
     status: 200,
     description:
       "The backup, which includes every write acknowledged before the request. If it fails partway, the connection is aborted.",
@@ -61,15 +61,15 @@ async function sendBackup(
   reply: FastifyReply,
 ): Promise<void> {
   const { broker, guard, logger } = context;
-  const isStranger = guard.isOpenTo(request) && !(await guard.hasLocalSecret(request));
+  const isUnauthenticated = guard.isOpenTo(request) && !(await guard.hasLocalSecret(request));
   try {
     await context.ofMember().backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
         // Check for secrets only now that the backup's state is fixed, because the first user may have been
         // added since the request arrived.
-        if (isStranger && broker.state.access.key !== "")
-          throw new JangadaError("login_required", NO_STRANGERS);
-        if (isStranger && hasExposedSecrets(context, request))
+        if (isUnauthenticated && broker.state.access.key !== "")
+          throw new JangadaError("login_required", NO_UNAUTHENTICATED);
+        if (isUnauthenticated && hasExposedSecrets(context, request))
           throw new JangadaError("login_required", NO_SECRETS);
         reply.hijack().raw.writeHead(200, HEADERS);
       }

@@ -6,14 +6,14 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { ANONYMOUS, type Login } from "../../../base/access/model.js";
+import { ANONYMOUS, type Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { filterMatches, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
-import { assertMet, refusal } from "../access/requirement.js";
-import { type HttpContext, loginOf, submitted } from "../context.js";
+import { accessError, assertMet } from "../access/requirement.js";
+import { type HttpContext, identityOf, submitted } from "../context.js";
 import { flag, Query } from "../request/query.js";
-import { count, type Route, route, WRITE_ERRORS } from "./route.js";
+import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const CANCELLED_PER_STEP = 1_000;
 
@@ -28,7 +28,7 @@ export const selectionQuery = {
     ),
 };
 
-export interface Selection {
+export interface DelayedSelection {
   /** The only topic to search, or `null` to search all topics. */
   readonly topic: string | null;
   has(waiting: DelayedView): boolean;
@@ -40,15 +40,15 @@ export interface Selection {
  */
 export function selectionOf(
   { gate }: HttpContext,
-  login: Login,
+  identity: Identity,
   query: { readonly topic?: string | undefined; readonly user?: string | undefined },
-): Selection {
+): DelayedSelection {
   const { topic: filter } = query;
   if (filter !== undefined && !isTopicFilter(filter)) throw new JangadaError("invalid_filter");
   const user = query.user === ANONYMOUS ? "" : query.user;
-  if (user !== undefined && user !== login.user && !gate.rightsOf(login).mayRead("$SYS/#"))
-    throw refusal(
-      login,
+  if (user !== undefined && user !== identity.user && !gate.permissionsOf(identity).mayRead("$SYS/#"))
+    throw accessError(
+      identity,
       "select the delayed messages of another user",
       "that needs permission to read $SYS/#",
     );
@@ -79,20 +79,20 @@ export const clearDelayedRoute: Route = route({
     "Cancels delayed messages by filter, user or both, in the topics that the client may write; a failure may leave some uncancelled",
   requires: "admission",
   query: { ...selectionQuery, preview: flag.describe("Counts the messages without cancelling them.") },
-  answer: {
+  response: {
     status: 200,
     description: "The number of messages, and their total payload size in bytes.",
-    body: z.object({ messages: count, bytes: count }).meta({ id: "ClearedDelayed" }),
+    body: z.object({ messages: countSchema, bytes: countSchema }).meta({ id: "ClearedDelayed" }),
   },
   errors: ["invalid_filter", "not_authorized", ...WRITE_ERRORS],
   before: assertSelects,
   async handle({ query, request }, context) {
     const { audit, broker, cluster, gate } = context;
     await cluster.readBarrier();
-    const login = await loginOf(context, request);
-    const { topic, has } = selectionOf(context, login, query);
-    const rights = gate.rightsOf(login);
-    const isChosen = (waiting: DelayedView): boolean => has(waiting) && rights.mayWrite(waiting.topic);
+    const identity = await identityOf(context, request);
+    const { topic, has } = selectionOf(context, identity, query);
+    const permissions = gate.permissionsOf(identity);
+    const isChosen = (waiting: DelayedView): boolean => has(waiting) && permissions.mayWrite(waiting.topic);
     const found = new Sum();
     let newest = 0;
     await systemScheduler.each(broker.state.delayed(topic), (waiting) => {
@@ -104,7 +104,7 @@ export const clearDelayedRoute: Route = route({
     audit.note(request, [
       `cancel ${found.messages} delayed messages of ${JSON.stringify({ topic: query.topic, user: query.user })}`,
     ]);
-    const end = audit.begin(request, login);
+    const end = audit.begin(request, identity);
     const cancelled = new Sum();
     try {
       // Skip messages that were added after the count, or a busy publisher could keep this request running
@@ -135,14 +135,14 @@ function assertSelects({ url = "" }: IncomingMessage): void {
 async function cancelAll(
   context: HttpContext,
   request: IncomingMessage,
-  { topic, has }: Selection,
+  { topic, has }: DelayedSelection,
   cancelled: Sum,
 ): Promise<void> {
   const step: DelayedView[] = [];
   const submitStep = async (): Promise<void> => {
-    await context.guard.admit(request, (login) => {
-      for (const waiting of step) assertMet(context.gate, login, "write", waiting.topic);
-      return Promise.all(step.map((waiting) => cancel(context, login, waiting, cancelled)));
+    await context.guard.admit(request, (identity) => {
+      for (const waiting of step) assertMet(context.gate, identity, "write", waiting.topic);
+      return Promise.all(step.map((waiting) => cancel(context, identity, waiting, cancelled)));
     });
     step.length = 0;
   };
@@ -155,7 +155,7 @@ async function cancelAll(
 
 async function cancel(
   context: HttpContext,
-  login: Login,
+  identity: Identity,
   waiting: DelayedView,
   cancelled: Sum,
 ): Promise<void> {
@@ -163,7 +163,7 @@ async function cancel(
   // Skip a message that is no longer pending, because its key may now belong to another message.
   if (dueMs === 0) return;
   try {
-    await submitted(context, { kind: "cancel-delay", topic, key }, login);
+    await submitted(context, { kind: "cancel-delay", topic, key }, identity);
     cancelled.add(waiting);
   } catch (error) {
     if (!(error instanceof JangadaError && error.code === "delayed_not_found")) throw error;

@@ -1,9 +1,9 @@
 /** Routes that search for clients across the whole cluster, and report on a single client. */
 import * as z from "zod";
 import { clientList, clientReport, ORDERS, STATES } from "../../../services/overview/clients/shapes.js";
-import { nodeOf } from "../../../state-machine/effects.js";
+import { nodeOfProcess } from "../../../state-machine/effects.js";
 import { mayName } from "../access/readable-topics.js";
-import { rightsOf } from "../context.js";
+import { requestPermissionsOf } from "../context.js";
 import { pageQuery } from "../request/query.js";
 import { clientParams } from "./clients.js";
 import { type Route, route } from "./route.js";
@@ -39,15 +39,15 @@ export const clientSearchRoutes: readonly Route[] = [
         ),
       limit: pageQuery.limit,
     },
-    answer: {
+    response: {
       status: 200,
       description: "The first `limit` matching clients.",
       body: clientList.meta({ id: "ClientList" }),
     },
     async handle({ query: { search, state, sort, limit }, request }, context) {
-      const rights = await rightsOf(context, request);
+      const permissions = await requestPermissionsOf(context, request);
       return context.monitoring.clientFinder.search({ text: search, state, sort, limit }, (name) =>
-        mayName(rights(), name),
+        mayName(permissions(), name),
       );
     },
   }),
@@ -72,17 +72,17 @@ export const clientSearchRoutes: readonly Route[] = [
           "Queries only this node. Stream ids are assigned per node, so for `sse` the default is the responding node, or the edge that assigned the id.",
         ),
     },
-    answer: {
+    response: {
       status: 200,
       description: "The report on the client. It is returned even if no node knows the id.",
       body: clientReport.meta({ id: "ClientReport" }),
     },
     async handle({ params: { id }, query: { edge, node }, request }, context) {
-      const rights = await rightsOf(context, request);
+      const permissions = await requestPermissionsOf(context, request);
       const ofStream = (): string =>
-        nodeOf(context.monitoring.nodeClients.ownerOfStream(id) ?? context.monitoring.facts().nodeId);
+        nodeOfProcess(context.monitoring.nodeClients.ownerOfStream(id) ?? context.monitoring.facts().nodeId);
       const at = node ?? (edge === "sse" ? ofStream() : undefined);
-      return context.monitoring.clientFinder.report({ id, edge }, at, (name) => mayName(rights(), name));
+      return context.monitoring.clientFinder.report({ id, edge }, at, (name) => mayName(permissions(), name));
     },
   }),
 ];

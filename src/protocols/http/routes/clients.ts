@@ -3,11 +3,18 @@ import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import type { NodeClients } from "../../../services/overview/clients/node-clients.js";
-import { nodeOf } from "../../../state-machine/effects.js";
+import { nodeOfProcess } from "../../../state-machine/effects.js";
 import { mayName } from "../access/readable-topics.js";
-import { managed, rightsOf } from "../context.js";
+import { requestPermissionsOf, submitAsAdmin } from "../context.js";
 import { timestamp } from "../message/envelope.js";
-import { type AskedPage, keyOfCursor, nextCursor, type Page, pageOf, pageQuery } from "../request/query.js";
+import {
+  keyOfCursor,
+  type ListPage,
+  nextCursor,
+  type PageRequest,
+  pageOf,
+  pageQuery,
+} from "../request/query.js";
 import { lagFields, rate, sortBy } from "./ranking.js";
 import { NO_CONTENT, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
 
@@ -49,10 +56,10 @@ const unanswered = z
 
 async function pageByKey(
   nodeClients: NodeClients,
-  { cursor, limit }: AskedPage,
+  { cursor, limit }: PageRequest,
   withPublishers: boolean,
   processes: Set<string>,
-): Promise<Page<string>> {
+): Promise<ListPage<string>> {
   const after = keyOfCursor(cursor, (key) => key.includes("\n")) ?? "";
   const keys = await nodeClients.keys({ after, limit: limit + 1, withPublishers }, processes);
   return pageOf(keys, limit, (key) => key);
@@ -75,7 +82,7 @@ async function disconnectStream(
   if (isEnded === null)
     throw new JangadaError(
       "outcome_unknown",
-      `node ${nodeOf(at)} has the stream and does not respond; try again`,
+      `node ${nodeOfProcess(at)} has the stream and does not respond; try again`,
     );
   return isEnded;
 }
@@ -100,7 +107,7 @@ async function disconnectMqtt(
   await context.cluster.readBarrier();
   const session = context.broker.state.sessions.byClientId(clientId);
   if (session === undefined || session.owner === null) return false;
-  await managed(context, request, { kind: "displace-session", clientId, forget: false });
+  await submitAsAdmin(context, request, { kind: "displace-session", clientId, forget: false });
   return true;
 }
 
@@ -113,7 +120,7 @@ export const clientRoutes: readonly Route[] = [
     summary: "Lists the clients connected to this node, over all protocols",
     requires: "monitor",
     query: { ...pageQuery, sort: sortBy(["id", "messagesIn", "bytesIn", "messagesOut", "bytesOut", "lag"]) },
-    answer: {
+    response: {
       status: 200,
       description: "A page of clients, sorted by id by default.",
       body: z
@@ -124,7 +131,7 @@ export const clientRoutes: readonly Route[] = [
       const { rankings } = context;
       const { nodeClients } = context.monitoring;
       const { sort } = query;
-      const rights = await rightsOf(context, request);
+      const permissions = await requestPermissionsOf(context, request);
       const processes = nodeClients.processes();
       const asked = processes.size;
       // Without `sort`, omit HTTP publishers, so that every row is a connection that can be disconnected.
@@ -134,7 +141,7 @@ export const clientRoutes: readonly Route[] = [
           : await rankings.clients.page(query, (visit) => nodeClients.measure(sort, visit, processes));
       const clients = (await nodeClients.rows(rows, processes)).map((row) => ({
         ...row,
-        subscriptions: row.subscriptions.filter((name) => mayName(rights(), name)),
+        subscriptions: row.subscriptions.filter((name) => mayName(permissions(), name)),
       }));
       return {
         clients,
@@ -166,7 +173,7 @@ export const clientRoutes: readonly Route[] = [
           "The node that serves the stream, since stream ids are assigned per node. Defaults to this node.",
         ),
     },
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["not_found", ...WRITE_ERRORS],
     async handle({ params: { id }, query: { edge, node }, request }, context) {
       // Try the event stream first. The node assigns stream ids, and an MQTT client could otherwise protect a

@@ -8,7 +8,7 @@ import { splitPeer } from "../../../config/peer-address.js";
 import { retentionSettingsShape } from "../../../replica/cluster-control.js";
 import { consistency } from "../consistency.js";
 import { timestamp } from "../message/envelope.js";
-import { count, type Route, route, UNLIMITED } from "./route.js";
+import { countSchema, type Route, route, UNLIMITED } from "./route.js";
 
 const MEMBER_ID = /^[1-9][0-9]{0,14}$/;
 /**
@@ -41,13 +41,15 @@ const memberSchema = z
     role: z.enum(["leader", "voter", "learner"]),
     peer: z.string().nullable(),
     alive: z.boolean(),
-    matchIndex: count,
-    workers: count.describe("The number of running worker processes. 0 if the member does not respond."),
+    matchIndex: countSchema,
+    workers: countSchema.describe(
+      "The number of running worker processes. 0 if the member does not respond.",
+    ),
     catchUp: z
       .object({
         by: z.enum(["log", "snapshot"]),
-        bytesLeft: count,
-        bytesTotal: count,
+        bytesLeft: countSchema,
+        bytesTotal: countSchema,
         secondsLeft: z
           .int()
           .nullable()
@@ -64,8 +66,8 @@ const edgeSchema = z
     version: z.string(),
     mqtt: z.string().describe("The `host:port` on which the edge listens for MQTT. Empty during startup."),
     http: z.string(),
-    clients: count,
-    lag: count.describe("The number of log entries that the member has applied but the edge has not."),
+    clients: countSchema,
+    lag: countSchema.describe("The number of log entries that the member has applied but the edge has not."),
     since: timestamp.describe("When the edge connected to its member."),
   })
   .meta({ id: "Edge" });
@@ -80,7 +82,7 @@ export const clusterRoutes: readonly Route[] = [
     summary: "Shows the cluster's status, as seen by the leader",
     requires: "monitor",
     query: { consistency },
-    answer: {
+    response: {
       status: 200,
       description:
         "The cluster's status. `nodeId` is the responding node, which gets the rest from the leader.",
@@ -88,9 +90,9 @@ export const clusterRoutes: readonly Route[] = [
         .object({
           nodeId: z.string(),
           leaderId: z.string(),
-          term: count,
-          commitIndex: count,
-          appliedIndex: count,
+          term: countSchema,
+          commitIndex: countSchema,
+          appliedIndex: countSchema,
           members: z.array(memberSchema),
           edges: z.array(edgeSchema).describe("The edges of all members that responded, sorted by name."),
         })
@@ -143,7 +145,7 @@ export const clusterRoutes: readonly Route[] = [
         learner: z.boolean().default(false).describe("If true, the node remains a non-voting learner."),
       })
       .meta({ id: "NewMember" }),
-    answer: {
+    response: {
       status: 201,
       description:
         "The node was added as a learner. Repeating the request for the same node returns the same response.",
@@ -172,7 +174,7 @@ export const clusterRoutes: readonly Route[] = [
     summary: "Removes a member permanently; the node stops, and its id is never reused",
     requires: "admin",
     params: memberParams,
-    answer: { status: 204, description: "The member was removed." },
+    response: { status: 204, description: "The member was removed." },
     errors: ["member_unknown", "change_pending", "quorum_at_risk", ...CHANGE_ERRORS],
     handle: ({ params }, { cluster }) => cluster.removeMember(params.id),
   }),
@@ -185,7 +187,7 @@ export const clusterRoutes: readonly Route[] = [
     summary: "Promotes a learner to a voter as soon as it has caught up",
     requires: "admin",
     params: memberParams,
-    answer: {
+    response: {
       status: 200,
       description: "The member will become a voter.",
       body: z.object({ id: memberId }).meta({ id: "MemberId" }),
@@ -205,7 +207,7 @@ export const clusterRoutes: readonly Route[] = [
     summary: "Transfers leadership to the given voter, or by default to the most up-to-date voter",
     requires: "admin",
     body: z.strictObject({ id: memberId.optional() }).meta({ id: "NewLeader" }).optional(),
-    answer: {
+    response: {
       status: 200,
       description: "The id of the new leader.",
       body: z.object({ leaderId: memberId }).meta({ id: "LeaderId" }),

@@ -7,30 +7,30 @@ import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { PutConsumerCommand } from "../../../state-machine/command.js";
-import { type Consumer, isBridge } from "../../../state-machine/consumers/consumer-view.js";
-import { assertKnownToAll } from "../../bridge/destination.js";
+import { type Consumer, isBridgeDestination } from "../../../state-machine/consumers/consumer-view.js";
+import { assertClusterSupportsBridge } from "../../bridge/destination.js";
 import { rotateSecret } from "../../webhook/destination.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consumers/consumer-access.js";
 import { type ConsumerJson, consumerJson, consumerSchema } from "../consumers/consumer-json.js";
 import {
   addressesOf,
-  assertKnown,
-  assertRights,
+  assertSettingsSupported,
+  assertUserPermissions,
+  describeConsumerChange,
   millisecondsOf,
-  patched,
+  patchConsumerSettings,
   patchSchema,
   positionOf,
   putSchema,
-  replaced,
-  type Settled,
+  type ResolvedConsumerSettings,
+  replaceConsumerSettings,
   seconds,
   storable,
-  wordsOfChange,
 } from "../consumers/consumer-settings.js";
-import { type HttpContext, isExposed, loginOf, managed } from "../context.js";
+import { type HttpContext, identityOf, isExposed, submitAsAdmin } from "../context.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+import { countSchema, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 const GRACE_SECONDS = 86_400;
@@ -43,7 +43,7 @@ const ONLY_LOCAL =
   "this node requires no authentication and listens beyond loopback, so only the local administrator may set a webhook or a bridge: run `jangada consumer` on the node's machine, or add a user first";
 const CHANGE_ERRORS = ["consumer_not_found", "consumer_changed", ...WRITE_ERRORS] as const;
 
-type Change = Settled & Partial<Pick<PutConsumerCommand, "seek" | "isPaused" | "redrives">>;
+type Change = ResolvedConsumerSettings & Partial<Pick<PutConsumerCommand, "seek" | "isPaused" | "redrives">>;
 
 function existing(consumer: Consumer | undefined, name: string): Consumer {
   if (consumer === undefined) throw notFound(name);
@@ -87,11 +87,11 @@ async function change<Made extends Change>(
     const { settings, seek = null, isPaused = null, redrives = false } = made;
     await assertMaySet(context, request, before?.settings.destination ?? "", settings.destination);
     try {
-      await managed(context, request, {
+      await submitAsAdmin(context, request, {
         kind: "put-consumer",
         name,
         revision,
-        settings: storable(context.broker.state.behaviour, settings),
+        settings: storable(context.broker.state.clusterVersion, settings),
         seek,
         isPaused,
         redrives,
@@ -109,11 +109,11 @@ async function changed(
   context: HttpContext,
   request: IncomingMessage,
   name: string,
-  { secret }: Settled,
+  { secret }: ResolvedConsumerSettings,
 ): Promise<ConsumerJson> {
   const consumer = existing(context.consumers.byName(name), name);
   const lags = await context.monitoring.overview.lags.ofConsumers([consumer]);
-  const json = consumerJson(context, await loginOf(context, request), consumer, lags);
+  const json = consumerJson(context, await identityOf(context, request), consumer, lags);
   return secret === null ? json : { ...json, secret };
 }
 
@@ -126,7 +126,7 @@ export const consumerRoutes: readonly Route[] = [
     summary: "Lists the consumers, oldest first",
     requires: "monitor",
     query: { ...pageQuery, consistency },
-    answer: {
+    response: {
       status: 200,
       description: "A page of consumers.",
       body: z.object({ consumers: z.array(consumerSchema), next: nextCursor }).meta({ id: "ConsumerPage" }),
@@ -138,8 +138,8 @@ export const consumerRoutes: readonly Route[] = [
       const later = [...context.consumers.all()].filter(({ number }) => number > after);
       const { rows, next } = pageOf(later, query.limit, ({ number }) => String(number));
       const lags = await context.monitoring.overview.lags.ofConsumers(rows);
-      const login = await loginOf(context, request);
-      return { consumers: rows.map((consumer) => consumerJson(context, login, consumer, lags)), next };
+      const identity = await identityOf(context, request);
+      return { consumers: rows.map((consumer) => consumerJson(context, identity, consumer, lags)), next };
     },
   }),
 
@@ -152,18 +152,18 @@ export const consumerRoutes: readonly Route[] = [
     requires: "admission",
     params: consumerParams,
     query: { consistency },
-    answer: { status: 200, description: "The consumer.", body: consumerSchema },
+    response: { status: 200, description: "The consumer.", body: consumerSchema },
     errors: ["not_authorized", "consumer_not_found", "no_leader"],
     async handle({ params: { name }, query, request }, context) {
       await awaitConsistency(context, query);
-      const login = await loginOf(context, request);
+      const identity = await identityOf(context, request);
       const find = (): Consumer =>
-        mayMonitor(context.gate, login)
+        mayMonitor(context.gate, identity)
           ? existing(context.consumers.byName(name), name)
-          : consumerOfWorker(context, login, name, "see");
+          : consumerOfWorker(context, identity, name, "see");
       const lags = await context.monitoring.overview.lags.ofConsumers([find()]);
       // Call `find` again, because the permission may have been revoked while the lag was being counted.
-      return consumerJson(context, login, find(), lags);
+      return consumerJson(context, identity, find(), lags);
     },
   }),
 
@@ -186,8 +186,10 @@ export const consumerRoutes: readonly Route[] = [
     },
     body: putSchema,
     bodyBytesMax: limits.consumerBodyBytesMax,
-    answer: { status: 201, description: "The consumer was created.", body: consumerSchema },
-    otherAnswers: [{ status: 200, description: "The existing consumer was updated.", body: consumerSchema }],
+    response: { status: 201, description: "The consumer was created.", body: consumerSchema },
+    otherResponses: [
+      { status: 200, description: "The existing consumer was updated.", body: consumerSchema },
+    ],
     errors: [
       "invalid_filter",
       "invalid_cursor",
@@ -198,13 +200,13 @@ export const consumerRoutes: readonly Route[] = [
     ],
     async handle({ params: { name }, query, body, request, reply }, context) {
       const { audit, broker } = context;
-      assertKnown(broker.state.behaviour, body);
+      assertSettingsSupported(broker.state.clusterVersion, body);
       const made = await change(context, request, name, (before) => {
         if (before !== undefined && !query.replace) throw new JangadaError("consumer_exists");
-        const { settings, secret } = replaced(name, before?.settings, body);
-        audit.note(request, wordsOfChange(body, settings));
-        assertKnownToAll(broker.state.behaviour, settings.destination);
-        assertRights(broker.state.access, settings);
+        const { settings, secret } = replaceConsumerSettings(name, before?.settings, body);
+        audit.note(request, describeConsumerChange(body, settings));
+        assertClusterSupportsBridge(broker.state.clusterVersion, settings.destination);
+        assertUserPermissions(broker.state.access, settings);
         const isNew = before === undefined;
         return {
           settings,
@@ -229,19 +231,19 @@ export const consumerRoutes: readonly Route[] = [
     params: consumerParams,
     body: patchSchema,
     bodyBytesMax: limits.consumerBodyBytesMax,
-    answer: { status: 200, description: "The updated consumer.", body: consumerSchema },
+    response: { status: 200, description: "The updated consumer.", body: consumerSchema },
     errors: ["invalid_filter", "invalid_cursor", "upgrade_pending", ...CHANGE_ERRORS],
     async handle({ params: { name }, body, request }, context) {
       const { audit, broker } = context;
-      assertKnown(broker.state.behaviour, body);
+      assertSettingsSupported(broker.state.clusterVersion, body);
       const made = await change(context, request, name, (before) => {
-        const { settings, secret } = patched(name, existing(before, name).settings, body);
-        audit.note(request, wordsOfChange(body, settings));
-        assertKnownToAll(broker.state.behaviour, settings.destination);
+        const { settings, secret } = patchConsumerSettings(name, existing(before, name).settings, body);
+        audit.note(request, describeConsumerChange(body, settings));
+        assertClusterSupportsBridge(broker.state.clusterVersion, settings.destination);
         // Check the user's permissions only if the user or the topics change, so that a consumer whose user
         // has lost a grant can still be paused or repositioned.
         if ([body.as, body.filters, body.in, body.mappings].some((field) => field !== undefined))
-          assertRights(broker.state.access, settings);
+          assertUserPermissions(broker.state.access, settings);
         const seek = body.seek === undefined ? null : positionOf(broker, "seek", body.seek);
         return { settings, secret, seek, isPaused: body.paused ?? null };
       });
@@ -257,11 +259,11 @@ export const consumerRoutes: readonly Route[] = [
     summary: "Deletes a consumer, but not its source topics or its dead-letter topic",
     requires: "admin",
     params: consumerParams,
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["consumer_not_found", ...WRITE_ERRORS],
     async handle({ params: { name }, request }, context) {
       const { number } = existing(context.consumers.byName(name), name);
-      await managed(context, request, { kind: "delete-consumer", consumer: number });
+      await submitAsAdmin(context, request, { kind: "delete-consumer", consumer: number });
     },
   }),
 
@@ -273,10 +275,10 @@ export const consumerRoutes: readonly Route[] = [
     summary: "Redrives a consumer's dead letters, so that they are delivered again",
     requires: "admin",
     params: consumerParams,
-    answer: {
+    response: {
       status: 200,
       description: "The number of dead letters since the last redrive.",
-      body: z.object({ redriven: count }).meta({ id: "Redriven" }),
+      body: z.object({ redriven: countSchema }).meta({ id: "Redriven" }),
     },
     errors: CHANGE_ERRORS,
     async handle({ params: { name }, request }, context) {
@@ -306,7 +308,7 @@ export const consumerRoutes: readonly Route[] = [
       })
       .meta({ id: "SecretRotation" })
       .optional(),
-    answer: { status: 200, description: "The consumer, with its new `secret`.", body: consumerSchema },
+    response: { status: 200, description: "The consumer, with its new `secret`.", body: consumerSchema },
     errors: CHANGE_ERRORS,
     async handle({ params: { name }, body, request }, context) {
       const graceSeconds = body?.graceSeconds ?? GRACE_SECONDS;
@@ -315,7 +317,7 @@ export const consumerRoutes: readonly Route[] = [
         const { settings } = existing(before, name);
         if (settings.destination === "")
           throw invalid("workers pull this consumer, so it has no secret: only a consumer with `to` has one");
-        if (isBridge(settings.destination))
+        if (isBridgeDestination(settings.destination))
           throw invalid(
             "a bridge signs nothing; to change its credentials, set `password`, or `cert` and `key`",
           );

@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { damagedFile, damageReport } from "../../../services/overview/damage.js";
-import { count, type Route, route } from "./route.js";
+import { countSchema, type Route, route } from "./route.js";
 
 const NAME_LENGTH_MAX = 256;
 
@@ -16,7 +16,7 @@ export const damageRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Lists this node's damaged files and the messages that it cannot read",
     requires: "admin",
-    answer: { status: 200, description: "The damage that the node has found so far.", body: reportSchema },
+    response: { status: 200, description: "The damage that the node has found so far.", body: reportSchema },
     errors: ["no_leader"],
     handle: (_call, { ofMember }) => ofMember().damage.report(),
   }),
@@ -28,7 +28,7 @@ export const damageRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Starts an integrity check of all of this node's files",
     requires: "admin",
-    answer: {
+    response: {
       status: 200,
       description: "The check has started. GET /damage reports `checking` until it finishes.",
       body: reportSchema,
@@ -51,11 +51,11 @@ export const damageRoutes: readonly Route[] = [
       .strictObject({
         nodeId: z.string().max(NAME_LENGTH_MAX),
         path: z.string().max(NAME_LENGTH_MAX),
-        messages: count.describe("The maximum number of messages to give up as lost."),
+        messages: countSchema.describe("The maximum number of messages to give up as lost."),
       })
       .describe("The node, file and message count, as reported by GET /damage.")
       .meta({ id: "GiveUp" }),
-    answer: {
+    response: {
       status: 200,
       description: "The lost messages, which are now reported to readers as a gap.",
       body: damagedFile.pick({ messages: true, holes: true }).meta({ id: "GivenUp" }),

@@ -2,10 +2,10 @@
 
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
-import { Leaders } from "../../../services/overview/leaders.js";
+import { TopN } from "../../../services/overview/leaders.js";
 import { type DelayedView, STOP_REASONS } from "../../../state-machine/delays/delay-view.js";
 import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { assertMet } from "../access/requirement.js";
@@ -13,17 +13,25 @@ import { awaitConsistency, consistency } from "../consistency.js";
 import { submitted } from "../context.js";
 import { delayKey, due, scheduleFields, scheduleJson } from "../request/delay.js";
 import { flag, keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { clearDelayedRoute, type Selection, selectionOf, selectionQuery } from "./clear-delayed.js";
-import { count, NO_CONTENT, positive, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
+import { clearDelayedRoute, type DelayedSelection, selectionOf, selectionQuery } from "./clear-delayed.js";
+import {
+  countSchema,
+  NO_CONTENT,
+  positive,
+  type Route,
+  type RouteContext,
+  route,
+  WRITE_ERRORS,
+} from "./route.js";
 
-type Place = Pick<DelayedView, "dueMs" | "number">;
+type DueOrderKey = Pick<DelayedView, "dueMs" | "number">;
 /**
  * A delayed message with its sort key. The due time is copied, because the original changes if the message is
  * published during the scan.
  */
-type Found = Place & { readonly waiting: DelayedView };
+type Found = DueOrderKey & { readonly waiting: DelayedView };
 
-const PLACE = /^\d{1,15}\/\d{1,15}$/;
+const CURSOR_KEY = /^\d{1,15}\/\d{1,15}$/;
 
 const waitingSchema = z
   .object({
@@ -38,7 +46,7 @@ const waitingSchema = z
         "Why the message will be dropped when it is due, unless the cause is fixed: its publisher may not write the topic, or the topic does not exist and is not created automatically.",
       ),
     count: positive.describe("The number of messages, which is more than 1 for a batch."),
-    bytes: count.describe("The total payload size in bytes."),
+    bytes: countSchema.describe("The total payload size in bytes."),
     user: z
       .string()
       .nullable()
@@ -48,12 +56,12 @@ const waitingSchema = z
   })
   .meta({ id: "DelayedMessage" });
 
-function byDueTime(one: Place, other: Place): number {
+function byDueTime(one: DueOrderKey, other: DueOrderKey): number {
   return one.dueMs - other.dueMs || one.number - other.number;
 }
 
-function placeOf(cursor: string | undefined): Place {
-  const key = keyOfCursor(cursor, (text) => PLACE.test(text)) ?? "0/0";
+function parseCursor(cursor: string | undefined): DueOrderKey {
+  const key = keyOfCursor(cursor, (text) => CURSOR_KEY.test(text)) ?? "0/0";
   const [dueMs = 0, number = 0] = key.split("/").map(Number);
   return { dueMs, number };
 }
@@ -64,19 +72,19 @@ function placeOf(cursor: string | undefined): Place {
  */
 async function firstAfter(
   { broker, gate }: RouteContext,
-  login: Login,
+  identity: Identity,
   {
     selection,
     after,
     limit,
-  }: { readonly selection: Selection; readonly after: Place; readonly limit: number },
+  }: { readonly selection: DelayedSelection; readonly after: DueOrderKey; readonly limit: number },
 ): Promise<readonly Found[]> {
-  const rights = gate.rightsOf(login);
-  const first = new Leaders<Found>(limit, byDueTime);
+  const permissions = gate.permissionsOf(identity);
+  const first = new TopN<Found>(limit, byDueTime);
   await systemScheduler.each(broker.state.delayed(selection.topic), (waiting) => {
     const { number, dueMs, topic } = waiting;
     if (byDueTime(waiting, after) <= 0 || !selection.has(waiting)) return;
-    if (rights.mayWrite(topic) || rights.mayRead(topic)) first.offer({ number, dueMs, waiting });
+    if (permissions.mayWrite(topic) || permissions.mayRead(topic)) first.offer({ number, dueMs, waiting });
   });
   return first.sorted();
 }
@@ -96,7 +104,7 @@ export const delayedRoutes: readonly Route[] = [
       ...pageQuery,
       consistency,
     },
-    answer: {
+    response: {
       status: 200,
       description: "A page of delayed messages and schedules.",
       body: z.object({ delayed: z.array(waitingSchema), next: nextCursor }).meta({ id: "DelayedPage" }),
@@ -104,26 +112,26 @@ export const delayedRoutes: readonly Route[] = [
     errors: ["invalid_filter", "not_authorized", "no_leader"],
     async handle({ query, request }, context) {
       const { cursor, limit } = query;
-      const after = placeOf(cursor);
+      const after = parseCursor(cursor);
       await awaitConsistency(context, query);
-      const login = await context.guard.admit(request, (known) => known);
+      const identity = await context.guard.admit(request, (known) => known);
       const { broker } = context;
       const stopOf = (waiting: DelayedView) =>
         waiting.stopReason(broker.state.access, broker.topics.get(waiting.topic) !== undefined);
-      const { topic, has } = selectionOf(context, login, query);
-      const found = await firstAfter(context, login, {
+      const { topic, has } = selectionOf(context, identity, query);
+      const found = await firstAfter(context, identity, {
         selection: { topic, has: (waiting) => has(waiting) && (!query.stopped || stopOf(waiting) !== null) },
         after,
         limit: limit + 1,
       });
       const { rows, next } = pageOf(found, limit, ({ dueMs, number }) => `${dueMs}/${number}`);
       // Check the permissions again, because they may have changed during the scan.
-      const rights = context.gate.rightsOf(login);
+      const permissions = context.gate.permissionsOf(identity);
       const delayed = rows
-        .filter(({ waiting: { topic } }) => rights.mayWrite(topic) || rights.mayRead(topic))
+        .filter(({ waiting: { topic } }) => permissions.mayWrite(topic) || permissions.mayRead(topic))
         .map(({ dueMs, waiting }) => {
           const { topic, key, count, payloadBytes, user, schedule } = waiting;
-          const named = user === login.user || rights.mayRead("$SYS/#") ? user : null;
+          const named = user === identity.user || permissions.mayRead("$SYS/#") ? user : null;
           return {
             topic,
             key,
@@ -150,14 +158,14 @@ export const delayedRoutes: readonly Route[] = [
       topic: z.string().min(1).describe("The topic to which the message would be published."),
       key: z.string().min(1).describe("The key of the delayed message or the schedule."),
     },
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["invalid_topic", "not_authorized", "delayed_not_found", "upgrade_pending", ...WRITE_ERRORS],
     async handle({ query: { topic, key }, request }, context) {
       if (!isTopicName(topic)) throw new JangadaError("invalid_topic");
       if (!isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
-      await context.guard.admit(request, (login) => {
-        assertMet(context.gate, login, "write", topic);
-        return submitted(context, { kind: "cancel-delay", topic, key }, login);
+      await context.guard.admit(request, (identity) => {
+        assertMet(context.gate, identity, "write", topic);
+        return submitted(context, { kind: "cancel-delay", topic, key }, identity);
       });
     },
   }),

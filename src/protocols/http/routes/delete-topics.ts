@@ -6,14 +6,14 @@
 import { setTimeout as wait } from "node:timers/promises";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { ANY_SUFFIX } from "../../../base/topic-names/topic-name.js";
-import type { Broker, TopicView } from "../../../replica/broker.js";
+import type { NodeBroker, TopicView } from "../../../replica/broker.js";
 import { assertMet } from "../access/requirement.js";
 import { type HttpContext, submitted } from "../context.js";
 import { flag } from "../request/query.js";
-import { count, type Route, route, WRITE_ERRORS } from "./route.js";
+import { countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const LISTED_PER_STEP = 1_000;
 const DELETED_PER_STEP = 500;
@@ -46,14 +46,14 @@ export const deleteTopicsRoute: Route = route({
       .describe("The prefix of the topic names. It must not be empty or contain wildcards."),
     preview: flag.describe("Counts the topics without deleting them."),
   },
-  answer: {
+  response: {
     status: 200,
     description: "A summary of the matching topics.",
     body: z
       .object({
-        topics: count,
-        messages: count,
-        bytes: count,
+        topics: countSchema,
+        messages: countSchema,
+        bytes: countSchema,
         first: z.array(z.string()).describe("The names of the first ten topics."),
       })
       .meta({ id: "DeletedTopics" }),
@@ -71,10 +71,10 @@ export const deleteTopicsRoute: Route = route({
     for (let done = 0; !preview && done < names.length; done += DELETED_PER_STEP) {
       if (done > 0) await wait(STEP_PAUSE_MS);
       try {
-        await guard.admit(request, (login) => {
-          assertMet(gate, login, "admin");
+        await guard.admit(request, (identity) => {
+          assertMet(gate, identity, "admin");
           const step = names.slice(done, done + DELETED_PER_STEP);
-          return Promise.all(step.map((name) => remove(context, name, login)));
+          return Promise.all(step.map((name) => remove(context, name, identity)));
         });
       } catch (error) {
         if (!(error instanceof JangadaError)) throw error;
@@ -92,7 +92,7 @@ export const deleteTopicsRoute: Route = route({
   },
 });
 
-async function topicsWith(broker: Broker, prefix: string): Promise<readonly TopicView[]> {
+async function topicsWith(broker: NodeBroker, prefix: string): Promise<readonly TopicView[]> {
   const topics: TopicView[] = [];
   for (;;) {
     const page = broker.topics.page(prefix, topics.at(-1)?.name ?? null, LISTED_PER_STEP);
@@ -102,9 +102,9 @@ async function topicsWith(broker: Broker, prefix: string): Promise<readonly Topi
   }
 }
 
-async function remove(context: HttpContext, name: string, login: Login): Promise<void> {
+async function remove(context: HttpContext, name: string, identity: Identity): Promise<void> {
   try {
-    await submitted(context, { kind: "delete-topic", topic: name }, login);
+    await submitted(context, { kind: "delete-topic", topic: name }, identity);
   } catch (error) {
     if (!(error instanceof JangadaError && error.code === "topic_not_found")) throw error;
   }

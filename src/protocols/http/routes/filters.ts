@@ -9,21 +9,21 @@ import { isStoredName } from "../../../base/topic-names/topic-name.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { readableFilters } from "../access/stream-rights.js";
 import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";
-import { type HttpContext, loginOf } from "../context.js";
+import { type HttpContext, identityOf } from "../context.js";
 import { envelopeSchema } from "../message/envelope.js";
 import { findPage } from "../past/find-page.js";
-import type { Source } from "../past/source.js";
+import type { HistorySource } from "../past/source.js";
 import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
 import { filtersOf } from "../stream/stream-plan.js";
 import {
   acceptedType,
-  answerWith,
-  askedOf,
-  historyAnswer,
   historyQuery,
+  historyResponse,
   JSON_TYPE,
   pageBytes,
   pageText,
+  parseHistoryRequest,
+  respondWithPage,
 } from "./history-page.js";
 import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
 
@@ -40,7 +40,7 @@ const retainedQuery = { topic: topicsParameter, ...pageQuery, consistency };
  * Returns the start of a link to another page, to which the caller appends the cursor. The link is only a
  * query string, so it resolves correctly behind any proxy (RFC 3986, 5.2.2).
  */
-function placeOf({ asked }: FilterSet): string {
+function linkPrefixOf({ asked }: FilterSet): string {
   // Leave slashes unescaped (RFC 3986, 3.4) to keep the link short, because proxies limit header sizes.
   return `?${asked.map(({ filter }) => `topic=${encodeURIComponent(filter).replaceAll("%2F", "/")}&`).join("")}`;
 }
@@ -49,17 +49,18 @@ function placeOf({ asked }: FilterSet): string {
  * Calls `read` with the part of the filters that the client may read, and repeats the call if a permission
  * was revoked meanwhile. Throws the same authorization errors as opening a stream.
  */
-export async function withinRights<Result>(
+export async function readWithinPermissions<Result>(
   { gate, guard }: HttpContext,
   request: IncomingMessage,
   asked: FilterSet,
   read: (readable: FilterSet) => Promise<Result>,
 ): Promise<Result> {
   for (;;) {
-    const readable = await guard.admit(request, (login) => readableFilters(gate, login, asked));
+    const readable = await guard.admit(request, (identity) => readableFilters(gate, identity, asked));
     const result = await read(readable);
     const names = readable.filters.map(({ filter }) => filter);
-    if (await guard.admit(request, (login) => gate.rightsOf(login).mayReadAll(names))) return result;
+    if (await guard.admit(request, (identity) => gate.permissionsOf(identity).mayReadAll(names)))
+      return result;
   }
 }
 
@@ -70,9 +71,11 @@ async function messages(
   const { broker } = context;
   const { request, reply } = call;
   const filters = filtersOf(call.query.topic);
-  const { user } = await loginOf(context, request);
-  const asked = await caughtUp(context, () => askedOf(broker, call, context.warnings.to(call.reply.raw)));
-  const sourceOf = (readable: FilterSet): Source => ({
+  const { user } = await identityOf(context, request);
+  const asked = await caughtUp(context, () =>
+    parseHistoryRequest(broker, call, context.warnings.to(call.reply.raw)),
+  );
+  const sourceOf = (readable: FilterSet): HistorySource => ({
     filters: readable,
     head: broker.head,
     newest: broker.head,
@@ -80,11 +83,11 @@ async function messages(
     read: (...range) => broker.messages.matching(readable, ...range),
     renewed: () => sourceOf(readable),
   });
-  return context.pastReads.run(user, reply.raw, asked.limit, async () => {
-    const page = await withinRights(context, request, filters, (readable) =>
+  return context.historyReads.run(user, reply.raw, asked.limit, async () => {
+    const page = await readWithinPermissions(context, request, filters, (readable) =>
       findPage(context, reply.raw, sourceOf(readable), asked),
     );
-    return answerWith(context, reply, asked, page, placeOf(filters));
+    return respondWithPage(context, reply, asked, page, linkPrefixOf(filters));
   });
 }
 
@@ -99,7 +102,7 @@ async function retained(
   // Take the position before the read, so that a stream started from it gets every change that the page
   // lacks.
   const position = positionHeader(context);
-  const { messages, hasMore } = await withinRights(context, request, filters, (readable) =>
+  const { messages, hasMore } = await readWithinPermissions(context, request, filters, (readable) =>
     broker.messages.retainedPage({ filters: readable, after, limit: query.limit }),
   );
   const last = hasMore ? messages.at(-1) : undefined;
@@ -109,7 +112,7 @@ async function retained(
     messages,
     next: last === undefined ? null : cursorOfKey(last.topic.name),
     nextAfter: ({ topic }) => cursorOfKey(topic.name),
-    linkTo: (next) => `${placeOf(filters)}cursor=${next}&limit=${query.limit}${local}`,
+    linkTo: (next) => `${linkPrefixOf(filters)}cursor=${next}&limit=${query.limit}${local}`,
     gap: null,
   });
 }
@@ -140,7 +143,7 @@ export const filterRoutes: readonly Route[] = [
     atOnce: UNLIMITED,
     summary: "Reads the message history of topic filters, oldest first",
     query: messagesQuery,
-    answer: historyAnswer,
+    response: historyResponse,
     errors: [...ERRORS, "invalid_cursor"],
     handle: messages,
   }),
@@ -151,10 +154,10 @@ export const filterRoutes: readonly Route[] = [
     path: "/retained",
     summary: "Lists the retained messages that match topic filters, sorted by topic",
     query: retainedQuery,
-    answer: {
-      ...historyAnswer,
+    response: {
+      ...historyResponse,
       body: {
-        ...historyAnswer.body,
+        ...historyResponse.body,
         [JSON_TYPE]: z
           .object({ messages: z.array(envelopeSchema), next: nextCursor })
           .meta({ id: "RetainedPage" }),

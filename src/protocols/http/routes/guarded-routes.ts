@@ -4,11 +4,11 @@
  * response is sent.
  */
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
-import { NO_LOGIN } from "../../../base/access/model.js";
+import { ANONYMOUS_IDENTITY } from "../../../base/access/model.js";
 import { assertInvariant, JangadaError } from "../../../base/errors.js";
 import { isJoinProof, JOIN_PROOF_HEADER } from "../../../services/security/join-proof.js";
-import type { Actor } from "../access/audit.js";
-import { assertMet, isRefusal, type Requirement } from "../access/requirement.js";
+import type { AuditActor } from "../access/audit.js";
+import { assertMet, isAccessError, type Requirement } from "../access/requirement.js";
 import { redeemTicket } from "../access/ticket-scope.js";
 import { type HttpContext, isReading } from "../context.js";
 import { isTicketAddress } from "../request/ticket-address.js";
@@ -26,7 +26,7 @@ declare module "fastify" {
 
 type Handler = RouteOptions["handler"];
 
-const JOINING_NODE: Actor = { user: "", issuer: "", by: "cluster-secret" };
+const JOINING_NODE: AuditActor = { user: "", issuer: "", by: "cluster-secret" };
 
 /** Matches the paths whose operations are written to the audit log even on a node without authentication. */
 const ALWAYS_AUDITED = /^\/(?:access|backup|consumers|retention)/;
@@ -39,7 +39,7 @@ function isJoining({ headers }: FastifyRequest, requirement: Requirement): boole
   return requirement === "admin-or-node" && headers[JOIN_PROOF_HEADER] !== undefined;
 }
 
-function joiningNode({ clusterSecret }: HttpContext, { body, headers }: FastifyRequest): Actor {
+function joiningNode({ clusterSecret }: HttpContext, { body, headers }: FastifyRequest): AuditActor {
   const proof = String(headers[JOIN_PROOF_HEADER]);
   if (clusterSecret !== null && Buffer.isBuffer(body) && isJoinProof(proof, clusterSecret, body))
     return JOINING_NODE;
@@ -50,20 +50,20 @@ async function check(
   context: HttpContext,
   request: FastifyRequest,
   requirement: Requirement,
-): Promise<Actor> {
+): Promise<AuditActor> {
   const { audit, gate, guard } = context;
   const { raw } = request;
   const topic = requirement === "read" || requirement === "write" ? storedNameOf(raw.url ?? "") : "";
-  let actor: Actor = NO_LOGIN;
+  let actor: AuditActor = ANONYMOUS_IDENTITY;
   try {
     if (isJoining(request, requirement)) return joiningNode(context, request);
-    await guard.admit(raw, (login) => {
-      actor = login;
-      assertMet(gate, login, requirement, topic);
+    await guard.admit(raw, (identity) => {
+      actor = identity;
+      assertMet(gate, identity, requirement, topic);
     });
     return actor;
   } catch (error) {
-    if (isRefusal(error) && (isManagement(requirement) || error.code === "login_failed"))
+    if (isAccessError(error) && (isManagement(requirement) || error.code === "login_failed"))
       audit.refused(raw, actor, error.code);
     throw error;
   }
@@ -79,9 +79,9 @@ function managing(context: HttpContext, { handler, url }: RouteOptions, requirem
     if (isReading(request.method) && url !== "/access") return handler.call(this, request, reply);
     const end = context.audit.begin(request.raw, actor);
     try {
-      const answer = await handler.call(this, request, reply);
+      const result = await handler.call(this, request, reply);
       end("done");
-      return answer;
+      return result;
     } catch (error) {
       end(error instanceof JangadaError ? error.code : "internal");
       throw error;

@@ -8,21 +8,21 @@ import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Warn } from "../../../config/units.js";
-import type { Broker, TopicView } from "../../../replica/broker.js";
+import type { NodeBroker, TopicView } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";
-import type { Past } from "../../past-rules.js";
-import { AnswerText } from "../answer-text.js";
+import type { ReplayWindow } from "../../past-rules.js";
+import { ResponseText } from "../answer-text.js";
 import { isLost, POSITION_HEADER, positionHeaderSchema } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { envelopeJson, envelopeSchema, eventId } from "../message/envelope.js";
 import { gapLine } from "../message/ndjson.js";
-import { beforeParameter, endOf } from "../past/before.js";
-import type { FoundPage, PageQuery } from "../past/find-page.js";
-import type { Source } from "../past/source.js";
+import { beforeParameter, parseRangeEnd } from "../past/before.js";
+import type { FoundPage, HistoryPageQuery } from "../past/find-page.js";
+import type { HistorySource } from "../past/source.js";
 import { preferredType } from "../request/accept.js";
-import { pastOf, pastQuery } from "../request/past.js";
+import { parseReplayQuery, replayQuery } from "../request/past.js";
 import { Query, type ValuesOf } from "../request/query.js";
 import { NDJSON_TYPE } from "../stream/stream-formats.js";
 import { topicNamed } from "./topics.js";
@@ -75,7 +75,7 @@ export function pageText(
 ): string | Buffer {
   const { messages, gap, nextAfter, previous } = page;
   const isLines = type === NDJSON_TYPE;
-  const text = new AnswerText();
+  const text = new ResponseText();
   if (!isLines) text.add('{"messages":[');
   else if (gap !== null) text.add(gapLine(gap.after, gap.resumedAt));
   let { next } = page;
@@ -116,7 +116,7 @@ export function pageBytes(
  * Returns a source that reads one topic's history. `topic` must have been looked up in this turn of the event
  * loop, so that its newest position is consistent with `broker.head`.
  */
-export function topicSource(context: HttpContext, topic: TopicView, limit: number): Source {
+export function topicSource(context: HttpContext, topic: TopicView, limit: number): HistorySource {
   const { broker } = context;
   // An edge does not track how much a topic has stored, so it must assume a full page.
   const storedBytes = topic.messages === 0 && topic.newestPosition > 0 ? undefined : topic.bytes;
@@ -149,13 +149,13 @@ export const historyQuery = {
     .describe(
       "The maximum number of messages per page. With `last`, it defaults to that number, up to the maximum.",
     ),
-  ...pastQuery,
+  ...replayQuery,
   before: beforeParameter.describe(
     `${beforeParameter.description} Without \`after\`, \`since\` or \`last\`, the page has the newest messages before this point.`,
   ),
 };
 
-export const historyAnswer = {
+export const historyResponse = {
   status: 200,
   description:
     "A page of messages. The `Link` header points to the next page (`rel=next`) and to the page of older messages (`rel=prev`).",
@@ -166,7 +166,7 @@ export const historyAnswer = {
   headers: { Link: z.string(), ...positionHeaderSchema },
 };
 
-interface Asked extends PageQuery {
+interface HistoryRequest extends HistoryPageQuery {
   readonly type: string;
   readonly query: ValuesOf<typeof historyQuery>;
 }
@@ -175,46 +175,46 @@ interface Asked extends PageQuery {
  * Parses a request for a page of history. Throws `invalid_cursor` for an event id that this node does not
  * know, or has not applied yet.
  */
-export function askedOf(
-  broker: Broker,
-  { request, query }: { readonly request: IncomingMessage; readonly query: Asked["query"] },
+export function parseHistoryRequest(
+  broker: NodeBroker,
+  { request, query }: { readonly request: IncomingMessage; readonly query: HistoryRequest["query"] },
   warn: Warn,
-): Asked {
+): HistoryRequest {
   const { after, before, last, limit } = query;
   const written = new Query(request.url ?? "");
-  const given = pastOf(written, warn);
+  const given = parseReplayQuery(written, warn);
   const isByLast = last !== undefined && last > 0 && written.one("limit") === undefined;
   const isBackward = before !== undefined && after === undefined && given === null;
-  const begin: Past | null = isBackward ? { last: limit, since: { atMs: 0 } } : given;
+  const begin: ReplayWindow | null = isBackward ? { last: limit, since: { atMs: 0 } } : given;
   // `after` overrides `since` and `last`, so a client can page by appending it to the URL of its first
   // request.
-  const past = after === undefined ? begin : null;
+  const history = after === undefined ? begin : null;
   return {
     type: acceptedType(request),
     query,
     after: after === undefined ? 0 : broker.positionOf(after),
-    past,
-    end: endOf(broker, before, past, warn),
+    history,
+    end: parseRangeEnd(broker, before, history, warn),
     limit: isByLast ? Math.min(last, limits.historyLimitMax) : limit,
     isBackward,
   };
 }
 
 /**
- * Sets the headers of a history response and returns its body. `place` is the start of the links to other
+ * Sets the headers of a history response and returns its body. `linkPrefix` is the start of the links to other
  * pages, to which the range parameters are appended.
  */
-export function answerWith(
+export function respondWithPage(
   context: HttpContext,
   reply: FastifyReply,
-  asked: Asked,
+  asked: HistoryRequest,
   page: FoundPage,
-  place: string,
+  linkPrefix: string,
 ): string | Buffer {
   const { broker } = context;
   const { type, query, end, limit, isBackward } = asked;
   const linkWith = (range: Readonly<Record<string, string | number | undefined>>): string =>
-    place +
+    linkPrefix +
     Object.entries({ ...range, limit })
       .flatMap(([name, value]) => (value === undefined ? [] : `${name}=${encodeURIComponent(value)}`))
       .join("&");

@@ -2,16 +2,16 @@
 
 import type { IncomingMessage } from "node:http";
 import { caughtUp } from "../consistency.js";
-import { loginOf } from "../context.js";
+import { identityOf } from "../context.js";
 import { findPage } from "../past/find-page.js";
 import { Query } from "../request/query.js";
 import { pathOf, publicPath, topicParams } from "../request/topic-path.js";
 import {
   acceptedType,
-  answerWith,
-  askedOf,
-  historyAnswer,
   historyQuery,
+  historyResponse,
+  parseHistoryRequest,
+  respondWithPage,
   topicSource,
 } from "./history-page.js";
 import { type Call, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
@@ -21,7 +21,7 @@ import { topicNamed } from "./topics.js";
  * Returns the start of a link to another page. If the request names the topic in its query, the link is only
  * a query string, so it resolves correctly behind any proxy (RFC 3986, 5.2.2).
  */
-function placeOf(request: IncomingMessage): string {
+function linkPrefixOf(request: IncomingMessage): string {
   const url = request.url ?? "";
   const topic = new Query(url).one("topic");
   return topic === undefined
@@ -35,14 +35,20 @@ async function history(
 ): Promise<string | Buffer> {
   const { broker } = context;
   const { request, reply } = call;
-  const { user } = await loginOf(context, request);
+  const { user } = await identityOf(context, request);
   const { asked, source } = await caughtUp(context, () => {
     const topic = topicNamed(broker, call.params.topic);
-    const asked = askedOf(broker, call, context.warnings.to(reply.raw));
+    const asked = parseHistoryRequest(broker, call, context.warnings.to(reply.raw));
     return { asked, source: topicSource(context, topic, asked.limit) };
   });
-  return context.pastReads.run(user, reply.raw, asked.limit, async () =>
-    answerWith(context, reply, asked, await findPage(context, reply.raw, source, asked), placeOf(request)),
+  return context.historyReads.run(user, reply.raw, asked.limit, async () =>
+    respondWithPage(
+      context,
+      reply,
+      asked,
+      await findPage(context, reply.raw, source, asked),
+      linkPrefixOf(request),
+    ),
   );
 }
 
@@ -57,7 +63,7 @@ export const historyRoutes: readonly Route[] = [
     requires: "read",
     params: topicParams,
     query: historyQuery,
-    answer: historyAnswer,
+    response: historyResponse,
     errors: ["invalid_topic", "invalid_cursor", "topic_not_found", "not_acceptable", "no_leader"],
     before: (request) => void acceptedType(request),
     handle: history,

@@ -7,20 +7,20 @@ import { limits } from "../../../base/limits/limits.js";
 import {
   deadPage,
   type FailedJob,
+  type FailedJobSearch,
   failingPage,
   findJob,
-  type Search,
-  targetOf,
+  steerTargetOf,
 } from "../../../services/consumers/failed-jobs.js";
 import { type Consumer, deadTopicOf } from "../../../state-machine/consumers/consumer-view.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { consumerParams, notFound } from "../consumers/consumer-access.js";
 import { type JobJson, jobJson, jobSchema } from "../consumers/job-json.js";
-import { type HttpContext, loginOf, managed } from "../context.js";
+import { type HttpContext, identityOf, submitAsAdmin } from "../context.js";
 import { envelopeJson, envelopeSchema } from "../message/envelope.js";
-import { type AskedPage, cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
-import { type Call, count, type Route, route, WRITE_ERRORS } from "./route.js";
+import { cursorOfKey, keyOfCursor, nextCursor, type PageRequest, pageQuery } from "../request/query.js";
+import { type Call, countSchema, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 /** The maximum number of jobs per page. It is low because one job can take 20 KB as JSON. */
@@ -32,7 +32,7 @@ const jobParams = {
   id: z.string().describe("The event id of the message, or of its dead letter."),
 };
 
-const pageAnswer = {
+const pageResponse = {
   status: 200,
   description: "A page of jobs, oldest first. A page may be short or empty even if more pages follow.",
   body: z.object({ jobs: z.array(jobSchema), next: nextCursor }).meta({ id: "FailedJobPage" }),
@@ -40,7 +40,7 @@ const pageAnswer = {
 
 type Named = Pick<Call<typeof consumerParams>, "params" | "reply">;
 
-function searchOf({ broker, consumers }: HttpContext, { params: { name }, reply }: Named): Search {
+function searchOf({ broker, consumers }: HttpContext, { params: { name }, reply }: Named): FailedJobSearch {
   const number = consumers.byName(name)?.number;
   const consumer = (): Consumer => {
     const found = consumers.byName(name);
@@ -61,7 +61,7 @@ function searchOf({ broker, consumers }: HttpContext, { params: { name }, reply 
 
 async function listed(
   context: HttpContext,
-  call: Named & { readonly query: AskedPage },
+  call: Named & { readonly query: PageRequest },
   pageOf: typeof deadPage,
 ): Promise<{ jobs: readonly JobJson[]; next: string | null }> {
   const { cursor, limit } = call.query;
@@ -74,7 +74,7 @@ async function listed(
   return { jobs: rows, next: next === null ? null : cursorOfKey(String(next)) };
 }
 
-function steering(action: "redrive" | "discard", summary: string): Route {
+function jobActionRoute(action: "redrive" | "discard", summary: string): Route {
   return route({
     operationId: `${action}Job`,
     method: "POST",
@@ -85,7 +85,7 @@ function steering(action: "redrive" | "discard", summary: string): Route {
     // Limit concurrency, because searching for the job holds a page of dead letters in memory.
     atOnce: limits.httpReadsAtOnce,
     params: jobParams,
-    answer: { status: 200, description: "The job as it was before this request.", body: jobSchema },
+    response: { status: 200, description: "The job as it was before this request.", body: jobSchema },
     errors: ["job_not_found", ...ACT_ERRORS],
     async handle(call, context) {
       const search = searchOf(context, call);
@@ -93,8 +93,8 @@ function steering(action: "redrive" | "discard", summary: string): Route {
       const steer = async (it: FailedJob): Promise<JobJson> => {
         const json = jobJson(context.broker, it);
         const consumer = search.consumer().number;
-        const target = await targetOf(search, it);
-        await managed(context, call.request, { kind: "steer-job", consumer, action, target });
+        const target = await steerTargetOf(search, it);
+        await submitAsAdmin(context, call.request, { kind: "steer-job", consumer, action, target });
         return json;
       };
       try {
@@ -119,7 +119,7 @@ export const jobRoutes: readonly Route[] = [
     requires: "admin",
     params: consumerParams,
     query: pageQuery,
-    answer: pageAnswer,
+    response: pageResponse,
     errors: ["consumer_not_found", "no_leader"],
     handle: (call, context) => listed(context, call, failingPage),
   }),
@@ -134,16 +134,17 @@ export const jobRoutes: readonly Route[] = [
     requires: "admission",
     params: consumerParams,
     query: { ...pageQuery, consistency },
-    answer: pageAnswer,
+    response: pageResponse,
     errors: ["not_authorized", "consumer_not_found", "no_leader"],
     async handle(call, context) {
       await awaitConsistency(context, call.query);
-      const login = await loginOf(context, call.request);
-      const assertRight = (): void => assertMet(context.gate, login, "read", deadTopicOf(call.params.name));
-      assertRight();
+      const identity = await identityOf(context, call.request);
+      const assertPermission = (): void =>
+        assertMet(context.gate, identity, "read", deadTopicOf(call.params.name));
+      assertPermission();
       // Check the permission again afterwards, because it may be revoked while the dead letters are being
       // read.
-      return listed(context, call, deadPage).finally(assertRight);
+      return listed(context, call, deadPage).finally(assertPermission);
     },
   }),
 
@@ -155,7 +156,7 @@ export const jobRoutes: readonly Route[] = [
     summary: "Shows a failing job, a job in progress or a dead letter, with its message",
     requires: "admin",
     params: jobParams,
-    answer: {
+    response: {
       status: 200,
       description: "The job.",
       body: jobSchema.extend({ message: envelopeSchema }).meta({ id: "JobWithMessage" }),
@@ -170,8 +171,8 @@ export const jobRoutes: readonly Route[] = [
     },
   }),
 
-  steering("redrive", "Redrives a dead letter, or retries a failing job now"),
-  steering("discard", "Permanently discards a failing job or a dead letter"),
+  jobActionRoute("redrive", "Redrives a dead letter, or retries a failing job now"),
+  jobActionRoute("discard", "Permanently discards a failing job or a dead letter"),
 
   route({
     operationId: "discard",
@@ -181,16 +182,16 @@ export const jobRoutes: readonly Route[] = [
     summary: "Permanently discards all of a consumer's dead letters; redriven jobs are not affected",
     requires: "admin",
     params: consumerParams,
-    answer: {
+    response: {
       status: 200,
       description: "The number of discarded dead letters.",
-      body: z.object({ discarded: count }).meta({ id: "Discarded" }),
+      body: z.object({ discarded: countSchema }).meta({ id: "Discarded" }),
     },
     errors: ACT_ERRORS,
     async handle(call, context) {
       const { number, counts } = searchOf(context, call).consumer();
       const discarded = counts.dead;
-      await managed(context, call.request, {
+      await submitAsAdmin(context, call.request, {
         kind: "steer-job",
         consumer: number,
         action: "discard",

@@ -6,14 +6,14 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { isImpliedGroup } from "../../../base/access/check.js";
-import { type Login, NO_LOGIN } from "../../../base/access/model.js";
+import { ANONYMOUS_IDENTITY, type Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { readCookie } from "../../../services/security/cookies.js";
 import { REVOCATIONS_SINCE } from "../../../state-machine/behaviour.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import { cookieName, cookieValue, setCookie } from "../access/headers.js";
-import { isRefusal } from "../access/requirement.js";
+import { isAccessError } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
 import { isCrossSite } from "../request/origins.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
@@ -22,7 +22,7 @@ const credentialsSchema = z
   .strictObject({ user: z.string(), password: z.string() })
   .meta({ id: "Credentials" });
 
-const LOGIN = {
+const IDENTITY_RESPONSE = {
   status: 200,
   description: "The caller's identity, and the topic filters that it may read and write.",
   body: z
@@ -40,7 +40,7 @@ const LOGIN = {
     })
     .meta({ id: "Identity" }),
 };
-const LOGIN_ERRORS = ["invalid_request", "login_failed", "rate_limited", "overloaded"] as const;
+const AUTHENTICATION_ERRORS = ["invalid_request", "login_failed", "rate_limited", "overloaded"] as const;
 
 /**
  * The warning for a login from a cross-site page. The request is not rejected, because the page may only want
@@ -51,16 +51,16 @@ const CROSS_SITE = {
     "this page is of another site, so the browser will not send the login cookie: send Authorization with each fetch, and give EventSource a ticket from POST /tickets",
 };
 
-function loginJson(
+function identityJson(
   { broker, gate }: HttpContext,
   request: IncomingMessage,
-  login: Login,
-): Json<typeof LOGIN.body> {
-  const { isAdmin, read, write } = gate.rightsOf(login);
+  identity: Identity,
+): Json<typeof IDENTITY_RESPONSE.body> {
+  const { isAdmin, read, write } = gate.permissionsOf(identity);
   const groups = broker.state.access
-    .subjectsOf(login)
-    .filter((subject) => subject !== login.user && !isImpliedGroup(subject));
-  const json = { open: gate.isOpen, user: login.user || null, groups, admin: isAdmin, read, write };
+    .subjectsOf(identity)
+    .filter((subject) => subject !== identity.user && !isImpliedGroup(subject));
+  const json = { open: gate.isOpen, user: identity.user || null, groups, admin: isAdmin, read, write };
   return isCrossSite(request) ? { ...json, ...CROSS_SITE } : json;
 }
 
@@ -79,28 +79,28 @@ async function logIn(
   { audit, guard }: HttpContext,
   request: IncomingMessage,
   credentials?: z.output<typeof credentialsSchema>,
-): Promise<Login> {
+): Promise<Identity> {
   const address = request.socket.remoteAddress ?? "";
   await guard.catchUp();
   try {
-    if (credentials === undefined) return await guard.admit(request, (login) => login);
+    if (credentials === undefined) return await guard.admit(request, (identity) => identity);
     const { user, password } = credentials;
     return await guard.verify({ kind: "password", user, password: Buffer.from(password) }, address);
   } catch (error) {
     // Omit the user name from the audit log, because people sometimes type their password into that field.
-    if (isRefusal(error)) audit.refused(request, NO_LOGIN, error.code);
+    if (isAccessError(error)) audit.refused(request, ANONYMOUS_IDENTITY, error.code);
     throw error;
   }
 }
 
 /** Revokes the request's cookie across the cluster, because a copy of it may exist. */
 async function logOut(context: HttpContext, { headers }: IncomingMessage): Promise<void> {
-  const { access, behaviour } = context.broker.state;
-  const login = readCookie(cookieValue(headers.cookie ?? "", cookieName(access.key)) ?? "", access.key);
+  const { access, clusterVersion } = context.broker.state;
+  const identity = readCookie(cookieValue(headers.cookie ?? "", cookieName(access.key)) ?? "", access.key);
   // Skip the revocation if there is no valid cookie, or if older members could not decode the command.
-  if (login?.cookie === undefined || behaviour < REVOCATIONS_SINCE) return;
-  const { user, cookie, expiresAtMs } = login;
-  if (expiresAtMs <= context.gate.nowMs() || access.logouts.has(login)) return;
+  if (identity?.cookie === undefined || clusterVersion < REVOCATIONS_SINCE) return;
+  const { user, cookie, expiresAtMs } = identity;
+  if (expiresAtMs <= context.gate.nowMs() || access.logouts.has(identity)) return;
   const result = await new Promise<CommandResult>((resolve) => {
     // Limit the wait, because a client that times out never gets the response that clears its cookie. The
     // command itself is not cancelled.
@@ -126,11 +126,11 @@ export const loginRoutes: readonly Route[] = [
     tag: "access",
     summary: "Shows the caller's identity and permissions",
     requires: "nothing",
-    answer: LOGIN,
-    errors: LOGIN_ERRORS,
+    response: IDENTITY_RESPONSE,
+    errors: AUTHENTICATION_ERRORS,
     async handle({ request, reply }, context) {
       reply.header("Cache-Control", "no-store");
-      return loginJson(context, request, await logIn(context, request));
+      return identityJson(context, request, await logIn(context, request));
     },
   }),
 
@@ -143,23 +143,23 @@ export const loginRoutes: readonly Route[] = [
     requires: "nothing",
     isLenient: true,
     body: credentialsSchema.optional(),
-    answer: { ...LOGIN, headers: { "Set-Cookie": z.string() } },
-    errors: LOGIN_ERRORS,
+    response: { ...IDENTITY_RESPONSE, headers: { "Set-Cookie": z.string() } },
+    errors: AUTHENTICATION_ERRORS,
     before: assertTakesCookies,
     async handle({ body, request, reply }, context) {
       const { broker, gate } = context;
       reply.header("Cache-Control", "no-store");
-      const login = await logIn(context, request, body);
-      if (gate.isOpen) return loginJson(context, request, login);
+      const identity = await logIn(context, request, body);
+      if (gate.isOpen) return identityJson(context, request, identity);
       // Require a password or a token. If a cookie could be exchanged for a new one, it would never expire.
-      if (login.user === "" || !(body || request.headers.authorization))
+      if (identity.user === "" || !(body || request.headers.authorization))
         throw new JangadaError("login_required", "send {user, password} as JSON, or an Authorization header");
-      const { value, expiresAtMs } = gate.authenticator.cookieOf(login);
+      const { value, expiresAtMs } = gate.authenticator.cookieOf(identity);
       reply.header(
         "Set-Cookie",
         setCookie(request, cookieName(broker.state.access.key), value, expiresAtMs - gate.nowMs()),
       );
-      return loginJson(context, request, login);
+      return identityJson(context, request, identity);
     },
   }),
 
@@ -171,7 +171,7 @@ export const loginRoutes: readonly Route[] = [
     summary: "Logs out: clears the browser's cookie and revokes it on every node",
     requires: "nothing",
     isLenient: true,
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["invalid_request", ...WRITE_ERRORS],
     before: assertTakesCookies,
     async handle({ request, reply }, context) {

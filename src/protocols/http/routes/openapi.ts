@@ -7,8 +7,8 @@ import { version } from "../../../base/runtime/package.js";
 import { REQUIREMENTS } from "../access/requirement.js";
 import { isReading } from "../context.js";
 import { PROBLEM_TYPE, problemSchema, STATUS_BY_CODE } from "../problem.js";
-import type { Fields } from "../request/query.js";
-import type { Answer, Content, Operation } from "./route.js";
+import type { ParameterSchemas } from "../request/query.js";
+import type { Content, Operation, RouteResponse } from "./route.js";
 
 const DESCRIPTION = `The HTTP API of a Raft-replicated message broker. HTTP, Server-Sent Events (SSE) and MQTT clients share the same topics.
 
@@ -57,7 +57,7 @@ function isNullable({ type, anyOf = [] }: JsonSchema): boolean {
 }
 
 /** Converts fields to the JSON Schema of an object, and moves the named schemas among them to `components`. */
-function convert(fields: Fields, components: Components): JsonSchema {
+function convert(fields: ParameterSchemas, components: Components): JsonSchema {
   const text = JSON.stringify(z.toJSONSchema(z.object(fields), { io: "input" }));
   const { $defs = {}, ...schema }: JsonSchema = JSON.parse(text, (_key, value) => {
     if (typeof value === "object" && value !== null) tidy(value);
@@ -78,7 +78,11 @@ interface Parameter {
   readonly schema: JsonSchema;
 }
 
-function parametersOf(place: string, fields: Fields | undefined, components: Components): Parameter[] {
+function parametersOf(
+  place: string,
+  fields: ParameterSchemas | undefined,
+  components: Components,
+): Parameter[] {
   if (fields === undefined) return [];
   const { properties = {}, required = [] } = convert(fields, components);
   return Object.entries(properties as Record<string, JsonSchema>).map(
@@ -99,7 +103,7 @@ function contentOf(content: Content, components: Components): object {
   return Object.fromEntries(Object.entries(properties).map(([type, schema]) => [type, { schema }]));
 }
 
-function responseOf({ description, body, headers }: Answer, components: Components): object {
+function responseOf({ description, body, headers }: RouteResponse, components: Components): object {
   const named = parametersOf("header", headers, components).map(({ name, description, schema }) => [
     name,
     { description, schema },
@@ -159,7 +163,7 @@ interface Described {
 }
 
 function describe(operation: Operation, components: Components): Described {
-  const { operationId, summary, tag, requires, body, answers } = operation;
+  const { operationId, summary, tag, requires, body, responses } = operation;
   const parameters = [
     ...parametersOf("query", operation.query, components),
     ...parametersOf("path", operation.params, components),
@@ -174,7 +178,7 @@ function describe(operation: Operation, components: Components): Described {
     parameters: parameters.length === 0 ? undefined : parameters,
     requestBody: body && { required: !(body instanceof z.ZodOptional), content: contentOf(body, components) },
     responses: Object.fromEntries([
-      ...answers.map((answer) => [answer.status, responseOf(answer, components)]),
+      ...responses.map((response) => [response.status, responseOf(response, components)]),
       ...errorsOf(operation).map(problemReference),
     ]),
   };

@@ -4,16 +4,16 @@ import { JangadaError } from "../../../base/errors.js";
 import type { DiskNotice } from "../../../replica/broker.js";
 import { shapes } from "../../../services/overview/report.js";
 import { mayName } from "../access/readable-topics.js";
-import { rightsOf } from "../context.js";
-import { count, positive, type Route, route, UNLIMITED } from "./route.js";
+import { requestPermissionsOf } from "../context.js";
+import { countSchema, positive, type Route, route, UNLIMITED } from "./route.js";
 
 const diskSchema = z.object({
   state: z.enum(["ok", "low", "full", "paused"]),
-  freeBytes: count,
-  totalBytes: count,
+  freeBytes: countSchema,
+  totalBytes: countSchema,
   takesPublishes: z.boolean(),
-  heldBytes: z.record(z.string(), count).describe("The bytes that cannot be freed, by reason."),
-  removedEarly: z.object({ node: count, topic: count }),
+  heldBytes: z.record(z.string(), countSchema).describe("The bytes that cannot be freed, by reason."),
+  removedEarly: z.object({ node: countSchema, topic: countSchema }),
 });
 
 const nodeSchema = z
@@ -25,7 +25,7 @@ const nodeSchema = z
     httpsPort: positive.optional().describe("The port for HTTPS and WSS, if the node has a certificate."),
     mqttAdvertise: z.string().nullable().describe("The MQTT `host:port` set with `--mqtt-advertise`."),
     durability: z.enum(["fsync", "os"]),
-    sysIntervalMs: count.describe(
+    sysIntervalMs: countSchema.describe(
       "The interval between updates of the `$SYS` topics. 0 if they are disabled.",
     ),
     diskFull: z.boolean().describe("Whether writes are being refused with `disk_full`."),
@@ -51,10 +51,14 @@ export const operatorRoutes: readonly Route[] = [
     query: {
       since: z.int().min(0).optional().describe("Returns only history points whose `at` is later than this."),
     },
-    answer: { status: 200, description: "The overview.", body: overviewSchema },
+    response: { status: 200, description: "The overview.", body: overviewSchema },
     async handle({ query: { since = 0 }, request }, context) {
-      const rights = await rightsOf(context, request);
-      return context.monitoring.overview.report(since, (name) => mayName(rights(), name), rights().isAdmin);
+      const permissions = await requestPermissionsOf(context, request);
+      return context.monitoring.overview.report(
+        since,
+        (name) => mayName(permissions(), name),
+        permissions().isAdmin,
+      );
     },
   }),
 
@@ -65,8 +69,8 @@ export const operatorRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Checks whether the process is alive (liveness probe)",
     requires: "nothing",
-    isAnsweredByEdges: true,
-    answer: {
+    isServedByEdges: true,
+    response: {
       status: 200,
       description: "The process is alive.",
       body: z.object({ status: z.string() }).meta({ id: "Status" }),
@@ -81,8 +85,8 @@ export const operatorRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Checks whether the node is ready to serve clients (readiness probe)",
     requires: "nothing",
-    isAnsweredByEdges: true,
-    answer: {
+    isServedByEdges: true,
+    response: {
       status: 200,
       description:
         "The node is ready. `disk` is present if free space is low, or if messages were removed before their retention limit.",
@@ -115,7 +119,7 @@ export const operatorRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Shows this node's version, MQTT address and disk state",
     requires: "admission",
-    answer: {
+    response: {
       status: 200,
       description: "Information about the responding node. It is available even without a leader.",
       body: nodeSchema,
@@ -134,7 +138,7 @@ export const operatorRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Returns metrics in the Prometheus text format",
     requires: "monitor",
-    answer: { status: 200, description: "The node's metrics.", body: { "text/plain": z.string() } },
+    response: { status: 200, description: "The node's metrics.", body: { "text/plain": z.string() } },
     async handle({ reply }, context) {
       const { text, contentType } = await context.monitoring.expose();
       reply.type(contentType);
@@ -149,8 +153,8 @@ export const operatorRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Returns the OpenAPI document of this API",
     requires: "nothing",
-    isAnsweredByEdges: true,
-    answer: {
+    isServedByEdges: true,
+    response: {
       status: 200,
       description: "The OpenAPI 3.1 document.",
       body: { "application/json": z.looseObject({}) },

@@ -9,7 +9,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { packageRoot } from "../../../base/runtime/package.js";
 
 /** The build's output directory for pages. */
-const PLACE = join("dist", "pages");
+const PAGES_DIRECTORY = join("dist", "pages");
 const ASSETS = "/assets/";
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -66,7 +66,7 @@ function pageOf(directory: string, file: string): Page {
 function pages(): readonly Page[] {
   const root = packageRoot();
   if (root === null) return [];
-  const directory = join(root, PLACE);
+  const directory = join(root, PAGES_DIRECTORY);
   if (!existsSync(directory)) return [];
   return readdirSync(directory, { recursive: true, encoding: "utf8" })
     .map((file) => file.replaceAll("\\", "/"))

@@ -4,7 +4,7 @@
  */
 import * as z from "zod";
 import { awaitConsistency, consistency } from "../consistency.js";
-import { managed } from "../context.js";
+import { submitAsAdmin } from "../context.js";
 import { type Route, route, WRITE_ERRORS } from "./route.js";
 
 const setting = z.strictObject({ enabled: z.boolean() }).meta({ id: "ClientPresence" });
@@ -18,7 +18,7 @@ export const presenceRoutes: readonly Route[] = [
     summary: "Shows whether MQTT client connects and disconnects are published under $clients/",
     requires: "monitor",
     query: { consistency },
-    answer: { status: 200, description: "The current setting.", body: setting },
+    response: { status: 200, description: "The current setting.", body: setting },
     errors: ["no_leader"],
     async handle({ query }, context) {
       await awaitConsistency(context, query);
@@ -34,11 +34,11 @@ export const presenceRoutes: readonly Route[] = [
     summary: "Turns client presence messages under $clients/ on or off for the whole cluster",
     requires: "admin",
     body: setting,
-    answer: { status: 200, description: "The new setting.", body: setting },
+    response: { status: 200, description: "The new setting.", body: setting },
     errors: ["upgrade_pending", ...WRITE_ERRORS],
     async handle({ body: { enabled }, request }, context) {
       context.audit.note(request, [enabled ? "on" : "off"]);
-      await managed(context, request, { kind: "announce-clients", isOn: enabled });
+      await submitAsAdmin(context, request, { kind: "announce-clients", isOn: enabled });
       return { enabled };
     },
   }),

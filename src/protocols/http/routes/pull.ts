@@ -3,16 +3,16 @@ import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { readDuration } from "../../../config/units.js";
-import type { Answer, Delivery } from "../../../services/consumers/consumers.js";
+import type { AckRequest, JobDelivery } from "../../../services/consumers/consumers.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { refuseAmbiguous } from "../../duration-rules.js";
-import { AnswerText } from "../answer-text.js";
+import { ResponseText } from "../answer-text.js";
 import { asWorker, consumerParams } from "../consumers/consumer-access.js";
 import { millisecondsOf, seconds } from "../consumers/consumer-settings.js";
-import { loginOf } from "../context.js";
+import { identityOf } from "../context.js";
 import { envelopeJson, envelopeSchema } from "../message/envelope.js";
 import { paramsOf } from "../request/topic-path.js";
-import { JSON_ANSWER_TYPE, positive, type Route, route, WRITE_ERRORS } from "./route.js";
+import { JSON_RESPONSE_TYPE, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const JSON_TYPE = "application/json";
 const WAIT_SECONDS_MAX = limits.pullWaitMsMax / 1_000;
@@ -58,8 +58,8 @@ const pulledSchema = z
   })
   .meta({ id: "Pulled" });
 
-function pulledJson(deliveries: readonly Delivery[], ackWaitMs: number, dates: Dates): string | Buffer {
-  const text = new AnswerText().add('{"messages":[');
+function pulledJson(deliveries: readonly JobDelivery[], ackWaitMs: number, dates: Dates): string | Buffer {
+  const text = new ResponseText().add('{"messages":[');
   for (const [at, { message, id, receipt, attempt, isAlone }] of deliveries.entries()) {
     if (at > 0) text.add(",");
     text.add(
@@ -129,19 +129,19 @@ function tooManyReceipts(): JangadaError {
   );
 }
 
-function answersOf(body: z.output<typeof ackSchema>): readonly Answer[] {
-  const answers: Answer[] = [];
+function acknowledgementsOf(body: z.output<typeof ackSchema>): readonly AckRequest[] {
+  const acknowledgements: AckRequest[] = [];
   for (const outcome of ["done", "retry", "extend", "dead", "release"] as const) {
     for (const one of body[outcome] ?? []) {
-      if (typeof one === "string") answers.push({ receipt: one, outcome });
+      if (typeof one === "string") acknowledgements.push({ receipt: one, outcome });
       else {
         const afterMs = typeof one.afterSeconds === "number" ? millisecondsOf(one.afterSeconds) : undefined;
-        answers.push({ receipt: one.receipt, outcome, afterMs, reason: one.reason ?? undefined });
+        acknowledgements.push({ receipt: one.receipt, outcome, afterMs, reason: one.reason ?? undefined });
       }
     }
   }
-  if (answers.length > limits.acksMax) throw tooManyReceipts();
-  return answers;
+  if (acknowledgements.length > limits.acksMax) throw tooManyReceipts();
+  return acknowledgements;
 }
 
 export const pullRoutes: readonly Route[] = [
@@ -165,7 +165,7 @@ export const pullRoutes: readonly Route[] = [
     },
     // Reject any field in the body, because options sent there would be silently ignored.
     body: z.strictObject({}, "a pull has its settings in the query, such as ?max=100&wait=30").optional(),
-    answer: {
+    response: {
       status: 200,
       description:
         "The leased messages, returned as soon as one is available. The list is empty if the wait times out or the node stops.",
@@ -173,11 +173,11 @@ export const pullRoutes: readonly Route[] = [
     },
     errors: ["quota_exceeded", ...ERRORS],
     async handle({ params, query, request, reply }, context) {
-      const login = await loginOf(context, request);
+      const identity = await identityOf(context, request);
       const asked = { max: query.max, waitMs: millisecondsOf(query.wait) };
-      return asWorker(context, login, params.name, async (consumer) => {
-        const deliveries = await context.pulls.pull(reply.raw, consumer, login, asked);
-        reply.type(JSON_ANSWER_TYPE);
+      return asWorker(context, identity, params.name, async (consumer) => {
+        const deliveries = await context.pulls.pull(reply.raw, consumer, identity, asked);
+        reply.type(JSON_RESPONSE_TYPE);
         return pulledJson(deliveries, consumer.settings.ackWaitMs, context.broker.state.calendar);
       });
     },
@@ -196,7 +196,7 @@ export const pullRoutes: readonly Route[] = [
     bodyBytesMax: limits.ackBodyBytesMax,
     // Allow one object per receipt, plus one for the enclosing body.
     bodyEntries: () => ({ max: limits.acksMax + 1, refusal: tooManyReceipts }),
-    answer: {
+    response: {
       status: 200,
       description: "The acknowledgements are stored durably.",
       body: z
@@ -210,15 +210,15 @@ export const pullRoutes: readonly Route[] = [
         .meta({ id: "Acknowledged" }),
     },
     errors: ["batch_too_large", ...ERRORS],
-    async assertRights(request, context) {
+    async assertPermissions(request, context) {
       const { name } = paramsOf(request.url ?? "", ACK_PATH, consumerParams);
-      await asWorker(context, await loginOf(context, request), name, async () => undefined);
+      await asWorker(context, await identityOf(context, request), name, async () => undefined);
     },
     async handle({ params, body, request }, context) {
-      const answers = answersOf(body);
-      const login = await loginOf(context, request);
-      const stale = await asWorker(context, login, params.name, (it) =>
-        context.consumers.ack(it, answers, login),
+      const acknowledgements = acknowledgementsOf(body);
+      const identity = await identityOf(context, request);
+      const stale = await asWorker(context, identity, params.name, (it) =>
+        context.consumers.ack(it, acknowledgements, identity),
       );
       return { stale };
     },

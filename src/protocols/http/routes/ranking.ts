@@ -8,22 +8,22 @@ import { randomUUID } from "node:crypto";
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { Leaders } from "../../../services/overview/leaders.js";
-import { type AskedPage, keyOfCursor, type Page, pageOf } from "../request/query.js";
+import { TopN } from "../../../services/overview/leaders.js";
+import { keyOfCursor, type ListPage, type PageRequest, pageOf } from "../request/query.js";
 
 /** A function that calls `visit` with each row's key and the integer value to sort it by. */
 type Measure = (visit: (key: string, value: number) => void) => Promise<void>;
 
-type Place = { readonly key: string; readonly value: number };
+type RankedRow = { readonly key: string; readonly value: number };
 
 /** The keys and sort values of all rows, stored as parallel arrays so that a row takes only 16 bytes. */
-type Figures = { readonly keys: string[]; readonly values: number[] };
+type SortValues = { readonly keys: string[]; readonly values: number[] };
 
 const CURSOR = /^([\da-f-]{36}) (\d{1,16}) (.*)$/s;
-const KEPT_MS = 60_000;
-const KEPT_MAX = 8;
+const CACHE_MS = 60_000;
+const CACHED_MAX = 8;
 
-function inOrder(one: Place, other: Place): number {
+function inOrder(one: RankedRow, other: RankedRow): number {
   return other.value - one.value || Number(one.key > other.key) - Number(one.key < other.key);
 }
 
@@ -52,7 +52,7 @@ export function sortBy<const Order extends string>(orders: readonly Order[]): z.
 export class Ranking {
   readonly #clock: Clock;
   /** The cached sort values, keyed by the random tag in their page cursors, least recently used first. */
-  readonly #kept = new Map<string, Figures>();
+  readonly #cache = new Map<string, SortValues>();
   #cancelExpiry = (): void => undefined;
 
   constructor(clock: Clock) {
@@ -64,39 +64,39 @@ export class Ranking {
    * a malformed cursor.
    */
   async page(
-    { cursor, limit }: AskedPage,
+    { cursor, limit }: PageRequest,
     measure: Measure,
     shown: (key: string) => boolean = () => true,
-  ): Promise<Page<string>> {
+  ): Promise<ListPage<string>> {
     const after = keyOfCursor(cursor, (key) => CURSOR.test(key));
     const [, tag = randomUUID(), value = "Infinity", key = ""] = CURSOR.exec(after ?? "") ?? [];
     const last = { key, value: Number(value) };
-    const figures = this.#kept.get(tag) ?? (await figuresOf(measure));
-    const leaders = new Leaders(limit + 1, inOrder);
-    await systemScheduler.each(figures.keys.keys(), (at) => {
-      const place = { key: figures.keys[at] ?? "", value: figures.values[at] ?? 0 };
-      if (inOrder(last, place) < 0 && shown(place.key)) leaders.offer(place);
+    const sortValues = this.#cache.get(tag) ?? (await sortValuesOf(measure));
+    const top = new TopN(limit + 1, inOrder);
+    await systemScheduler.each(sortValues.keys.keys(), (at) => {
+      const place = { key: sortValues.keys[at] ?? "", value: sortValues.values[at] ?? 0 };
+      if (inOrder(last, place) < 0 && shown(place.key)) top.offer(place);
     });
-    const { rows, next } = pageOf(leaders.sorted(), limit, (row) => `${tag} ${row.value} ${row.key}`);
-    if (next !== null) this.#keep(tag, figures);
+    const { rows, next } = pageOf(top.sorted(), limit, (row) => `${tag} ${row.value} ${row.key}`);
+    if (next !== null) this.#store(tag, sortValues);
     return { rows: rows.map((row) => row.key), next };
   }
 
-  #keep(tag: string, figures: Figures): void {
-    this.#kept.delete(tag);
-    this.#kept.set(tag, figures);
-    const [oldest = ""] = this.#kept.keys();
-    if (this.#kept.size > KEPT_MAX) this.#kept.delete(oldest);
+  #store(tag: string, sortValues: SortValues): void {
+    this.#cache.delete(tag);
+    this.#cache.set(tag, sortValues);
+    const [oldest = ""] = this.#cache.keys();
+    if (this.#cache.size > CACHED_MAX) this.#cache.delete(oldest);
     this.#cancelExpiry();
-    this.#cancelExpiry = this.#clock.after(KEPT_MS, () => this.#kept.clear());
+    this.#cancelExpiry = this.#clock.after(CACHE_MS, () => this.#cache.clear());
   }
 }
 
-async function figuresOf(measure: Measure): Promise<Figures> {
-  const figures: Figures = { keys: [], values: [] };
+async function sortValuesOf(measure: Measure): Promise<SortValues> {
+  const sortValues: SortValues = { keys: [], values: [] };
   await measure((key, value) => {
-    figures.keys.push(key);
-    figures.values.push(value);
+    sortValues.keys.push(key);
+    sortValues.values.push(value);
   });
-  return figures;
+  return sortValues;
 }

@@ -7,11 +7,11 @@ import * as z from "zod";
 import { RULE_STATES } from "../../../services/overview/report.js";
 import type { RetentionChange } from "../../../state-machine/command.js";
 import { awaitConsistency, consistency } from "../consistency.js";
-import { type HttpContext, managed } from "../context.js";
+import { type HttpContext, submitAsAdmin } from "../context.js";
 import { flag } from "../request/query.js";
 import { assertStored } from "../request/topic-path.js";
 import { inForceJson, inForceSchema, ruleBody, ruleJson, ruleOf, ruleSchema } from "./retention-json.js";
-import { type Call, count, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.js";
+import { type Call, countSchema, type Json, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const changeQuery = {
   filter: z
@@ -22,7 +22,11 @@ const changeQuery = {
 };
 
 const removesSchema = z
-  .object({ topics: count, messages: count, bytes: count.describe("The total payload size in bytes.") })
+  .object({
+    topics: countSchema,
+    messages: countSchema,
+    bytes: countSchema.describe("The total payload size in bytes."),
+  })
   .meta({ id: "Removals" })
   .describe("The stored messages that this change deletes.");
 
@@ -31,10 +35,10 @@ const changeSchema = z
     dryRun: z.boolean(),
     rule: ruleSchema.nullable().describe("The new rule. Null if the request removes the rule."),
     previous: ruleSchema.nullable().describe("The rule that is replaced or removed."),
-    topics: count.describe(
+    topics: countSchema.describe(
       "The number of existing topics to which the rule applies, or applied before its removal.",
     ),
-    messages: count.describe("The number of messages in the rule's topics before the change."),
+    messages: countSchema.describe("The number of messages in the rule's topics before the change."),
     removes: removesSchema,
     warnings: z.array(z.string()),
   })
@@ -43,9 +47,9 @@ const changeSchema = z
 const listedRule = ruleSchema
   .extend({
     state: z.enum(RULE_STATES),
-    topics: count.describe("The number of the rule's topics that have messages."),
-    messages: count,
-    usedBytes: count.describe("The disk space that the rule's topics use on this member."),
+    topics: countSchema.describe("The number of the rule's topics that have messages."),
+    messages: countSchema,
+    usedBytes: countSchema.describe("The disk space that the rule's topics use on this member."),
     reachMs: z.number().nullable().describe("The age of the oldest message. Null if there are no messages."),
     budgetReachMs: z
       .number()
@@ -73,7 +77,7 @@ async function carryOut(
   await cluster.readBarrier();
   const { previous, topics, messages, removes, warnings } = await ofMember().retention.preview(change);
   audit.note(request, [act, `removes ${JSON.stringify(removes)}`]);
-  if (!dryRun) await managed(context, request, change);
+  if (!dryRun) await submitAsAdmin(context, request, change);
   return {
     dryRun,
     rule,
@@ -92,7 +96,7 @@ const BOTH_CHANGES = {
   tag: "topics",
   requires: "admin",
   query: changeQuery,
-  answer: { status: 200, description: "The effect of the change.", body: changeSchema },
+  response: { status: 200, description: "The effect of the change.", body: changeSchema },
 } as const;
 
 export const retentionRoutes: readonly Route[] = [
@@ -107,7 +111,7 @@ export const retentionRoutes: readonly Route[] = [
       filter: z.string().optional().describe("Returns only the rule with exactly this filter."),
       consistency,
     },
-    answer: {
+    response: {
       status: 200,
       description: "The rules sorted by filter, and this member's default limits for other topics.",
       body: z
@@ -172,7 +176,7 @@ export const retentionRoutes: readonly Route[] = [
         ),
       bytes: positive.optional().describe("The proposed maximum number of bytes to keep."),
     },
-    answer: {
+    response: {
       status: 200,
       description: "The messages that would be deleted, as counted by this member.",
       body: z.object({ removes: removesSchema }).meta({ id: "RetentionPreview" }),
@@ -195,7 +199,7 @@ export const retentionRoutes: readonly Route[] = [
       "Ends the grace period that follows a change of retention settings or a clock jump, so that all members delete the affected messages now",
     requires: "admin",
     query: { dryRun: changeQuery.dryRun },
-    answer: {
+    response: {
       status: 200,
       description: "The deletions that each member had postponed.",
       body: z
@@ -204,9 +208,11 @@ export const retentionRoutes: readonly Route[] = [
           members: z.array(
             z.object({
               node: z.string(),
-              messages: count,
-              bytes: count.describe("The total payload size in bytes."),
-              leftMs: count.describe("The remaining grace period, counted in the member's running time."),
+              messages: countSchema,
+              bytes: countSchema.describe("The total payload size in bytes."),
+              leftMs: countSchema.describe(
+                "The remaining grace period, counted in the member's running time.",
+              ),
               cause: z.string(),
             }),
           ),
@@ -233,7 +239,7 @@ export const retentionRoutes: readonly Route[] = [
       topic: z.string().min(1).describe("The topic name. The topic does not have to exist."),
       consistency,
     },
-    answer: {
+    response: {
       status: 200,
       description: "The topic's effective retention.",
       body: inForceSchema

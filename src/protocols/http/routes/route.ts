@@ -11,7 +11,7 @@
  *       summary: "Counts topics",
  *       requires: "monitor",
  *       query: { prefix: z.string().default("") },
- *       answer: {
+ *       response: {
  *         status: 200,
  *         description: "The number of topics.",
  *         body: z.object({ count: z.int() }).meta({ id: "TopicCount" }),
@@ -21,11 +21,11 @@
  *       }),
  *     })
  *
- * Register a new list in server/app.ts. A request is checked in this order: `requires`, `assertRights`,
+ * Register a new list in server/app.ts. A request is checked in this order: `requires`, `assertPermissions`,
  * undeclared input, `before`, path, query, body.
  *
  * Routes other than GET reject the parameters, conditional headers and body that they do not declare (see
- * `assertHeeded`), because the client may have meant them to restrict the change. For the same reason, their
+ * `assertNoUndeclaredInput`), because the client may have meant them to restrict the change. For the same reason, their
  * body schemas use `z.strictObject`.
  *
  * A route's memory use is bounded automatically: the body is measured before it is parsed, reads and large
@@ -40,13 +40,13 @@ import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { RunCache } from "../../../store/series/run-cache.js";
 import { assertMet, type Requirement } from "../access/requirement.js";
-import { AnswerText } from "../answer-text.js";
+import { ResponseText } from "../answer-text.js";
 import { awaitConsistency } from "../consistency.js";
 import type { OpenPulls } from "../consumers/open-pulls.js";
-import { type HttpContext, loginOf } from "../context.js";
-import type { PastReads } from "../past/past-reads.js";
-import { bodyOf, type EntryLimit, isLarge } from "../request/json-body.js";
-import { type Fields, queryOf, type ValuesOf } from "../request/query.js";
+import { type HttpContext, identityOf } from "../context.js";
+import type { HistoryReads } from "../past/past-reads.js";
+import { type EntryLimit, isLarge, parseJsonBody } from "../request/json-body.js";
+import { type ParameterSchemas, queryOf, type ValuesOf } from "../request/query.js";
 import { paramsOf } from "../request/topic-path.js";
 import type { RequestQueue } from "../request-queue.js";
 import type { StreamFormats } from "../stream/stream-formats.js";
@@ -70,7 +70,7 @@ export interface RouteContext extends HttpContext {
    * acknowledgements do not wait behind an import until their leases expire.
    */
   readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", RequestQueue>>;
-  readonly pastReads: PastReads;
+  readonly historyReads: HistoryReads;
   /**
    * The queue that limits concurrent time series requests, each of which holds its points in memory while it
    * reads.
@@ -84,11 +84,11 @@ export interface RouteContext extends HttpContext {
 /** The schema of a JSON body, or else a schema for each media type. */
 export type Content = z.ZodType | Readonly<Record<string, z.ZodType>>;
 
-export interface Answer<Body extends Content | undefined = Content | undefined> {
+export interface RouteResponse<Body extends Content | undefined = Content | undefined> {
   readonly status: number;
   readonly description: string;
   readonly body?: Body;
-  readonly headers?: Fields;
+  readonly headers?: ParameterSchemas;
 }
 
 /**
@@ -113,9 +113,9 @@ export interface Operation {
   readonly summary: string;
   readonly requires: Requirement;
   /** Whether an edge serves this route from its own state. Edges forward other routes to their member. */
-  readonly isAnsweredByEdges?: boolean;
-  readonly params?: Fields;
-  readonly query?: Fields;
+  readonly isServedByEdges?: boolean;
+  readonly params?: ParameterSchemas;
+  readonly query?: ParameterSchemas;
   /**
    * Whether the route tolerates unknown query parameters, except those whose names suggest a restriction, a
    * precondition or a dry run. Set this for the routine requests of devices and workers, which may add
@@ -126,12 +126,12 @@ export interface Operation {
    * The request headers that the route supports. The handler reads them itself, and must honour every
    * conditional header listed here.
    */
-  readonly headers?: Fields;
+  readonly headers?: ParameterSchemas;
   /** The schema of the request body. With `.optional()`, the body may be omitted. */
   readonly body?: Content;
   /** The maximum size of the request body. Defaults to `limits.managementBodyBytesMax`. */
   readonly bodyBytesMax?: number;
-  readonly answers: readonly Answer[];
+  readonly responses: readonly RouteResponse[];
   /** The error codes specific to this route. /openapi.json adds the authorization and validation errors. */
   readonly errors?: readonly ErrorCode[];
 }
@@ -143,12 +143,16 @@ export interface Operation {
 export interface Route extends Operation {
   readonly atOnce?: number;
   /** Checks a permission that `requires` cannot express. It runs before the request body is read. */
-  assertRights?(request: IncomingMessage, context: RouteContext): Promise<void>;
+  assertPermissions?(request: IncomingMessage, context: RouteContext): Promise<void>;
   serve(request: FastifyRequest, reply: FastifyReply, context: RouteContext): Promise<unknown>;
 }
 
 /** A request with its validated input. */
-export interface Call<Params extends Fields = Fields, Query extends Fields = Fields, Body = unknown> {
+export interface Call<
+  Params extends ParameterSchemas = ParameterSchemas,
+  Query extends ParameterSchemas = ParameterSchemas,
+  Body = unknown,
+> {
   readonly params: ValuesOf<Params>;
   readonly query: ValuesOf<Query>;
   readonly body: Body;
@@ -175,11 +179,11 @@ type Result<Body> = Body extends z.ZodType ? Json<Body> : Body extends undefined
 type Text = string | Buffer;
 
 interface Declaration<
-  Params extends Fields,
-  Query extends Fields,
+  Params extends ParameterSchemas,
+  Query extends ParameterSchemas,
   Body extends z.ZodType,
   Sent extends Content | undefined,
-> extends Omit<Route, "answers" | "serve"> {
+> extends Omit<Route, "responses" | "serve"> {
   /**
    * The maximum number of concurrent requests. Defaults to `limits.httpReadsAtOnce` for a GET that requires
    * authorization, because its response may grow with the state, and to `UNLIMITED` otherwise.
@@ -190,9 +194,9 @@ interface Declaration<
   readonly params?: Params;
   readonly query?: Query;
   readonly body?: Body;
-  readonly answer: Answer<Sent>;
+  readonly response: RouteResponse<Sent>;
   /** Alternative responses with other status codes. The handler sets those codes itself. */
-  readonly otherAnswers?: readonly Answer<Sent>[];
+  readonly otherResponses?: readonly RouteResponse<Sent>[];
   /** A route-specific check that runs before the request's input is validated. */
   before?(request: IncomingMessage, context: RouteContext): void | Promise<void>;
   handle(
@@ -203,11 +207,11 @@ interface Declaration<
 
 /**
  * The `atOnce` value that disables a route's concurrency limit. Use it for a route that mostly waits, and
- * whose response is small or has its memory reserved by `AnswerBudget.make`.
+ * whose response is small or has its memory reserved by `ResponseBudget.make`.
  */
 export const UNLIMITED = Number.POSITIVE_INFINITY;
 
-export const JSON_ANSWER_TYPE = "application/json; charset=utf-8";
+export const JSON_RESPONSE_TYPE = "application/json; charset=utf-8";
 
 /** Runs `work` once the request has acquired a slot in each of the given queues. */
 async function inTurn(
@@ -218,18 +222,18 @@ async function inTurn(
 ): Promise<unknown> {
   const [turns, ...others] = all;
   if (turns === undefined) return work();
-  const { user } = await loginOf(context, reply.request.raw);
+  const { user } = await identityOf(context, reply.request.raw);
   return turns.run(user, reply.raw, () => inTurn(context, reply, others, work));
 }
 
 export function route<
-  Params extends Fields = Record<never, never>,
-  Query extends Fields = Record<never, never>,
+  Params extends ParameterSchemas = Record<never, never>,
+  Query extends ParameterSchemas = Record<never, never>,
   Body extends z.ZodType = z.ZodUndefined,
   Sent extends Content | undefined = undefined,
 >({
-  answer,
-  otherAnswers = [],
+  response,
+  otherResponses = [],
   before,
   bodyEntries,
   handle,
@@ -240,7 +244,7 @@ export function route<
   return {
     atOnce: method === "GET" && requires !== "nothing" ? limits.httpReadsAtOnce : UNLIMITED,
     ...operation,
-    answers: [answer, ...otherAnswers],
+    responses: [response, ...otherResponses],
     async serve(request, reply, context) {
       if (before !== undefined) await before(request.raw, context);
       const url = request.raw.url ?? "";
@@ -248,13 +252,13 @@ export function route<
         params: params === undefined ? {} : paramsOf(url, path, params),
         query: query === undefined ? {} : queryOf(url, query),
         request: request.raw,
-        reply: reply.code(answer.status),
+        reply: reply.code(response.status),
       };
       const { gate, guard, spareHeapBytes } = context;
       const largeBodies = context.largeBodies[requires === "admin" ? "ofAdmins" : "ofOthers"];
       const work = (): unknown => {
         const startMs = beginPiece();
-        const parsed = body && bodyOf(request, body, { entries: bodyEntries?.(), spareHeapBytes });
+        const parsed = body && parseJsonBody(request, body, { entries: bodyEntries?.(), spareHeapBytes });
         const result = handle({ body: parsed, ...call } as Call<Params, Query, z.output<Body>>, context);
         notePiece(job, startMs);
         return result;
@@ -269,17 +273,17 @@ export function route<
         // Check the admin permission again, because it may have been revoked while the request was queued.
         // The guard rechecks other requirements after the handler.
         if (requires === "admin" && !gate.isOpen)
-          await guard.admit(request.raw, (login) => assertMet(gate, login, requires));
+          await guard.admit(request.raw, (identity) => assertMet(gate, identity, requires));
         const result = await asJob(job, Promise.resolve(work()));
-        if (!(answer.body instanceof z.ZodType)) return result;
-        reply.type(JSON_ANSWER_TYPE);
-        return new AnswerText().addJson(result).whole();
+        if (!(response.body instanceof z.ZodType)) return result;
+        reply.type(JSON_RESPONSE_TYPE);
+        return new ResponseText().addJson(result).whole();
       });
     },
   };
 }
 
-export const NO_CONTENT: Answer<undefined> = {
+export const NO_CONTENT: RouteResponse<undefined> = {
   status: 204,
   description: "Success. The response has no body.",
 };
@@ -295,7 +299,7 @@ export const WRITE_ERRORS: readonly ErrorCode[] = [
   "outcome_unknown",
 ];
 
-export const count = z.int().min(0);
+export const countSchema = z.int().min(0);
 export const positive = z.int().min(1);
 export const binary = z.string().meta({ format: "binary" });
 

@@ -11,28 +11,36 @@ import { FIELD_RULE, type FieldPath } from "../../../base/fields/syntax.js";
 import { limits, memoryBounds } from "../../../base/limits/limits.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
 import { isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
-import { formatBytes } from "../../../config/units.js";
-import { cellsOf, csvText, figuresOf } from "../../../store/series/csv.js";
+import { formatExactBytes } from "../../../config/units.js";
+import { cellsOf, csvText, seriesColumnsOf } from "../../../store/series/csv.js";
 import { assertFewSteps, finestStepMs } from "../../../store/series/grid.js";
 import { KINDS } from "../../../store/series/points.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { timeMsOf } from "../../past-rules.js";
-import { AnswerText } from "../answer-text.js";
+import { ResponseText } from "../answer-text.js";
 import { caughtUp, POSITION_HEADER } from "../consistency.js";
-import { loginOf } from "../context.js";
+import { identityOf } from "../context.js";
 import { timestamp } from "../message/envelope.js";
-import { endOf } from "../past/before.js";
-import { readAgainIfOvertaken } from "../past/overtaken.js";
+import { parseRangeEnd } from "../past/before.js";
+import { readWithRetentionRetry } from "../past/overtaken.js";
 import { type FoundLine, readLine, type SeriesCall, type SeriesLine } from "../past/series-line.js";
-import { askedOf, fieldPathOf, seriesQuery } from "../past/series-query.js";
+import { fieldPathOf, parseSeriesQuery, seriesQuery } from "../past/series-query.js";
 import { preferredType } from "../request/accept.js";
-import { pastOf } from "../request/past.js";
+import { parseReplayQuery } from "../request/past.js";
 import { Query } from "../request/query.js";
 import { topicParams } from "../request/topic-path.js";
 import { filtersOf } from "../stream/stream-plan.js";
-import { topicsParameter, withinRights } from "./filters.js";
+import { readWithinPermissions, topicsParameter } from "./filters.js";
 import { JSON_TYPE, topicSource } from "./history-page.js";
-import { type Call, count, positive, type Route, type RouteContext, route, UNLIMITED } from "./route.js";
+import {
+  type Call,
+  countSchema,
+  positive,
+  type Route,
+  type RouteContext,
+  route,
+  UNLIMITED,
+} from "./route.js";
 import { topicNamed } from "./topics.js";
 
 const CSV_TYPE = "text/csv";
@@ -40,13 +48,13 @@ const SKIPPED_HEADER = "Jangada-Skipped";
 const LINES_MAX = 1_000;
 const TOPICS_PER_STEP = 256;
 
-const skippedSchema = count.describe(
+const skippedSchema = countSchema.describe(
   "The number of messages in the range that have no numeric value in the field.",
 );
 const pointSchema = z
   .object({
     time: timestamp.describe("The start of the step, in milliseconds since 1970."),
-    count: count.describe("The number of readings in the step. It can be 0 only with `kind=state`."),
+    count: countSchema.describe("The number of readings in the step. It can be 0 only with `kind=state`."),
     min: z.number(),
     max: z.number(),
     mean: z.number().describe("The mean value. With `kind=state`, it is weighted by time."),
@@ -130,19 +138,19 @@ function typeOf({ query: { format }, request }: AnyCall): string {
 async function callOf({ query, request, reply }: AnyCall, context: RouteContext): Promise<SeriesCall> {
   const { broker } = context;
   const warn = context.warnings.to(reply.raw);
-  const asked = askedOf(query, warn);
-  const past = pastOf(new Query(request.url ?? ""), warn);
-  const end = await caughtUp(context, () => endOf(broker, query.before, past, warn));
-  const { user } = await loginOf(context, request);
-  const call = { context, response: reply.raw, user, asked, past, end, nowMs: broker.dateMs() };
+  const asked = parseSeriesQuery(query, warn);
+  const history = parseReplayQuery(new Query(request.url ?? ""), warn);
+  const end = await caughtUp(context, () => parseRangeEnd(broker, query.before, history, warn));
+  const { user } = await identityOf(context, request);
+  const call = { context, response: reply.raw, user, asked, history, end, nowMs: broker.dateMs() };
   const span = spanOf(call);
   if (asked.step !== null && span !== null) assertFewSteps(...span, asked.step.ms);
   return call;
 }
 
-function spanOf({ past, end, nowMs }: SeriesCall): readonly [firstMs: number, lastMs: number] | null {
-  const sinceMs = past === null ? 0 : timeMsOf(past.since, nowMs);
-  const isByTime = sinceMs > 0 && !Number.isFinite(past?.last) && !Number.isFinite(end?.through);
+function spanOf({ history, end, nowMs }: SeriesCall): readonly [firstMs: number, lastMs: number] | null {
+  const sinceMs = history === null ? 0 : timeMsOf(history.since, nowMs);
+  const isByTime = sinceMs > 0 && !Number.isFinite(history?.last) && !Number.isFinite(end?.through);
   return isByTime ? [sinceMs, end === null ? nowMs : Math.min(nowMs, end.beforeMs - 1)] : null;
 }
 
@@ -159,7 +167,7 @@ async function lineOf(
   const { broker } = call.context;
   const topic = broker.topics.get(name);
   if (topic === undefined) return null;
-  const found = await readAgainIfOvertaken(broker, {
+  const found = await readWithRetentionRetry(broker, {
     source: topicSource(call.context, topic, limits.historyLimitMax),
     end: call.end,
     read: (source) => readLine(call, { topic, source, path, leastStepMs }),
@@ -171,16 +179,16 @@ async function lineOf(
 }
 
 function csvHead({ asked }: SeriesCall, names: string): string {
-  return `${names}time,${figuresOf(asked.kind, asked.hasSum)}\n`;
+  return `${names}time,${seriesColumnsOf(asked.kind, asked.hasSum)}\n`;
 }
 
 async function addRows(
-  text: AnswerText,
+  text: ResponseText,
   { asked, user }: SeriesCall,
   names: string,
   line: SeriesLine,
 ): Promise<void> {
-  const figures = figuresOf(asked.kind, asked.hasSum);
+  const figures = seriesColumnsOf(asked.kind, asked.hasSum);
   for (const point of line.points) {
     text.add(`${names}${cellsOf(point, figures, asked.local)}\n`);
     if (systemScheduler.isDue()) await systemScheduler.nextTurn({ user });
@@ -199,7 +207,7 @@ async function series(
   const found = await context.seriesTurns.run(call.user, reply.raw, () => lineOf(call, params.topic, path));
   if (found === null) throw new JangadaError("topic_not_found");
   const { stepMs, through, line } = found;
-  const text = new AnswerText();
+  const text = new ResponseText();
   if (type === CSV_TYPE) await addRows(text.add(csvHead(call, "")), call, "", line);
   else text.addJson({ stepMs, kind: call.asked.isNew ? call.asked.kind : undefined, ...line });
   reply.type(`${type}; charset=utf-8`);
@@ -230,7 +238,7 @@ async function topicsOf({ context, user }: SeriesCall, readable: FilterSet, most
 }
 
 interface Listed {
-  readonly text: AnswerText;
+  readonly text: ResponseText;
   readonly skipped: number;
 }
 
@@ -245,12 +253,12 @@ async function listOf(
   isCsv: boolean,
   leastStepMs: number,
 ): Promise<Listed> {
-  const text = new AnswerText().add(isCsv ? csvHead(call, "topic,field,") : '{"series":[');
+  const text = new ResponseText().add(isCsv ? csvHead(call, "topic,field,") : '{"series":[');
   let stepMs = call.asked.step?.ms ?? leastStepMs;
   let lines = 0;
   let skipped = 0;
   let hasPoints = false;
-  const bytesMax = memoryBounds(givenMemory().totalBytes).seriesAnswerBytes;
+  const bytesMax = memoryBounds(givenMemory().totalBytes).seriesResponseBytes;
   for (const topic of names) {
     for (const [field, path] of fields) {
       const found = await lineOf(call, topic, path, stepMs);
@@ -262,7 +270,7 @@ async function listOf(
       skipped += line.skipped;
       if (text.length > bytesMax)
         throw invalid(
-          `too many points: on this node all lines together have at most ${formatBytes(bytesMax)}; ask for a longer step, or for fewer lines`,
+          `too many points: on this node all lines together have at most ${formatExactBytes(bytesMax)}; ask for a longer step, or for fewer lines`,
         );
       if (isCsv) await addRows(text, call, `${csvText(topic)},${csvText(field)},`, line);
       else text.add(lines++ === 0 ? "" : ",").addJson({ topic, field, ...line });
@@ -282,7 +290,7 @@ async function seriesList(
   const call = await callOf(given, context);
   const span = spanOf(call);
   const { text, skipped } = await context.seriesTurns.run(call.user, reply.raw, () =>
-    withinRights(context, request, filters, async (readable) => {
+    readWithinPermissions(context, request, filters, async (readable) => {
       const names = await topicsOf(call, readable, Math.floor(LINES_MAX / fields.size));
       return listOf(call, names, fields, type === CSV_TYPE, span === null ? 1 : finestStepMs(...span));
     }),
@@ -309,7 +317,7 @@ export const seriesRoutes: readonly Route[] = [
     requires: "read",
     params: topicParams,
     query: oneQuery,
-    answer: {
+    response: {
       status: 200,
       description: "The time series.",
       body: {
@@ -338,7 +346,7 @@ export const seriesRoutes: readonly Route[] = [
     // read.
     requires: "admission",
     query: listQuery,
-    answer: {
+    response: {
       status: 200,
       description: "The time series, which all have the same step.",
       body: {

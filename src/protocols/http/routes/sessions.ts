@@ -4,20 +4,27 @@ import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { JangadaError } from "../../../base/errors.js";
 import { type LagTable, NO_LAG } from "../../../services/overview/lags.js";
-import { inFlightOf, isStanding } from "../../../services/overview/sessions.js";
+import { inFlightOf, isActiveSubscription } from "../../../services/overview/sessions.js";
 import { SESSION_NEVER_EXPIRES } from "../../../state-machine/command.js";
-import { nodeOf } from "../../../state-machine/effects.js";
+import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { mayName } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
-import { managed, rightsOf } from "../context.js";
+import { requestPermissionsOf, submitAsAdmin } from "../context.js";
 import { timestamp } from "../message/envelope.js";
-import { keyOfCursor, nextCursor, type Page, pageOf, pageQuery, type ValuesOf } from "../request/query.js";
+import {
+  keyOfCursor,
+  type ListPage,
+  nextCursor,
+  pageOf,
+  pageQuery,
+  type ValuesOf,
+} from "../request/query.js";
 import { clientParams, READABLE_ONLY, userName } from "./clients.js";
 import { lagFields, sortBy } from "./ranking.js";
 import {
-  count,
+  countSchema,
   type Json,
   NO_CONTENT,
   positive,
@@ -49,11 +56,11 @@ const sessionSchema = z
     endsAt: z.int().nullable().describe("When the session expires unless its client reconnects."),
     createdAt: timestamp,
     since: timestamp.describe("When the current connection began, or the last one ended."),
-    subscriptions: count.describe(
+    subscriptions: countSchema.describe(
       "The number of replicated subscriptions. Those of a non-persistent session are local to its node.",
     ),
     ...lagFields,
-    inFlight: count.describe(
+    inFlight: countSchema.describe(
       "The number of in-flight messages from shared subscriptions, plus QoS 2 messages between PUBREC and PUBCOMP.",
     ),
     will: z.boolean(),
@@ -63,23 +70,23 @@ const sessionSchema = z
 const filterSchema = z
   .object({
     filter: z.string().describe("The topic filter, prefixed with `$share/name/` for a shared subscription."),
-    qos: count.max(2),
+    qos: countSchema.max(2),
     noLocal: z.boolean(),
     retainAsPublished: z.boolean(),
-    retainHandling: count.max(2),
+    retainHandling: countSchema.max(2),
     subscriptionId: positive.nullable(),
   })
   .meta({ id: "SessionFilter" });
 
 function sessionJson(lags: LagTable, session: Session, dates: Dates): Json<typeof sessionSchema> {
-  const { clientId, owner, isKept, expirySeconds, endsAtMs, createdAtMs, sinceMs } = session;
-  const subscriptions = session.subscriptions.filter(isStanding).length;
+  const { clientId, owner, isPersistent, expirySeconds, endsAtMs, createdAtMs, sinceMs } = session;
+  const subscriptions = session.subscriptions.filter(isActiveSubscription).length;
   return {
     clientId,
-    user: session.login.user,
+    user: session.identity.user,
     connected: owner !== null,
-    node: owner && nodeOf(owner.node),
-    kept: isKept,
+    node: owner && nodeOfProcess(owner.node),
+    kept: isPersistent,
     expirySeconds: expirySeconds === SESSION_NEVER_EXPIRES ? null : expirySeconds,
     endsAt: endsAtMs === 0 ? null : dates.dateOf(endsAtMs),
     createdAt: dates.dateOf(createdAtMs),
@@ -101,7 +108,10 @@ function filterJson(subscription: SessionSubscription): Json<typeof filterSchema
 
 const listQuery = { ...pageQuery, sort: sortBy(["created", "lag"]), consistency };
 
-async function pageByLag(context: RouteContext, query: ValuesOf<typeof listQuery>): Promise<Page<Session>> {
+async function pageByLag(
+  context: RouteContext,
+  query: ValuesOf<typeof listQuery>,
+): Promise<ListPage<Session>> {
   const { broker, monitoring, rankings } = context;
   await awaitConsistency(context, query);
   const { rows, next } = await rankings.sessions.page(query, async (visit) => {
@@ -112,7 +122,10 @@ async function pageByLag(context: RouteContext, query: ValuesOf<typeof listQuery
   return { rows: rows.flatMap((clientId) => broker.state.sessions.byClientId(clientId) ?? []), next };
 }
 
-async function pageByAge(context: RouteContext, query: ValuesOf<typeof listQuery>): Promise<Page<Session>> {
+async function pageByAge(
+  context: RouteContext,
+  query: ValuesOf<typeof listQuery>,
+): Promise<ListPage<Session>> {
   const { cursor, limit } = query;
   const after = keyOfCursor(cursor, (key) => NUMBER.test(key));
   await awaitConsistency(context, query);
@@ -130,7 +143,7 @@ export const sessionRoutes: readonly Route[] = [
     summary: "Lists the MQTT sessions of the whole cluster, oldest first",
     requires: "monitor",
     query: listQuery,
-    answer: {
+    response: {
       status: 200,
       description: "A page of sessions.",
       body: z.object({ sessions: z.array(sessionSchema), next: nextCursor }).meta({ id: "SessionPage" }),
@@ -156,7 +169,7 @@ export const sessionRoutes: readonly Route[] = [
     requires: "monitor",
     params: clientParams,
     query: { consistency },
-    answer: {
+    response: {
       status: 200,
       description: "The session.",
       body: z
@@ -165,12 +178,14 @@ export const sessionRoutes: readonly Route[] = [
     },
     errors: ["session_not_found", "no_leader"],
     async handle({ params, query, request }, context) {
-      const rights = await rightsOf(context, request);
+      const permissions = await requestPermissionsOf(context, request);
       await awaitConsistency(context, query);
       const session = context.broker.state.sessions.byClientId(params.id);
       if (session === undefined) throw new JangadaError("session_not_found");
       const counted = await context.monitoring.overview.lags.ofSessions([session]);
-      const named = session.subscriptions.filter((one) => isStanding(one) && mayName(rights(), one.filter));
+      const named = session.subscriptions.filter(
+        (one) => isActiveSubscription(one) && mayName(permissions(), one.filter),
+      );
       return {
         ...sessionJson(counted, session, context.broker.state.calendar),
         filters: named.map(filterJson),
@@ -187,10 +202,10 @@ export const sessionRoutes: readonly Route[] = [
       "Deletes a session with its subscriptions and pending messages, and disconnects its client from any node",
     requires: "admin",
     params: clientParams,
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["session_not_found", ...WRITE_ERRORS],
     async handle({ params, request }, context) {
-      await managed(context, request, { kind: "displace-session", clientId: params.id, forget: true });
+      await submitAsAdmin(context, request, { kind: "displace-session", clientId: params.id, forget: true });
     },
   }),
 ];

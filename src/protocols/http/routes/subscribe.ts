@@ -4,21 +4,26 @@
  */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { consumerOfDeadTopic, isWildcard } from "../../../base/topic-names/topic-name.js";
 import type { PresenceRequest } from "../../../services/presences.js";
-import { type Account, hasRates } from "../../../services/security/usage.js";
+import { hasRates, type UserAccount } from "../../../services/security/usage.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
-import { startOfPast } from "../../past-rules.js";
+import { findReplayStart } from "../../past-rules.js";
 import { assertMet } from "../access/requirement.js";
-import { accountWithRoom, readableFilters, takePlace, withRoomForStream } from "../access/stream-rights.js";
+import {
+  checkStreamQuota,
+  readableFilters,
+  reserveStreamQuota,
+  withStreamQuota,
+} from "../access/stream-rights.js";
 import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
 import type { CorsHeaders } from "../request/origins.js";
-import { pastQuery } from "../request/past.js";
+import { replayQuery } from "../request/past.js";
 import { flagAlias } from "../request/query.js";
 import { isTicketAddress } from "../request/ticket-address.js";
 import { topicParams } from "../request/topic-path.js";
@@ -73,17 +78,17 @@ function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders
 }
 
 /**
- * A function that authenticates the request and calls `judge` with the client's identity, like `Guard.admit`.
+ * A function that authenticates the request and calls `authorize` with the client's identity, like `Guard.admit`.
  */
-type Admit = <Result>(judge: (login: Login) => Result) => Promise<Result>;
+type Admit = <Result>(authorize: (identity: Identity) => Result) => Promise<Result>;
 
 /**
  * Returns the part of the stream's filters that the client may read. Throws an authorization error if the
  * client may not read them, or may not write the presence topic.
  */
-function permitted({ gate }: HttpContext, login: Login, { filters, presence }: StreamPlan): FilterSet {
-  const readable = readableFilters(gate, login, filters);
-  if (presence !== null) assertMet(gate, login, "write", presence.topic);
+function permitted({ gate }: HttpContext, identity: Identity, { filters, presence }: StreamPlan): FilterSet {
+  const readable = readableFilters(gate, identity, filters);
+  if (presence !== null) assertMet(gate, identity, "write", presence.topic);
   return readable;
 }
 
@@ -110,7 +115,7 @@ async function hasEnded(
  * Returns the position header of a stream response. A client that has received no event yet resumes from it.
  * So if the server determined the start, the header has that start rather than the newest position.
  */
-function placeHeader(
+function resumePositionHeader(
   { broker }: HttpContext,
   { start, isStartFound, end }: StreamPlan,
 ): Record<string, string> {
@@ -135,16 +140,16 @@ async function open(
     context.cors.isForeignPage(request.headers)
   )
     throw new JangadaError("forbidden", NO_FOREIGN_PRESENCE);
-  const admit: Admit = (judge) => guard.admit(request.raw, judge);
+  const admit: Admit = (authorize) => guard.admit(request.raw, authorize);
   const warn = context.warnings.to(reply.raw);
   const plan = await caughtUp(context, () =>
     streamPlanOf(context, streamFormats, request.raw, subject, warn),
   );
   // Authorize first, so that an unauthorized client cannot learn whether a topic exists.
-  const { readable, head, user } = await admit((login) => ({
-    user: login.user,
-    readable: permitted(context, login, plan),
-    head: streamHeaders(plan.format, login),
+  const { readable, head, user } = await admit((identity) => ({
+    user: identity.user,
+    readable: permitted(context, identity, plan),
+    head: streamHeaders(plan.format, identity),
   }));
   // Respond to a finished stream with 204, the only status after which a browser neither reconnects nor logs
   // an error (WHATWG HTML, 9.2.3). Set `no-store`, because a 204 is cacheable.
@@ -154,9 +159,11 @@ async function open(
   await assertTopicsExist(context, plan.filters);
   const lack = context.broker.memory.lackFor(user);
   if (lack !== null) throw new JangadaError("memory_full", lack);
-  const { past } = plan;
+  const { history } = plan;
   const found =
-    past === null ? plan : startingAfter(plan, await startOfPast(context, reply.raw, readable, past));
+    history === null
+      ? plan
+      : startingAfter(plan, await findReplayStart(context, reply.raw, readable, history));
   await begin(reply, context, found, admit);
   return reply.hijack();
 }
@@ -165,7 +172,11 @@ async function open(
  * Counts a new presence as one publish against the user's rate limit. Another tab or a reconnect publishes
  * nothing, so it is not counted. Throws `rate_limited`.
  */
-function chargeArrival({ broker }: HttpContext, account: Account, { topic, info }: PresenceRequest): void {
+function chargeArrival(
+  { broker }: HttpContext,
+  account: UserAccount,
+  { topic, info }: PresenceRequest,
+): void {
   if (!hasRates(account.limits) || broker.messages.retained(topic).length > 0) return;
   if (!account.mayPublish()) {
     const detail = "presences of this user arrive faster than its rate of publishes allows";
@@ -186,37 +197,42 @@ async function begin(
 ): Promise<void> {
   const { broker, cors, gate, presences, streams } = context;
   const request = reply.request.raw;
-  let leavePlace: (() => void) | null = null;
+  let releaseQuota: (() => void) | null = null;
   const giveBack = (): void => {
-    leavePlace?.();
-    leavePlace = null;
+    releaseQuota?.();
+    releaseQuota = null;
   };
-  const openAs = (login: Login, plan: StreamPlan, presence: StreamPresence | null): boolean => {
+  const openAs = (identity: Identity, plan: StreamPlan, presence: StreamPresence | null): boolean => {
     giveBack();
-    const headers = { ...withApplied(request.url, cors.headersOf(request)), ...placeHeader(context, plan) };
+    const headers = {
+      ...withApplied(request.url, cors.headersOf(request)),
+      ...resumePositionHeader(context, plan),
+    };
     presence?.assertHeld();
-    return streams.open(request, reply.raw, plan, login, headers, presence);
+    return streams.open(request, reply.raw, plan, identity, headers, presence);
   };
-  const admitWithRoom = <Result>(work: (login: Login) => Result): Promise<Result | Promise<Result>> =>
-    admit((login) => withRoomForStream(gate, login, asked.filters, () => work(login)));
+  const admitWithinQuota = <Result>(
+    work: (identity: Identity) => Result,
+  ): Promise<Result | Promise<Result>> =>
+    admit((identity) => withStreamQuota(gate, identity, asked.filters, () => work(identity)));
   const wanted = asked.presence;
-  if (wanted === null) return void (await admitWithRoom((login) => openAs(login, asked, null)));
+  if (wanted === null) return void (await admitWithinQuota((identity) => openAs(identity, asked, null)));
   // Fix the start position before publishing the presence, because other clients may react to the presence
   // before the stream is open.
   const plan = asked.start === "live" ? startingAfter(asked, broker.head) : asked;
-  const presence = await admitWithRoom((login) => {
+  const presence = await admitWithinQuota((identity) => {
     // Reserve the user's quota before waiting for the presence, so that a stream over the limit never appears
     // as present.
-    const filters = permitted(context, login, plan);
-    const account = accountWithRoom(gate, login, filters);
+    const filters = permitted(context, identity, plan);
+    const account = checkStreamQuota(gate, identity, filters);
     chargeArrival(context, account, wanted);
-    leavePlace = takePlace(account, filters);
-    return new StreamPresence(presences, wanted, login);
+    releaseQuota = reserveStreamQuota(account, filters);
+    return new StreamPresence(presences, wanted, identity);
   });
   let isOpen = false;
   try {
     await presence.accepted();
-    isOpen = await admit((login) => openAs(login, plan, presence));
+    isOpen = await admit((identity) => openAs(identity, plan, presence));
   } finally {
     giveBack();
     if (!isOpen) presence.release();
@@ -240,7 +256,7 @@ const streamQuery = {
     .describe(
       "Where to start: `earliest`, or after an event id. Without a start position, the stream delivers only new messages.",
     ),
-  ...pastQuery,
+  ...replayQuery,
   format: z
     .enum(["json", "raw"])
     .optional()
@@ -286,7 +302,7 @@ const BOTH_ROUTES = {
   tag: "streams",
   requires: "admission",
   headers: { "Last-Event-ID": z.string().optional().describe("Starts after this event id.") },
-  answers: [
+  responses: [
     {
       status: 200,
       description:

@@ -4,7 +4,7 @@
  */
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
-import { loginLimits } from "../../../base/limits/limits.js";
+import { authenticationLimits } from "../../../base/limits/limits.js";
 import type { TicketScope } from "../../../services/security/tickets.js";
 import { TICKETS_SINCE } from "../../../state-machine/behaviour.js";
 import { presenceOf } from "../../presence-rules.js";
@@ -13,10 +13,10 @@ import { readableFilters } from "../access/stream-rights.js";
 import { type HttpContext, submitted } from "../context.js";
 import { ticketAddress } from "../request/ticket-address.js";
 import { filtersOf } from "../stream/stream-plan.js";
-import { missingKey } from "./access.js";
+import { signingKeyChanges } from "./access.js";
 import { route, WRITE_ERRORS } from "./route.js";
 
-const SECONDS_MAX = loginLimits.ticketMsMax / 1_000;
+const SECONDS_MAX = authenticationLimits.ticketMsMax / 1_000;
 const SECONDS = `must be a whole number from 1 to ${SECONDS_MAX}`;
 const FILTERS = 'must be a list of topic filters, such as ["users/17/#"]';
 
@@ -73,9 +73,9 @@ function scopeOf({ topics, presence }: z.output<typeof requestSchema>): TicketSc
  */
 async function prepareCluster(context: HttpContext): Promise<void> {
   const { broker, guard } = context;
-  if (broker.state.behaviour < TICKETS_SINCE) await guard.catchUp();
-  if (broker.state.behaviour < TICKETS_SINCE) throw new JangadaError("upgrade_pending");
-  const changes = missingKey(context);
+  if (broker.state.clusterVersion < TICKETS_SINCE) await guard.catchUp();
+  if (broker.state.clusterVersion < TICKETS_SINCE) throw new JangadaError("upgrade_pending");
+  const changes = signingKeyChanges(context);
   if (changes.length > 0) await submitted(context, { kind: "change-access", changes });
 }
 
@@ -88,7 +88,7 @@ export const ticketRoute = route({
     "Creates a signed URL with which a page on any site can stream the given filters, and do nothing else",
   requires: "admission",
   body: requestSchema,
-  answer: {
+  response: {
     status: 201,
     description:
       "The ticket. It becomes invalid early if the caller's credentials or permissions are revoked.",
@@ -107,12 +107,12 @@ export const ticketRoute = route({
     reply.header("Cache-Control", "no-store");
     const scope = scopeOf(body);
     const filters = filtersOf(scope.topics);
-    const lifeMs = body.expiresSeconds ? body.expiresSeconds * 1_000 : loginLimits.ticketMs;
+    const lifetimeMs = body.expiresSeconds ? body.expiresSeconds * 1_000 : authenticationLimits.ticketMs;
     await prepareCluster(context);
-    return guard.admit(request, (login) => {
-      readableFilters(gate, login, filters);
-      if (scope.presence !== undefined) assertMet(gate, login, "write", scope.presence);
-      const { value, expiresAtMs } = guard.tickets.write(login, scope, lifeMs);
+    return guard.admit(request, (identity) => {
+      readableFilters(gate, identity, filters);
+      if (scope.presence !== undefined) assertMet(gate, identity, "write", scope.presence);
+      const { value, expiresAtMs } = guard.tickets.write(identity, scope, lifetimeMs);
       return { url: ticketAddress(request, value), expires: expiresAtMs };
     });
   },

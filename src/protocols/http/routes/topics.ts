@@ -2,16 +2,16 @@
 import * as z from "zod";
 import { JangadaError } from "../../../base/errors.js";
 import { isStoredName } from "../../../base/topic-names/topic-name.js";
-import type { Broker, TopicView } from "../../../replica/broker.js";
+import type { NodeBroker, TopicView } from "../../../replica/broker.js";
 import { readableTopics } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
-import { type HttpContext, managed, rightsOf } from "../context.js";
+import { type HttpContext, requestPermissionsOf, submitAsAdmin } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
 import { assertWritable, publicPath, topicParams } from "../request/topic-path.js";
 import { rate, sortBy } from "./ranking.js";
 import { inForceJson, inForceSchema } from "./retention-json.js";
-import { count, type Json, NO_CONTENT, positive, type Route, route, WRITE_ERRORS } from "./route.js";
+import { countSchema, type Json, NO_CONTENT, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const retentionSchema = z
   .strictObject({ ageMs: positive.optional(), bytes: positive.optional() })
@@ -20,8 +20,8 @@ const retentionSchema = z
 const topicSchema = z
   .object({
     name: z.string(),
-    messages: count.describe("The number of stored messages."),
-    bytes: count.describe("The size of the stored messages in bytes."),
+    messages: countSchema.describe("The number of stored messages."),
+    bytes: countSchema.describe("The size of the stored messages in bytes."),
     nextOffset: offset.describe(
       "The offset of the next message, which equals the number of messages published so far.",
     ),
@@ -54,7 +54,7 @@ function topicJson({ broker, meters, ofMember }: HttpContext, topic: TopicView):
 }
 
 /** Returns the topic with the given name. Throws `topic_not_found`. */
-export function topicNamed(broker: Broker, name: string): TopicView {
+export function topicNamed(broker: NodeBroker, name: string): TopicView {
   const topic = broker.topics.get(name);
   if (topic === undefined) throw new JangadaError("topic_not_found");
   return topic;
@@ -73,7 +73,7 @@ export const topicRoutes: readonly Route[] = [
       // The handler validates the name, not the schema, because an invalid name has its own error code.
       .strictObject({ name: z.string().meta({ minLength: 1 }), retention: retentionSchema.optional() })
       .meta({ id: "NewTopic" }),
-    answer: {
+    response: {
       status: 201,
       description: "The new topic.",
       body: topicSchema,
@@ -83,7 +83,12 @@ export const topicRoutes: readonly Route[] = [
     async handle({ body: { name, retention = {} }, request, reply }, context) {
       assertWritable(name);
       context.audit.note(request, [`create topic ${name}`]);
-      await managed(context, request, { kind: "create-topic", topic: name, retention, ifMissing: false });
+      await submitAsAdmin(context, request, {
+        kind: "create-topic",
+        topic: name,
+        retention,
+        ifMissing: false,
+      });
       const topic = context.broker.topics.get(name);
       if (topic === undefined) throw new JangadaError("topic_not_found", "it was deleted at once");
       reply.header("Location", publicPath(request, `/topics/${encodeURIComponent(name)}`));
@@ -104,7 +109,7 @@ export const topicRoutes: readonly Route[] = [
       ...pageQuery,
       consistency,
     },
-    answer: {
+    response: {
       status: 200,
       description: "A page of topics.",
       body: z.object({ topics: z.array(topicSchema), next: nextCursor }).meta({ id: "TopicPage" }),
@@ -115,8 +120,8 @@ export const topicRoutes: readonly Route[] = [
       const { prefix = "", sort = "name", cursor, limit } = query;
       if (sort !== "name") {
         await awaitConsistency(context, query);
-        const rights = await rightsOf(context, request);
-        const shown = (name: string): boolean => name.startsWith(prefix) && rights().mayRead(name);
+        const permissions = await requestPermissionsOf(context, request);
+        const shown = (name: string): boolean => name.startsWith(prefix) && permissions().mayRead(name);
         const { rows, next } = await context.rankings.topics.page(
           query,
           (visit) => context.monitoring.overview.measureTopics(sort, visit),
@@ -127,8 +132,8 @@ export const topicRoutes: readonly Route[] = [
       }
       const after = keyOfCursor(cursor, isStoredName);
       await awaitConsistency(context, query);
-      const found = await context.guard.admit(request, (login) =>
-        readableTopics(broker, context.gate.rightsOf(login), { prefix, after, limit: limit + 1 }),
+      const found = await context.guard.admit(request, (identity) =>
+        readableTopics(broker, context.gate.permissionsOf(identity), { prefix, after, limit: limit + 1 }),
       );
       const { rows, next } = pageOf(found, limit, ({ name }) => name);
       return { topics: rows.map((topic) => topicJson(context, topic)), next };
@@ -144,7 +149,7 @@ export const topicRoutes: readonly Route[] = [
     requires: "read",
     params: topicParams,
     query: { consistency },
-    answer: { status: 200, description: "The topic.", body: topicSchema },
+    response: { status: 200, description: "The topic.", body: topicSchema },
     errors: ["invalid_topic", "topic_not_found", "no_leader"],
     async handle({ params, query }, context) {
       await awaitConsistency(context, query);
@@ -163,11 +168,11 @@ export const topicRoutes: readonly Route[] = [
     body: z
       .strictObject({ retention: z.strictObject({ ageMs: positive.nullish(), bytes: positive.nullish() }) })
       .meta({ id: "TopicChange" }),
-    answer: { status: 200, description: "The updated topic.", body: topicSchema },
+    response: { status: 200, description: "The updated topic.", body: topicSchema },
     errors: ["invalid_topic", "topic_not_found", ...WRITE_ERRORS],
     async handle({ params: { topic }, body: { retention }, request }, context) {
       context.audit.note(request, [`retention ${JSON.stringify(retention)}`]);
-      await managed(context, request, { kind: "update-topic", topic, retention });
+      await submitAsAdmin(context, request, { kind: "update-topic", topic, retention });
       return topicJson(context, topicNamed(context.broker, topic));
     },
   }),
@@ -180,10 +185,10 @@ export const topicRoutes: readonly Route[] = [
     summary: "Deletes a topic and its messages; its open streams receive `event: deleted` and close",
     requires: "admin",
     params: topicParams,
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["invalid_topic", "topic_not_found", ...WRITE_ERRORS],
     async handle({ params: { topic }, request }, context) {
-      await managed(context, request, { kind: "delete-topic", topic });
+      await submitAsAdmin(context, request, { kind: "delete-topic", topic });
     },
   }),
 
@@ -199,12 +204,12 @@ export const topicRoutes: readonly Route[] = [
         .optional()
         .describe("The `through` value from the first response, to poll the progress of the same erasure."),
     },
-    answer: {
+    response: {
       status: 200,
       description: "The progress of the erasure. Repeat the request with `through` until `done` is true.",
       body: z
         .object({
-          through: count,
+          through: countSchema,
           done: z.boolean(),
           members: z.array(
             z.object({

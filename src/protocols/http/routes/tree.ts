@@ -1,16 +1,16 @@
 /** GET /tree lists the topics as a paginated tree with their last values, or searches their names. */
 import * as z from "zod";
-import type { Rights } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/rights.js";
 import { limits } from "../../../base/limits/limits.js";
 import { awaitConsistency, consistency } from "../consistency.js";
-import { rightsOf } from "../context.js";
+import { requestPermissionsOf } from "../context.js";
 import { timestamp } from "../message/envelope.js";
 import type { ValuesOf } from "../request/query.js";
 import { NO_VALUE, previewSchema } from "../tree/last-values.js";
-import { listOf, outlineOf, type Row } from "../tree/outline.js";
-import { rangeOf, type Selection } from "../tree/selection.js";
-import { keyOfRights } from "../tree/selections.js";
-import { count, type Json, type Route, type RouteContext, route } from "./route.js";
+import { flatOutlineOf, outlineOf, type Row } from "../tree/outline.js";
+import { rangeOf, type TopicSelection } from "../tree/selection.js";
+import { keyOfPermissions } from "../tree/selections.js";
+import { countSchema, type Json, type Route, type RouteContext, route } from "./route.js";
 
 const ROWS_MAX = 500;
 /** The maximum row offset, which is far above the number of topics that a node can hold. */
@@ -65,13 +65,15 @@ const rowSchema = z
     label: z
       .string()
       .describe("The name relative to the parent row. Levels with a single child are merged into one row."),
-    depth: count.describe("The row's nesting depth: the number of its ancestor rows."),
-    index: count.describe("The row's index among its siblings, from 0."),
-    siblings: count.describe("The number of children of the row's parent."),
+    depth: countSchema.describe("The row's nesting depth: the number of its ancestor rows."),
+    index: countSchema.describe("The row's index among its siblings, from 0."),
+    siblings: countSchema.describe("The number of children of the row's parent."),
     isTopic: z.boolean(),
-    topics: count.describe("The number of topics under this row. It is greater than 0 for a branch."),
+    topics: countSchema.describe("The number of topics under this row. It is greater than 0 for a branch."),
     open: z.boolean(),
-    published: count.describe("The number of messages ever published to this topic and the topics under it."),
+    published: countSchema.describe(
+      "The number of messages ever published to this topic and the topics under it.",
+    ),
     retained: z.boolean().describe("Whether the topic has a retained message."),
     value: previewSchema
       .nullable()
@@ -82,16 +84,16 @@ const rowSchema = z
 const treeSchema = z
   .object({
     rows: z.array(rowSchema),
-    offset: count.describe("The index of the first row of this page."),
-    total: count.describe("The total number of rows in all pages."),
-    topics: count.describe("The number of topics in the branch, or in the search results."),
+    offset: countSchema.describe("The index of the first row of this page."),
+    total: countSchema.describe("The total number of rows in all pages."),
+    topics: countSchema.describe("The number of topics in the branch, or in the search results."),
     now: timestamp,
   })
   .meta({ id: "TreePage" });
 
 async function rowJson(
   { tree }: RouteContext,
-  selection: Selection,
+  selection: TopicSelection,
   row: Row,
 ): Promise<Json<typeof rowSchema>> {
   const { name, label, depth, place: index, siblings, isOpen: open, beneath } = row;
@@ -114,17 +116,17 @@ async function rowJson(
 
 async function treePage(
   context: RouteContext,
-  rights: Rights,
+  permissions: Permissions,
   query: ValuesOf<typeof treeQuery>,
 ): Promise<Json<typeof treeSchema>> {
   const { search, open, unfold, around, limit } = query;
-  const selection = await context.tree.selections.of(rights, search, query.consistency === "local");
+  const selection = await context.tree.selections.of(permissions, search, query.consistency === "local");
   const prefix = query.branch === undefined ? "" : `${query.branch}/`;
   const range = rangeOf(selection.topics, prefix);
   const outline =
     search === ""
       ? await outlineOf(selection, prefix, { open, closed: new Set(query.closed), unfold })
-      : listOf(selection, range);
+      : flatOutlineOf(selection, range);
   const offset =
     around === undefined ? query.offset : Math.max(0, outline.offsetOf(around) - Math.floor(limit / 2));
   const found = outline.rows(offset, limit);
@@ -151,7 +153,7 @@ export const treeRoutes: readonly Route[] = [
     summary: "Lists or searches the topics as a tree, with their last values",
     requires: "admission",
     query: treeQuery,
-    answer: {
+    response: {
       status: 200,
       description: "A page of rows, limited to the topics that the client may read.",
       body: treeSchema,
@@ -160,10 +162,13 @@ export const treeRoutes: readonly Route[] = [
     async handle({ query, request }, context) {
       await awaitConsistency(context, query);
       for (;;) {
-        const rights = (await rightsOf(context, request))();
-        const page = await treePage(context, rights, query);
+        const permissions = (await requestPermissionsOf(context, request))();
+        const page = await treePage(context, permissions, query);
         // Rebuild the page if the client's read permissions changed while it was being built.
-        if (keyOfRights((await rightsOf(context, request))()) === keyOfRights(rights)) return page;
+        if (
+          keyOfPermissions((await requestPermissionsOf(context, request))()) === keyOfPermissions(permissions)
+        )
+          return page;
       }
     },
   }),

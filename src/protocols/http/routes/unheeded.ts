@@ -4,7 +4,7 @@
  * delete the whole topic.
  */
 import { invalid } from "../../../base/errors.js";
-import { isGuardName, isRehearsalName, versionIn } from "../../version-rules.js";
+import { isDryRunName, isGuardName, versionIn } from "../../version-rules.js";
 import { isReading } from "../context.js";
 import { Query } from "../request/query.js";
 import type { RequestHead } from "../request/request-head.js";
@@ -22,7 +22,7 @@ const GUARD_HEADER = /^(?:x-|jangada-)?(?:if(?!-modified-since$|-range$)(?:-|$)|
  * Matches query parameters that are safe to ignore, because they are meant for a proxy or a log, or only
  * affect the response format.
  */
-const ASIDE =
+const IGNORABLE_PARAMETER =
   /^(?:utm_.*|(?:access|auth)?[-_]?token|api[-_]?key|(?:request|trace|correlation)[-_]?id|consistency|pretty|format|lang|locale|reason|comment|api[-_]?version)$/i;
 
 /**
@@ -52,7 +52,7 @@ function refuse(cause: string, remedy: string): never {
  * Throws `invalid_request` if a request that changes state has a header, parameter or body that the route
  * would unsafely ignore. Pass `body` if it has already been read.
  */
-export function assertHeeded(request: RequestHead, operation: Operation, body?: unknown): void {
+export function assertNoUndeclaredInput(request: RequestHead, operation: Operation, body?: unknown): void {
   if (isReading(operation.method)) return;
   assertHeaders(request, operation);
   assertParameters(request, operation);
@@ -66,7 +66,7 @@ export function assertHeeded(request: RequestHead, operation: Operation, body?: 
  * Returns whether a write request has an `Idempotency-Key` that the route does not support. Such a request is
  * not rejected, because many libraries send a key with every write and most writes are safe to repeat.
  */
-export function ignoresKey({ headers }: RequestHead, operation: Operation): boolean {
+export function ignoresIdempotencyKey({ headers }: RequestHead, operation: Operation): boolean {
   const isDeclared = operation.headers?.["Idempotency-Key"] !== undefined;
   return headers["idempotency-key"] !== undefined && !isDeclared && !isReading(operation.method);
 }
@@ -98,14 +98,14 @@ function assertHeaders({ headers }: RequestHead, operation: Operation): void {
 function assertParameters(request: RequestHead, operation: Operation): void {
   const { url = "" } = request;
   for (const { name, value, isFirst } of undeclaredIn(url, operation)) {
-    if (isRehearsalName(name) && (value === "false" || value === "0")) continue;
+    if (isDryRunName(name) && (value === "false" || value === "0")) continue;
     if (CONSENT.test(`${name}=${value ?? ""}`)) continue;
     const isHarmless = operation.isLenient
       ? !isGuard(request, operation, name, value)
-      : !isGuardName(name) && (ASIDE.test(name) || isWholeBuster(name, value, isFirst));
+      : !isGuardName(name) && (IGNORABLE_PARAMETER.test(name) || isWholeBuster(name, value, isFirst));
     if (isHarmless) continue;
     const nearest = nearestParameter(name, operation);
-    const meant = `write ?${nearest}=${isRehearsalName(nearest ?? "") ? "true" : ""}`;
+    const meant = `write ?${nearest}=${isDryRunName(nearest ?? "") ? "true" : ""}`;
     const escaping = value === undefined && !isFirst ? "; an & within a value is written %26" : "";
     refuse(
       `?${name.slice(0, NAME_LENGTH_MAX)}= is unknown to this route`,

@@ -3,11 +3,11 @@ import * as z from "zod";
 import type { User } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { generatePassword } from "../../../services/security/passwords.js";
-import { sortedGroups, wordsOf } from "../access/changes.js";
+import { describeAccessChange, sortedGroups } from "../access/changes.js";
 import { blockedFlag, groupList, sortedBy } from "../access/document.js";
 import type { HttpContext } from "../context.js";
 import { pageQuery } from "../request/query.js";
-import { closedFlag, commit } from "./access.js";
+import { closedFlag, commitAccessChanges } from "./access.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const chosenPassword = z.string().min(1, "must not be empty").nullish();
@@ -59,7 +59,7 @@ export const userRoutes: readonly Route[] = [
       after: z.string().optional().describe("The `next` value from the previous page."),
       limit: pageQuery.limit,
     },
-    answer: {
+    response: {
       status: 200,
       description: "A page of users.",
       body: z.object({ users: z.array(userSchema), next: z.string().nullable() }).meta({ id: "UserPage" }),
@@ -90,7 +90,7 @@ export const userRoutes: readonly Route[] = [
         groups: groupList.optional(),
       })
       .meta({ id: "NewUser" }),
-    answer: {
+    response: {
       status: 201,
       description: "The new user.",
       body: z
@@ -112,10 +112,10 @@ export const userRoutes: readonly Route[] = [
         groups: sortedGroups(asked),
         blocked: false,
       } as const;
-      const { closed } = await commit(context, request, [change]);
+      const { closed } = await commitAccessChanges(context, request, [change]);
       // Read the groups back, because the first user is added to @admins automatically.
       const { groups } = userNamed(context, name);
-      context.audit.note(request, [wordsOf({ ...change, groups })]);
+      context.audit.note(request, [describeAccessChange({ ...change, groups })]);
       return { name, groups, password, closed };
     },
   }),
@@ -149,7 +149,7 @@ export const userRoutes: readonly Route[] = [
           ),
       })
       .meta({ id: "UserChange" }),
-    answer: {
+    response: {
       status: 200,
       description: "The updated user.",
       body: userSchema
@@ -172,7 +172,7 @@ export const userRoutes: readonly Route[] = [
       };
       if (Object.keys(fields).length === 0)
         throw invalid("give password, generatePassword, groups or blocked");
-      const { closed } = await commit(context, request, [{ op: "set-user", name, ...fields }]);
+      const { closed } = await commitAccessChanges(context, request, [{ op: "set-user", name, ...fields }]);
       return { ...userJson(userNamed(context, name)), password: secret?.password, closed };
     },
   }),
@@ -185,11 +185,11 @@ export const userRoutes: readonly Route[] = [
     summary: "Removes a user with its grants, limits and sessions",
     requires: "admin",
     query: { name: z.string().min(1).describe("The user's name.") },
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["user_not_found", ...WRITE_ERRORS],
     async handle({ query, request }, context) {
       const { name } = userNamed(context, query.name);
-      await commit(context, request, [{ op: "remove-user", name }]);
+      await commitAccessChanges(context, request, [{ op: "remove-user", name }]);
     },
   }),
 ];

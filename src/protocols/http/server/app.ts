@@ -16,11 +16,11 @@ import { limits, memoryBounds } from "../../../base/limits/limits.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
 import { RunCache } from "../../../store/series/run-cache.js";
 import { alarmRoutes } from "../alarms/alarms.js";
-import { AnswerText } from "../answer-text.js";
-import { type HttpContext, loginOf, originProblem } from "../context.js";
+import { ResponseText } from "../answer-text.js";
+import { type HttpContext, identityOf, originProblem } from "../context.js";
 import { refuseUnread } from "../linger.js";
-import { PastReads } from "../past/past-reads.js";
-import { type Problem, problemOf, problemOfError } from "../problem.js";
+import { HistoryReads } from "../past/past-reads.js";
+import { type HttpProblem, problemOf, problemOfError } from "../problem.js";
 import { PUBLISH, PUBLISHING } from "../publish/operations.js";
 import { PublishRoute } from "../publish/publish.js";
 import { ACCEPTED_CODINGS, sendContinue } from "../request/body.js";
@@ -58,7 +58,7 @@ import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
 import { topicRoutes } from "../routes/topics.js";
 import { treeRoutes } from "../routes/tree.js";
-import { assertHeeded, ignoresKey } from "../routes/unheeded.js";
+import { assertNoUndeclaredInput, ignoresIdempotencyKey } from "../routes/unheeded.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
 import { pinRoutes } from "../transactions/pins.js";
@@ -66,7 +66,7 @@ import { retainedRoutes } from "../transactions/retained.js";
 import { transactionRoute } from "../transactions/transactions.js";
 import { LastValues } from "../tree/last-values.js";
 import { Selections } from "../tree/selections.js";
-import { isPassedOn, passOn } from "./passing-on.js";
+import { forwardToMember, isForwarded } from "./passing-on.js";
 import { webSocketRoute } from "./websocket.js";
 
 declare module "fastify" {
@@ -79,7 +79,7 @@ declare module "fastify" {
   }
 }
 
-const atEdgesToo = (route: Route): Route => ({ ...route, isAnsweredByEdges: true });
+const atEdgesToo = (route: Route): Route => ({ ...route, isServedByEdges: true });
 
 /** All routes except the publish routes and static pages, in the order in which /openapi.json lists them. */
 const ROUTES: readonly Route[] = [
@@ -164,7 +164,7 @@ export interface App {
 }
 
 /** Converts a thrown error, including Fastify's own errors, into an error response. */
-function problemOfFastify(error: unknown): Problem {
+function problemOfFastify(error: unknown): HttpProblem {
   if (error instanceof JangadaError) return problemOfError(error);
   const { code, statusCode = 500 } = error as Partial<FastifyError>;
   if (code === "FST_ERR_BAD_URL")
@@ -208,7 +208,7 @@ function createApp(context: HttpContext): FastifyInstance {
     schemaController: {
       compilersFactory: {
         buildValidator: (() => () => () => true) as never,
-        buildSerializer: () => () => (answer) => JSON.stringify(answer),
+        buildSerializer: () => () => (body) => JSON.stringify(body),
       },
     },
     frameworkErrors: (error, request, reply) => {
@@ -218,10 +218,14 @@ function createApp(context: HttpContext): FastifyInstance {
 }
 
 /** Charges a response body to the response memory budget. Returns the error to send if it does not fit. */
-function refusalOf(context: HttpContext, reply: FastifyReply, payload: unknown): JangadaError | undefined {
+function checkResponseBudget(
+  context: HttpContext,
+  reply: FastifyReply,
+  payload: unknown,
+): JangadaError | undefined {
   if (typeof payload !== "string" && !Buffer.isBuffer(payload)) return undefined;
   try {
-    context.answers.count(reply.raw, payload.length);
+    context.responseBudget.count(reply.raw, payload.length);
     return undefined;
   } catch (error) {
     if (error instanceof JangadaError) return error;
@@ -270,14 +274,14 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
     if (!reply.hasHeader("Access-Control-Allow-Origin")) reply.headers(context.cors.headersOf(request.raw));
     reply.header("X-Content-Type-Options", "nosniff");
     // Convert a large string to a buffer, so that it does not occupy the heap while the client reads it.
-    const sent = typeof payload === "string" ? new AnswerText().add(payload).whole() : payload;
-    const refused = refusalOf(context, reply, sent);
+    const sent = typeof payload === "string" ? new ResponseText().add(payload).whole() : payload;
+    const refused = checkResponseBudget(context, reply, sent);
     if (refused === undefined) done(null, sent);
     else done(refused);
   });
   app.addHook("preValidation", async ({ body, raw }, reply) => {
     if (!isLarge(body)) return;
-    const { user } = await loginOf(context, raw);
+    const { user } = await identityOf(context, raw);
     if (!context.bodies.reserve(user, reply.raw, body.length))
       throw new JangadaError(
         "overloaded",
@@ -291,10 +295,10 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
   // An unknown route takes precedence over an error in the body.
   app.setErrorHandler((error, request, reply) =>
     request.is404
-      ? answerUnrouted(context, routes, request, reply)
+      ? respondUnrouted(context, routes, request, reply)
       : replyWith(context, error, request, reply),
   );
-  app.setNotFoundHandler((request, reply) => answerUnrouted(context, routes, request, reply));
+  app.setNotFoundHandler((request, reply) => respondUnrouted(context, routes, request, reply));
   return routes;
 }
 
@@ -308,7 +312,7 @@ function notFound(url: string): JangadaError {
   return new JangadaError("not_found", detail);
 }
 
-function answerUnrouted(
+function respondUnrouted(
   context: HttpContext,
   routes: RouteTable,
   request: FastifyRequest,
@@ -359,9 +363,13 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
     largeBodies: { ofAdmins: new RequestQueue(clock, 1), ofOthers: new RequestQueue(clock, 1) },
     // Let an edge read several history pages concurrently, because each read mostly waits for a round trip to
     // its member.
-    pastReads: new PastReads(broker, clock, http.member?.isWorker === false ? limits.httpReadsAtOnce : 1),
+    historyReads: new HistoryReads(
+      broker,
+      clock,
+      http.member?.isWorker === false ? limits.httpReadsAtOnce : 1,
+    ),
     seriesTurns: new RequestQueue(clock, 3 * limits.httpReadsAtOnce, {
-      restShare: 0,
+      pauseRatio: 0,
       ofOneUser: limits.httpReadsAtOnce,
     }),
     seriesCache: new RunCache(memoryBounds(givenMemory().totalBytes).seriesCacheBytes),
@@ -369,8 +377,8 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
     openApi: () => (openApi ??= openApiText([...PUBLISHING, ...ROUTES])),
   };
   for (const route of ROUTES) {
-    const member = isPassedOn(route, http.member) ? http.member : undefined;
-    const { atOnce = UNLIMITED, assertRights } = route;
+    const member = isForwarded(route, http.member) ? http.member : undefined;
+    const { atOnce = UNLIMITED, assertPermissions } = route;
     const context: RouteContext = {
       ...shared,
       turns: atOnce === UNLIMITED ? null : new RequestQueue(clock, atOnce),
@@ -379,14 +387,16 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
       method: route.method,
       url: route.path,
       config: { operation: route, requires: route.requires, isPassedOn: member !== undefined },
-      onRequest: assertRights === undefined ? [] : [async ({ raw }) => assertRights(raw, context)],
+      onRequest: assertPermissions === undefined ? [] : [async ({ raw }) => assertPermissions(raw, context)],
       handler(request, reply) {
         // Reject unsupported input before forwarding too, because the member may run an older release that
         // silently ignores it.
-        assertHeeded(request.raw, route, request.body);
-        if (ignoresKey(request.raw, route))
+        assertNoUndeclaredInput(request.raw, route, request.body);
+        if (ignoresIdempotencyKey(request.raw, route))
           context.warnings.to(reply.raw)("this route ignores Idempotency-Key: a repeat is carried out again");
-        return member ? passOn(context, member, request, reply) : route.serve(request, reply, context);
+        return member
+          ? forwardToMember(context, member, request, reply)
+          : route.serve(request, reply, context);
       },
     });
   }
@@ -396,7 +406,7 @@ function addRoutes(app: FastifyInstance, http: HttpContext, open: OpenResponses)
  * Rewrites `request.url` into the canonical form that routes expect. Returns an error response if the URL is
  * invalid, or else `null`.
  */
-function addressProblem(routes: RouteTable, request: RequestHead): Problem | null {
+function addressProblem(routes: RouteTable, request: RequestHead): HttpProblem | null {
   try {
     request.url = withIdInPath(withTopicInPath(routes.withoutSlashes(request.url ?? "")));
     assertNoStrayTicket(request);
@@ -432,7 +442,7 @@ export async function buildApp(context: HttpContext, open: OpenResponses): Promi
   addRoutes(app, context, open);
   for (const path of addPageRoutes(app)) routes.add(["GET", "HEAD"], path);
   await app.ready();
-  const problemBeforeRoute = (request: RequestHead): Problem | null =>
+  const problemBeforeRoute = (request: RequestHead): HttpProblem | null =>
     originProblem(context, request) ?? (publish.isKnown(request) ? null : addressProblem(routes, request));
   return {
     route(request, response) {

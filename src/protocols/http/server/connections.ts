@@ -8,7 +8,7 @@ import type { Duplex } from "node:stream";
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import { type Problem, problemBytes, problemOf } from "../problem.js";
+import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
 
 /**
  * The number of connections above the limit that are still accepted in order to send them an error. Any more
@@ -26,16 +26,16 @@ export const HEADERS_TOO_LARGE = problemOf(
   { status: 431 },
 );
 
-export interface ConnectionOptions {
+export interface HttpConnectionOptions {
   readonly clock: Clock;
   readonly metrics: ProtocolMetrics;
   readonly connectionsMax: number;
-  /** How long a body may stall; defaults to `limits.httpBodyPatienceMs`. */
+  /** How long a body may stall; defaults to `limits.httpBodyTimeoutMs`. */
   readonly requestTimeoutMs?: number;
 }
 
 /** Returns the error response for a parse error or timeout reported by Node's HTTP server. */
-function problemOfClientError(code: string | undefined): Problem {
+function problemOfClientError(code: string | undefined): HttpProblem {
   if (code === "HPE_HEADER_OVERFLOW") return HEADERS_TOO_LARGE;
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") {
     return problemOf("invalid_request", "the headers took too long to arrive; ask again", { status: 408 });
@@ -70,14 +70,14 @@ function isUploading(response: ServerResponse): boolean {
 export class Connections {
   /** The number of open connections. `Http2Connections` counts each concurrent HTTP/2 stream here as one. */
   open = 0;
-  readonly #options: ConnectionOptions;
+  readonly #options: HttpConnectionOptions;
   readonly #sockets = new Set<Socket>();
   readonly #newest = new WeakMap<Duplex, ServerResponse>();
   readonly #refused = new WeakSet<Socket>();
   /** Responses after which their connection is closed. */
   readonly #last = new WeakSet<ServerResponse>();
 
-  constructor(server: Server, options: ConnectionOptions) {
+  constructor(server: Server, options: HttpConnectionOptions) {
     this.#options = options;
     server.on("connection", (socket: Socket) => {
       this.open += 1;
@@ -128,7 +128,7 @@ export class Connections {
   }
 
   /** Whether the connection has had a request, and all its responses are sent. */
-  readonly hasAnswered = (socket: Socket): boolean => this.#newest.get(socket)?.writableFinished === true;
+  readonly hasResponded = (socket: Socket): boolean => this.#newest.get(socket)?.writableFinished === true;
 
   /**
    * Closes idle connections, except those for which `isSpared` is true. A connection that is still flushing
@@ -161,7 +161,7 @@ export class Connections {
     });
   }
 
-  #refuse(socket: Duplex, problem: Problem): void {
+  #refuse(socket: Duplex, problem: HttpProblem): void {
     this.#options.metrics.refused(problem.code);
     socket.end(problemBytes(problem), () => socket.destroy());
   }
@@ -182,7 +182,7 @@ export class UploadWatch {
   readonly #timeoutMs: number;
   readonly #bytesMin: number;
 
-  constructor(clock: Pick<Clock, "every" | "monotonicMs">, timeoutMs = limits.httpBodyPatienceMs) {
+  constructor(clock: Pick<Clock, "every" | "monotonicMs">, timeoutMs = limits.httpBodyTimeoutMs) {
     this.#clock = clock;
     this.#timeoutMs = timeoutMs;
     this.#bytesMin = (limits.httpBodyBytesPerSecondMin * timeoutMs) / 1_000;

@@ -20,22 +20,22 @@ import type { Logger } from "../../../base/runtime/logger.js";
 import type { HttpContext } from "../context.js";
 import { Http2Request, Http2Response, StreamSocket } from "../http2-exchange.js";
 import { LINGER_MS, refuseUnread } from "../linger.js";
-import { type Problem, problemOf, sendProblem } from "../problem.js";
+import { type HttpProblem, problemOf, sendProblem } from "../problem.js";
 import {
   BODY_STALLED,
-  type ConnectionOptions,
   type Connections,
   HEADERS_TOO_LARGE,
+  type HttpConnectionOptions,
   REFUSED_AT_ONCE_MAX,
   UploadWatch,
 } from "./connections.js";
 
-export interface Http2Options extends ConnectionOptions, Pick<HttpContext, "cors"> {
+export interface Http2Options extends HttpConnectionOptions, Pick<HttpContext, "cors"> {
   readonly connections: Connections;
   readonly logger: Logger;
   /** The time within which a new connection must send its first request. */
   readonly headersTimeoutMs: number;
-  readonly answer: (request: IncomingMessage, response: ServerResponse) => void;
+  readonly respond: (request: IncomingMessage, response: ServerResponse) => void;
 }
 
 const SESSION_OPTIONS: ServerOptions = {
@@ -63,7 +63,7 @@ const FLOODED =
  * Applies to an HTTP/2 request the header checks that Node makes for HTTP/1.1. Returns the error response, or
  * `null` if they pass.
  */
-function problemOfHead({ headers, method, rawHeaders }: Http2Request): Problem | null {
+function problemOfHead({ headers, method, rawHeaders }: Http2Request): HttpProblem | null {
   let bytes = 0;
   for (const text of rawHeaders) bytes += text.length;
   if (bytes > limits.headerBytesMax) return HEADERS_TOO_LARGE;
@@ -186,7 +186,7 @@ class Http2Connection {
     _: number,
     raw: string[],
   ): void => {
-    const { answer, connections, connectionsMax, metrics } = this.#shared;
+    const { respond, connections, connectionsMax, metrics } = this.#shared;
     // Ignore stream errors. Each one also closes the stream, and the `close` handler cleans up the request.
     stream.on("error", ignore);
     if (this.#isFlooded) return;
@@ -202,7 +202,7 @@ class Http2Connection {
     const isRefused = connections.open > connectionsMax && (this.#isOverLimit || !isFirst);
     if (isRefused && isFirst) response.shouldKeepAlive = false;
     const problem = isRefused ? TOO_MANY : problemOfHead(response.req);
-    if (problem === null) answer(...asHttp1(response));
+    if (problem === null) respond(...asHttp1(response));
     else refuseUnread(this.#shared, ...asHttp1(response), problem);
   };
 

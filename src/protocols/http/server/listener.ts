@@ -13,14 +13,14 @@ import { Ports, type TransportOptions } from "../../listen/ports.js";
 import type { SocketBudget } from "../../socket-budget.js";
 import type { HttpContext } from "../context.js";
 import { refuseUnread } from "../linger.js";
-import { type Problem, problemBytes, problemOf } from "../problem.js";
+import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
 import { Cors, HostNames } from "../request/origins.js";
-import { type ConnectionOptions, Connections, REFUSED_AT_ONCE_MAX } from "./connections.js";
+import { Connections, type HttpConnectionOptions, REFUSED_AT_ONCE_MAX } from "./connections.js";
 import { Http2Connections } from "./http2.js";
 import { areListenersAsExpected, type ShortcutOptions, Shortcuts } from "./shortcut.js";
 import { refuseUpgrade, ServerRequest } from "./websocket.js";
 
-export interface HttpListenerOptions extends ConnectionOptions, TransportOptions {
+export interface HttpListenerOptions extends HttpConnectionOptions, TransportOptions {
   readonly host: string;
   /** The TCP port to listen on, or 0 for any free port. */
   readonly port: number;
@@ -41,9 +41,9 @@ export interface HttpListenerOptions extends ConnectionOptions, TransportOptions
 }
 
 /** Handles the listener's requests. */
-export interface Service {
+export interface HttpHandler {
   /** Handles a request. `before` is the previous response on the same connection, if any. */
-  answer(request: IncomingMessage, response: ServerResponse, before: ServerResponse | undefined): void;
+  respond(request: IncomingMessage, response: ServerResponse, before: ServerResponse | undefined): void;
   /** Handles a publish on the fast path. Returns false to leave the request to Node's HTTP server. */
   readonly take: ShortcutOptions["take"];
   /**
@@ -71,7 +71,7 @@ export class HttpListener {
   readonly #http2: Http2Connections;
   readonly #options: HttpListenerOptions;
   #address: Promise<string> | null = null;
-  #service: Service;
+  #service: HttpHandler;
 
   constructor(options: HttpListenerOptions) {
     const headersTimeout = options.headersTimeoutMs ?? limits.connectTimeoutMs;
@@ -88,7 +88,7 @@ export class HttpListener {
     this.connections = new Connections(this.server, options);
     this.#shortcuts = new Shortcuts({
       clock: options.clock,
-      hasAnswered: this.connections.hasAnswered,
+      hasResponded: this.connections.hasResponded,
       take: (response, body) => this.#service.take(response, body),
     });
     if (areListenersAsExpected()) this.server.on("connection", (socket) => this.#shortcuts.open(socket));
@@ -99,14 +99,14 @@ export class HttpListener {
       logger,
       connections: this.connections,
       headersTimeoutMs: headersTimeout,
-      answer: (request, response) => this.#service.answer(request, response, undefined),
+      respond: (request, response) => this.#service.respond(request, response, undefined),
     });
     this.#ports = new Ports({
       ...options,
       name: "HTTP",
       logger,
       socketsMax: options.connectionsMax + REFUSED_AT_ONCE_MAX,
-      plainAnswer: problemBytes(NEEDS_TLS),
+      plainResponse: problemBytes(NEEDS_TLS),
       speaksHttp: true,
       accept: (socket) => {
         if ((socket as TLSSocket).alpnProtocol === "h2") this.#http2.accept(socket as TLSSocket);
@@ -116,11 +116,11 @@ export class HttpListener {
     this.server.prependListener("clientError", ({ rawPacket }: Error & { rawPacket?: Buffer }, socket) => {
       if (rawPacket !== undefined) this.#ports.explain(socket as Socket, rawPacket);
     });
-    const answer = (request: IncomingMessage, response: ServerResponse): void =>
-      this.#service.answer(request, response, this.connections.begun(response));
-    this.server.on("request", answer);
+    const respond = (request: IncomingMessage, response: ServerResponse): void =>
+      this.#service.respond(request, response, this.connections.begun(response));
+    this.server.on("request", respond);
     // The route sends 100 Continue itself, after it has checked the headers.
-    this.server.on("checkContinue", answer);
+    this.server.on("checkContinue", respond);
     this.server.on("upgrade", (request, _socket, head) => {
       if (this.connections.release(request.socket)) this.#service.upgrade(request, head);
       else request.socket.destroy();
@@ -152,7 +152,7 @@ export class HttpListener {
   }
 
   /** Replaces the startup handler, which responds with `not_ready`, with the real request handler. */
-  handOver(service: Service): void {
+  handOver(service: HttpHandler): void {
     this.#service = service;
   }
 
@@ -175,7 +175,7 @@ export class HttpListener {
 
   /** Closes the connections that have no request in progress. */
   closeIdle(): void {
-    this.connections.closeIdle((socket) => this.#shortcuts.isAnswering(socket));
+    this.connections.closeIdle((socket) => this.#shortcuts.isResponding(socket));
   }
 
   closeAll(): void {
@@ -202,17 +202,17 @@ export class HttpListener {
  * Returns the request handler used during startup. It serves `/healthz`, and rejects everything else with
  * `not_ready`.
  */
-function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">): Service {
+function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">): HttpHandler {
   const { waiting, httpHosts = [], corsOrigins } = context;
   const hostNames = new HostNames(httpHosts, corsOrigins, hostname(), context.tls?.service.certificate);
   // Include details only for an allowed `Host`, so that a page using DNS rebinding cannot learn the members'
   // addresses.
-  const problemFor = ({ headers }: IncomingMessage): Problem =>
+  const problemFor = ({ headers }: IncomingMessage): HttpProblem =>
     waiting !== undefined && hostNames.has(headers.host)
       ? problemOf("not_ready", `the node is starting: ${waiting()}`)
       : STARTING;
   return {
-    answer(request, response) {
+    respond(request, response) {
       // Disable keep-alive, so that the client's next request uses a new connection.
       response.shouldKeepAlive = false;
       if (!/^\/healthz(\?|$)/.test(request.url ?? ""))

@@ -16,23 +16,23 @@ import type { Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { asError } from "../../../../common/errors.js";
-import { type Login, OPEN_LOGIN } from "../../../base/access/model.js";
+import { type Identity, OPEN_IDENTITY } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import {
+  FORWARDED_REQUESTS,
+  type ForwardedRequest,
   type HttpContext,
+  identityOf,
   isReading,
-  loginOf,
   type MemberAccess,
-  PASSED_ON,
-  type PassedOn,
 } from "../context.js";
 import type { Operation } from "../routes/route.js";
 
 const CLIENT_HEADER = "jangada-client";
 
-interface PassedClient extends PassedOn {
-  readonly login: Login;
+interface ForwardedClient extends ForwardedRequest {
+  readonly login: Identity;
   readonly address: string | undefined;
   /** The log time at which the edge forwarded the request. Edges at cluster version 6 omit it. */
   readonly passedAtMs?: number;
@@ -48,7 +48,7 @@ const OF_THIS_PROCESS: ReadonlySet<string> = new Set(["node", "metrics", "client
  * Matches request headers that are not forwarded, because the edge has already handled them: those about the
  * connection, the body encoding, and the calling web page.
  */
-const NOT_PASSED =
+const NOT_FORWARDED =
   /^(?:connection|keep-alive|te|upgrade|expect|transfer-encoding|content-(?:length|encoding)|host|origin|cookie|sec-.*)$/;
 const NOT_RETURNED = /^(?:connection|keep-alive|transfer-encoding|date|vary|access-control-.*)$/;
 
@@ -56,37 +56,40 @@ const NOT_RETURNED = /^(?:connection|keep-alive|transfer-encoding|date|vary|acce
  * How long an edge waits for the member's response to begin before treating the member as hung. It is long
  * because deleting many topics is slow.
  */
-const ANSWER_MS_MAX = 120_000;
+const RESPONSE_MS_MAX = 120_000;
 /**
  * The header size limit for forwarded requests. It is raised because the attached identity may list kilobytes
  * of groups.
  */
 const HEADER_BYTES_MAX = 4 * limits.headerBytesMax;
 
-export function isPassedOn(
-  { operationId, isAnsweredByEdges }: Operation,
+export function isForwarded(
+  { operationId, isServedByEdges }: Operation,
   member: MemberAccess | undefined,
 ): boolean {
-  if (member === undefined || isAnsweredByEdges === true) return false;
+  if (member === undefined || isServedByEdges === true) return false;
   return member.isWorker || !OF_THIS_PROCESS.has(operationId);
 }
 
-export async function passOn(
+export async function forwardToMember(
   context: HttpContext,
   member: MemberAccess,
   request: FastifyRequest,
   reply: FastifyReply,
 ): Promise<void> {
-  const answer = await ask(context, member, request, reply.raw);
+  const memberResponse = await ask(context, member, request, reply.raw);
   // After a successful write, wait until this edge has applied it, so that the client's next request sees the
   // change.
-  if (!isReading(request.method) && (answer.statusCode ?? 0) < 300)
+  if (!isReading(request.method) && (memberResponse.statusCode ?? 0) < 300)
     await context.cluster.readBarrier().catch(() => undefined);
-  const headers = { ...without(answer.headers, NOT_RETURNED), ...context.cors.headersOf(request.raw) };
+  const headers = {
+    ...without(memberResponse.headers, NOT_RETURNED),
+    ...context.cors.headersOf(request.raw),
+  };
   const response = reply.hijack().raw;
-  response.writeHead(answer.statusCode ?? 502, headers);
+  response.writeHead(memberResponse.statusCode ?? 502, headers);
   // On an error, `pipeline` destroys the response, so that a truncated backup does not look complete.
-  await pipeline(answer, response).catch(() => undefined);
+  await pipeline(memberResponse, response).catch(() => undefined);
 }
 
 async function ask(
@@ -95,9 +98,9 @@ async function ask(
   { raw, body }: FastifyRequest,
   response: ServerResponse,
 ): Promise<IncomingMessage> {
-  const client: PassedClient = {
+  const client: ForwardedClient = {
     passedAtMs: context.broker.arrivalMs(),
-    login: await loginOf(context, raw),
+    login: await identityOf(context, raw),
     address: raw.socket.remoteAddress,
     listensBeyondLoopback: context.listensBeyondLoopback,
     hasOrigin: raw.headers.origin !== undefined,
@@ -110,18 +113,18 @@ async function ask(
   });
   const bytes = Buffer.isBuffer(body) ? body : undefined;
   const headers = {
-    ...without(raw.headers, NOT_PASSED),
+    ...without(raw.headers, NOT_FORWARDED),
     host: "localhost",
     ...(bytes && { "content-length": bytes.length }),
     [CLIENT_HEADER]: Buffer.from(JSON.stringify(client)).toString("base64url"),
   };
   const passed = httpRequest({ method: raw.method, path: raw.url, headers, createConnection: () => socket });
-  const cancel = context.clock.after(ANSWER_MS_MAX, () => passed.destroy());
+  const cancel = context.clock.after(RESPONSE_MS_MAX, () => passed.destroy());
   response.once("close", () => socket.destroy());
   passed.on("error", () => undefined).end(bytes);
   try {
-    const [answer] = await once(passed, "response");
-    return answer;
+    const [memberResponse] = await once(passed, "response");
+    return memberResponse;
   } catch {
     throw new JangadaError(
       isReading(raw.method) ? "not_ready" : "outcome_unknown",
@@ -142,7 +145,7 @@ function without(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeade
  * Returns the function with which a member serves a connection that carries a forwarded request. The attached
  * identity is trusted only if the edge has the cluster secret.
  */
-export function passedOnServer(
+export function forwardedRequestServer(
   { guard, broker }: HttpContext,
   route: (request: IncomingMessage, response: ServerResponse) => void,
 ): (socket: Socket, hasSecret: boolean) => void {
@@ -153,11 +156,10 @@ export function passedOnServer(
     // Drop a write that was delayed too long in transit, so that it cannot undo a newer change by the same
     // client.
     const waitedMs = broker.nowMs() - (client.passedAtMs ?? Number.POSITIVE_INFINITY);
-    if (waitedMs > limits.submitPatienceMs && !isReading(request.method))
-      return void request.socket.destroy();
+    if (waitedMs > limits.submitTimeoutMs && !isReading(request.method)) return void request.socket.destroy();
     Object.defineProperty(request.socket, "remoteAddress", { value: client.address, configurable: true });
-    guard.takeLogin(request, trusted.has(request.socket) ? client.login : OPEN_LOGIN);
-    PASSED_ON.set(request, client);
+    guard.useIdentity(request, trusted.has(request.socket) ? client.login : OPEN_IDENTITY);
+    FORWARDED_REQUESTS.set(request, client);
     route(request, response);
   });
   return (socket, hasSecret) => {
@@ -167,7 +169,7 @@ export function passedOnServer(
   };
 }
 
-function clientOf({ headers }: IncomingMessage): PassedClient | null {
+function clientOf({ headers }: IncomingMessage): ForwardedClient | null {
   try {
     return JSON.parse(Buffer.from(String(headers[CLIENT_HEADER]), "base64url").toString());
   } catch {

@@ -11,7 +11,7 @@ import type { ProtocolServer } from "../../protocol-server.js";
 import { Audit } from "../access/audit.js";
 import { Guard } from "../access/guard.js";
 import { ProxyWatch } from "../access/proxy-watch.js";
-import { AnswerBudget } from "../answer-budget.js";
+import { ResponseBudget } from "../answer-budget.js";
 import { OpenPulls } from "../consumers/open-pulls.js";
 import type { HttpContext, NodeServices } from "../context.js";
 import { refuseUnread, refuseWaiting } from "../linger.js";
@@ -22,8 +22,8 @@ import { UnknownParameters } from "../request/unknown-parameters.js";
 import { Warnings } from "../request/warnings.js";
 import { EventStreams } from "../stream/streams.js";
 import { buildApp } from "./app.js";
-import { HttpListener, type HttpListenerOptions, type Service } from "./listener.js";
-import { passedOnServer } from "./passing-on.js";
+import { type HttpHandler, HttpListener, type HttpListenerOptions } from "./listener.js";
+import { forwardedRequestServer } from "./passing-on.js";
 import { Pipeline } from "./pipeline.js";
 import { isFromEdge, refuseUpgrade, type ServeMqtt, WebSockets } from "./websocket.js";
 
@@ -62,7 +62,7 @@ export class HttpServer implements ProtocolServer {
   readonly #proxies: ProxyWatch;
   #isStopping = false;
   /** Serves a request that an edge forwards, on a connection that `edgeGate` has accepted. */
-  servePassedOn: (socket: Socket, hasSecret: boolean) => void = (socket) => socket.destroy();
+  serveForwarded: (socket: Socket, hasSecret: boolean) => void = (socket) => socket.destroy();
 
   constructor(options: HttpServerOptions, listener: HttpListener) {
     const cors = new Cors(options.corsOrigins);
@@ -83,7 +83,7 @@ export class HttpServer implements ProtocolServer {
       listensBeyondLoopback: !isLoopback(options.host),
       isStopping: () => this.#isStopping,
       bodies: new BodyReader(options.clock),
-      answers: new AnswerBudget(options.clock),
+      responseBudget: new ResponseBudget(options.clock),
     };
     this.#listener = listener;
     this.#proxies = new ProxyWatch(this.#context);
@@ -107,7 +107,7 @@ export class HttpServer implements ProtocolServer {
   async start(): Promise<string> {
     const { clock, cors, metrics } = this.#context;
     const { route, take } = await buildApp(this.#context, { streams: this.#streams, pulls: this.#pulls });
-    const answer: Service["answer"] = (request, response, before) => {
+    const respond: HttpHandler["respond"] = (request, response, before) => {
       this.#proxies.see(request);
       if (this.#isStopping) response.shouldKeepAlive = false;
       if (this.#listener.connections.isRefused(request.socket)) {
@@ -120,9 +120,9 @@ export class HttpServer implements ProtocolServer {
         refuseWaiting(clock, response, TOO_MANY_WAIT, cors.headersFor(request.headers.origin));
       }
     };
-    this.servePassedOn = passedOnServer(this.#context, route);
+    this.serveForwarded = forwardedRequestServer(this.#context, route);
     this.#listener.handOver({
-      answer,
+      respond,
       take,
       upgrade: (request, head) => {
         if (isFromEdge(request)) return this.#takeEdge(request);

@@ -66,14 +66,14 @@ export interface ShortcutOptions {
    * Returns whether Node has responded to a request on this connection and has none pending. Node must handle
    * the first request, because its timeouts depend on seeing it.
    */
-  readonly hasAnswered: (socket: Socket) => boolean;
+  readonly hasResponded: (socket: Socket) => boolean;
   /** Handles a publish on the fast path. Returns false to leave the request to Node's HTTP server. */
   readonly take: (response: WholeResponse, body: Buffer) => boolean;
 }
 
 type ChunkListener = (chunk: Buffer) => void;
 
-const KEPT = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.httpKeepAliveMs / 1_000}\r\n`;
+const KEEP_ALIVE_HEADERS = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.httpKeepAliveMs / 1_000}\r\n`;
 
 /**
  * The estimated time that Node needs to close a connection with an open event stream, mostly in later
@@ -115,15 +115,15 @@ export function areListenersAsExpected(): boolean {
 export class Shortcuts {
   readonly #options: ShortcutOptions;
   /** The connections with a fast-path publish whose response has not been sent yet. */
-  readonly #answering = new Set<Socket>();
+  readonly #responding = new Set<Socket>();
   #date = { second: 0, line: "" };
 
   constructor(options: ShortcutOptions) {
     this.#options = options;
   }
 
-  isAnswering(socket: Socket): boolean {
-    return this.#answering.has(socket);
+  isResponding(socket: Socket): boolean {
+    return this.#responding.has(socket);
   }
 
   /**
@@ -134,7 +134,7 @@ export class Shortcuts {
     const parse = socket.listeners("data").at(-1) as ChunkListener;
     const leave = (): Socket => socket.on("data", parse).off("data", read);
     const read: ChunkListener = (chunk) => {
-      if (this.#answering.has(socket)) {
+      if (this.#responding.has(socket)) {
         // Hand a pipelined request to Node's parser, but pause until the previous response is sent (RFC 9112,
         // 9.3.2).
         leave().pause().unshift(chunk);
@@ -154,17 +154,17 @@ export class Shortcuts {
     const { socket } = request;
     // Skip the fast path while output is buffered, so that Node applies backpressure to a client that does
     // not read its responses.
-    if (!socket.writable || socket.writableLength > 0 || !this.#options.hasAnswered(socket)) return false;
-    this.#answering.add(socket);
+    if (!socket.writable || socket.writableLength > 0 || !this.#options.hasResponded(socket)) return false;
+    this.#responding.add(socket);
     if (this.#options.take(new ShortResponse(request, this.#send), body)) return true;
-    this.#answering.delete(socket);
+    this.#responding.delete(socket);
     return false;
   }
 
   readonly #send = (socket: Socket, head: string, body: string, isLast: boolean): void => {
-    this.#answering.delete(socket);
+    this.#responding.delete(socket);
     if (!socket.writable) return;
-    socket.write(`${head}${this.#dateLine()}${isLast ? "" : KEPT}\r\n${body}`);
+    socket.write(`${head}${this.#dateLine()}${isLast ? "" : KEEP_ALIVE_HEADERS}\r\n${body}`);
     if (isLast) socket.destroySoon();
     else if (socket.isPaused()) socket.resume();
   };

@@ -15,7 +15,7 @@ export const CloseCode = { Normal: 1000, GoingAway: 1001, UnsupportedData: 1003 
  * The size limit for an incomplete WebSocket message until the server first responds. It fits a CONNECT
  * packet plus framing.
  */
-const UNANSWERED_BYTES_MAX = 2 * limits.connectPacketBytesMax;
+const INITIAL_BYTES_MAX = 2 * limits.connectPacketBytesMax;
 /** The shortest and the longest header of a client's frame (RFC 6455, 5.2). */
 const FRAME_HEADER_BYTES = { min: 6, max: 14 } as const;
 /**
@@ -47,7 +47,7 @@ const TOO_LARGE: ReadonlySet<string> = new Set([
  * Maps a `ws` protocol error to an error code. Returns `null` for socket errors, which count as an ordinary
  * disconnect.
  */
-function refusalOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
+function errorCodeOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
   if (code?.startsWith("WS_ERR_") !== true) return null;
   return TOO_LARGE.has(code) ? "payload_too_large" : "invalid_request";
 }
@@ -59,7 +59,7 @@ export class WebSocketStream extends Duplex implements GatheringStream {
    * The bytes received since the last complete message. They are counted only until the server first
    * responds.
    */
-  #unansweredBytes = 0;
+  #initialBytes = 0;
   /**
    * The estimated bytes of an incomplete message that `ws` is buffering. The library does not expose this
    * number.
@@ -67,7 +67,7 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   #partialBytes = 0;
   #partialChunks = 0;
   #chunkBytes = 0;
-  #isUnanswered = true;
+  #isBeforeFirstResponse = true;
   #isWanted = true;
   #hasEnded = false;
 
@@ -99,12 +99,12 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: Done): void {
-    this.#markAnswered();
+    this.#markResponded();
     this.#send(chunk, done);
   }
 
   override _writev(chunks: { chunk: Buffer }[], done: Done): void {
-    this.#markAnswered();
+    this.#markResponded();
     const { socket } = this.#options;
     const last = chunks.length - 1;
     socket.cork();
@@ -117,7 +117,7 @@ export class WebSocketStream extends Duplex implements GatheringStream {
    */
   override _final(done: Done): void {
     const { webSocket, closeCode } = this.#options;
-    this.#markAnswered();
+    this.#markResponded();
     webSocket.close(closeCode());
     done();
   }
@@ -136,7 +136,7 @@ export class WebSocketStream extends Duplex implements GatheringStream {
   }
 
   #received(data: RawData, isBinary: boolean): void {
-    this.#unansweredBytes = 0;
+    this.#initialBytes = 0;
     if (this.#hasEnded) return;
     if (!isBinary || !Buffer.isBuffer(data)) {
       this.#options.onRefused("unsupported_media_type");
@@ -167,28 +167,28 @@ export class WebSocketStream extends Duplex implements GatheringStream {
     this.#chunkBytes = chunk.length;
     this.#partialBytes += chunk.length;
     this.#partialChunks += 1;
-    if (!this.#isUnanswered) return;
-    this.#unansweredBytes += chunk.length;
-    if (this.#unansweredBytes > UNANSWERED_BYTES_MAX) this.#pauseOrResume();
+    if (!this.#isBeforeFirstResponse) return;
+    this.#initialBytes += chunk.length;
+    if (this.#initialBytes > INITIAL_BYTES_MAX) this.#pauseOrResume();
   };
 
-  #markAnswered(): void {
-    if (!this.#isUnanswered) return;
-    this.#isUnanswered = false;
-    this.#unansweredBytes = 0;
+  #markResponded(): void {
+    if (!this.#isBeforeFirstResponse) return;
+    this.#isBeforeFirstResponse = false;
+    this.#initialBytes = 0;
     this.#pauseOrResume();
   }
 
   #pauseOrResume(): void {
     const { webSocket } = this.#options;
-    const isReading = this.#isWanted && this.#unansweredBytes <= UNANSWERED_BYTES_MAX;
+    const isReading = this.#isWanted && this.#initialBytes <= INITIAL_BYTES_MAX;
     if (isReading !== webSocket.isPaused) return;
     if (isReading) webSocket.resume();
     else webSocket.pause();
   }
 
   #failed(error: Error): void {
-    const code = refusalOf(error);
+    const code = errorCodeOf(error);
     if (code !== null) this.#options.onRefused(code);
     this.#end();
   }

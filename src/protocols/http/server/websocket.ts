@@ -12,7 +12,7 @@ import { limits } from "../../../base/limits/limits.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import { type Channel, channelOf } from "../../listen/channel.js";
 import { type HttpContext, originProblem } from "../context.js";
-import { type Problem, problemBytes, problemOf } from "../problem.js";
+import { type HttpProblem, problemBytes, problemOf } from "../problem.js";
 import { pathOf } from "../request/topic-path.js";
 import type { Route } from "../routes/route.js";
 import type { Connections } from "./connections.js";
@@ -48,7 +48,7 @@ export function isFromEdge({ method, url, headers }: IncomingMessage): boolean {
   return method === "GET" && headers.upgrade === "jangada-edge" && url === "/cluster/edges";
 }
 
-function isAskedFor({ method, url = "", headers, httpVersionMinor }: IncomingMessage): boolean {
+function isWebSocketUpgrade({ method, url = "", headers, httpVersionMinor }: IncomingMessage): boolean {
   if (method !== "GET" || httpVersionMinor < 1 || headers.upgrade?.toLowerCase() !== "websocket")
     return false;
   // On other paths, require `Sec-WebSocket-Key`, because some proxies add `Upgrade` to every request.
@@ -64,7 +64,7 @@ const asking = new WeakSet<IncomingMessage>();
  */
 export class ServerRequest extends IncomingMessage {
   get upgrade(): boolean {
-    return asking.has(this) && (this.method === "CONNECT" || isAskedFor(this) || isFromEdge(this));
+    return asking.has(this) && (this.method === "CONNECT" || isWebSocketUpgrade(this) || isFromEdge(this));
   }
 
   /** Records that the request asks for an upgrade. Node's HTTP parser calls this setter. */
@@ -77,7 +77,7 @@ export class ServerRequest extends IncomingMessage {
  * Returns the error response for an unsupported WebSocket version or subprotocol, or else `null`. `ws` checks
  * the key and the header syntax.
  */
-function refusalOf({ headers }: IncomingMessage): Problem | null {
+function checkHandshake({ headers }: IncomingMessage): HttpProblem | null {
   if (headers["sec-websocket-version"] !== VERSION) {
     return problemOf("upgrade_required", `Sec-WebSocket-Version is ${VERSION}`);
   }
@@ -95,7 +95,7 @@ function refusalOf({ headers }: IncomingMessage): Problem | null {
 export function refuseUpgrade(
   { cors, metrics }: Pick<HttpContext, "cors" | "metrics">,
   { socket, headers: { origin } }: IncomingMessage,
-  problem: Problem,
+  problem: HttpProblem,
 ): void {
   metrics.refused(problem.code);
   const extra = problem.code === "upgrade_required" ? UPGRADE_HEADERS : {};
@@ -181,10 +181,10 @@ export class WebSockets {
     });
   }
 
-  #problemOf(request: IncomingMessage): Problem | null {
+  #problemOf(request: IncomingMessage): HttpProblem | null {
     if (this.#context.isStopping()) return problemOf("shutting_down");
     if (this.#connections.isRefused(request.socket)) return problemOf("too_many_connections");
-    return originProblem(this.#context, request, true) ?? refusalOf(request);
+    return originProblem(this.#context, request, true) ?? checkHandshake(request);
   }
 }
 
@@ -210,7 +210,7 @@ export const webSocketRoute: Route = {
       .optional()
       .describe("The web page's origin, which must be the node's own or be listed in `--cors-origins`."),
   },
-  answers: [{ status: 101, description: "The connection is now a WebSocket that carries MQTT packets." }],
+  responses: [{ status: 101, description: "The connection is now a WebSocket that carries MQTT packets." }],
   errors: ["invalid_request", "forbidden", "upgrade_required", "too_many_connections"],
   async serve({ raw }, reply) {
     reply.headers(UPGRADE_HEADERS);

@@ -84,10 +84,13 @@ export interface SharedBytes {
  * Empty stream data. Its `framed` buffer is empty too, because a zero-length HTTP chunk would end the
  * response.
  */
-export const NO_BYTES: SharedBytes = Object.freeze({ framed: Buffer.alloc(0), bare: Buffer.alloc(0) });
+export const EMPTY_SHARED_BYTES: SharedBytes = Object.freeze({
+  framed: Buffer.alloc(0),
+  bare: Buffer.alloc(0),
+});
 
 function frame(length: number, copyInto: (target: Buffer, at: number) => void): SharedBytes {
-  if (length === 0) return NO_BYTES;
+  if (length === 0) return EMPTY_SHARED_BYTES;
   const sizeLine = `${length.toString(16)}\r\n`;
   const framed = Buffer.allocUnsafe(sizeLine.length + length + 2);
   framed.write(sizeLine, 0, "latin1");

@@ -6,7 +6,7 @@ import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
 import { Http2Response } from "../http2-exchange.js";
 
-export interface Outlet {
+export interface StreamOutlet {
   /**
    * The socket or HTTP/2 stream to which the body is written directly, bypassing Node's response object. Its
    * buffer and `drain` event are not shared with other event streams.
@@ -30,7 +30,7 @@ function addressOf({ remoteAddress, remotePort }: Pick<Socket, "remoteAddress" |
   return `${remoteAddress ?? "?"}:${remotePort ?? 0}`;
 }
 
-class SocketOutlet implements Outlet {
+class SocketOutlet implements StreamOutlet {
   readonly wire: Socket;
   readonly isChunked: boolean;
   readonly isEncrypted: boolean;
@@ -43,7 +43,7 @@ class SocketOutlet implements Outlet {
     this.address = addressOf(socket);
   }
 
-  get protocol(): Outlet["protocol"] {
+  get protocol(): StreamOutlet["protocol"] {
     return this.isChunked ? "HTTP/1.1" : "HTTP/1.0";
   }
 
@@ -56,7 +56,7 @@ class SocketOutlet implements Outlet {
   }
 }
 
-class Http2Outlet implements Outlet {
+class Http2Outlet implements StreamOutlet {
   readonly wire: Writable;
   readonly isChunked = false;
   readonly isEncrypted = true;
@@ -80,7 +80,7 @@ class Http2Outlet implements Outlet {
 }
 
 /** Returns the transport for an event stream's response, or `null` if the client has disconnected. */
-export function outletOf(request: IncomingMessage, response: ServerResponse): Outlet | null {
+export function outletOf(request: IncomingMessage, response: ServerResponse): StreamOutlet | null {
   if (response instanceof Http2Response) return response.stream.writable ? new Http2Outlet(response) : null;
   const { socket } = response;
   return response.destroyed || socket === null || socket.destroyed ? null : new SocketOutlet(request, socket);

@@ -10,7 +10,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from "node:
 import type { Http2Session } from "node:http2";
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { type Ends, findUnanswered } from "../../../base/runtime/tcp-table.js";
+import { type Ends, findUnresponsivePeers } from "../../../base/runtime/tcp-table.js";
 import { Http2Response } from "../http2-exchange.js";
 import { isEventSource } from "./stream-formats.js";
 
@@ -43,14 +43,14 @@ function reconnects(headers: IncomingHttpHeaders): boolean {
 
 export class PresenceWatch {
   readonly #clock: Clock;
-  readonly #findUnanswered: typeof findUnanswered;
+  readonly #findUnanswered: typeof findUnresponsivePeers;
   /** The outstanding PING of each HTTP/2 connection. All event streams on the connection share it. */
   readonly #pings = new WeakMap<Http2Session, Promise<void>>();
   readonly #sockets = new Map<WatchedStream, Ends>();
   #cancelLooks: Cancel = () => undefined;
   #renewed = 0;
 
-  constructor(clock: Clock, find = findUnanswered) {
+  constructor(clock: Clock, find = findUnresponsivePeers) {
     this.#clock = clock;
     this.#findUnanswered = find;
   }

@@ -2,7 +2,7 @@
  * Determines whether retention has removed messages of a stream with `until=end`. Its client could otherwise
  * wait forever for an end message that has been removed.
  */
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
 /**
@@ -17,7 +17,7 @@ export type Removal = "none" | "some" | "all";
  * been removed, it also occurs for a new topic that has no messages yet.
  */
 export function removalOf(
-  broker: Pick<Broker, "topics" | "messages">,
+  broker: Pick<NodeBroker, "topics" | "messages">,
   filters: FilterSet,
   after: number,
 ): Removal {

@@ -6,7 +6,7 @@
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
 import { limits } from "../../../base/limits/limits.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { asBuffer, envelopeJson } from "../message/envelope.js";
@@ -85,9 +85,9 @@ function mayMistakeBlankLines(headers: IncomingHttpHeaders): boolean {
  * The kind of SSE client, which decides how its last event id is updated between messages: by an id-only
  * block, by a `position` event, or by an `id` field without a blank line.
  */
-export type Reader = "standard" | "eventSource" | "withoutBlankLines";
+export type SseClientKind = "standard" | "eventSource" | "withoutBlankLines";
 
-export function readerOf(headers: IncomingHttpHeaders): Reader {
+export function sseClientKindOf(headers: IncomingHttpHeaders): SseClientKind {
   if (isEventSource(headers)) return "eventSource";
   return mayMistakeBlankLines(headers) ? "withoutBlankLines" : "standard";
 }
@@ -177,7 +177,7 @@ export function writePayload(
 }
 
 /** Writes a JSON record as an SSE event. One `data:` field is enough, because JSON escapes line breaks. */
-export function writeRecord(
+export function writeRecordEvent(
   writer: BatchBuffer,
   id: string | null,
   json: string,
@@ -193,7 +193,7 @@ export const EVENT_STREAM_TYPE = "text/event-stream";
 export const NDJSON_TYPE = "application/x-ndjson";
 
 /** The message that ends a stream with `until=end`. */
-export interface End {
+export interface StreamEnd {
   readonly topic: string;
   readonly position: number;
 }
@@ -207,7 +207,7 @@ export interface EncodedBatch extends SharedBytes {
    * The batch's first end-of-stream message if the stream uses `until=end`, or else `null`. The batch is
    * truncated after it, unless it is a batch of retained messages.
    */
-  readonly end: End | null;
+  readonly end: StreamEnd | null;
 }
 
 export interface StreamFormat {
@@ -265,7 +265,7 @@ export interface StreamFormats {
    * Returns the cached format for a style and kind of client. `reader` affects only control output such as
    * heartbeats, not the encoding of messages.
    */
-  of(style: StreamStyle, reader?: Reader): StreamFormat;
+  of(style: StreamStyle, reader?: SseClientKind): StreamFormat;
 }
 
 type Frame = Omit<StreamFormat, "encoder" | "retained">;
@@ -288,7 +288,7 @@ function placedBy(place: (id: string) => string): Frame {
   return { ...sseFrame, opening, place, heartbeat: (id) => heartbeat(id, place) };
 }
 
-const SSE_FRAMES: Readonly<Record<Reader, Frame>> = {
+const SSE_FRAMES: Readonly<Record<SseClientKind, Frame>> = {
   standard: sseFrame,
   eventSource: placedBy(positionEvent),
   withoutBlankLines: placedBy(idField),
@@ -323,14 +323,19 @@ const NAMINGS: Readonly<Record<StreamStyle["naming"], (message: StoredMessage) =
   topic: ({ topic: { name } }) => (isEventName(name) ? name : null),
 };
 
-function writerOf({ body, naming }: StreamStyle, broker: Pick<Broker, "state">): WriteOne {
+function writerOf({ body, naming }: StreamStyle, broker: Pick<NodeBroker, "state">): WriteOne {
   const nameOf = NAMINGS[naming];
   if (body === "raw")
     return (out, message, id, setsId) =>
       writePayload(out, setsId ? id : null, message.payload, nameOf(message));
   if (body === "json")
     return (out, message, id, setsId) =>
-      writeRecord(out, setsId ? id : null, envelopeJson(message, id, broker.state.calendar), nameOf(message));
+      writeRecordEvent(
+        out,
+        setsId ? id : null,
+        envelopeJson(message, id, broker.state.calendar),
+        nameOf(message),
+      );
   return (out, message, id) => {
     out.utf8(envelopeJson(message, id, broker.state.calendar));
     out.byte(LF);
@@ -338,14 +343,18 @@ function writerOf({ body, naming }: StreamStyle, broker: Pick<Broker, "state">):
 }
 
 function encodingOf(
-  broker: Pick<Broker, "eventId" | "nowMs" | "state">,
+  broker: Pick<NodeBroker, "eventId" | "nowMs" | "state">,
   writer: BatchBuffer,
   style: StreamStyle,
 ): Encoding {
   const write = writerOf(style, broker);
   const withIds = new LargeEvents<EncodedBatch>();
   const withoutIds = new LargeEvents<EncodedBatch>();
-  const encode = (messages: readonly StoredMessage[], setsId: boolean, end: End | null): EncodedBatch => {
+  const encode = (
+    messages: readonly StoredMessage[],
+    setsId: boolean,
+    end: StreamEnd | null,
+  ): EncodedBatch => {
     const nowMs = broker.nowMs();
     return (setsId ? withIds : withoutIds).encoded(messages, nowMs, () =>
       writeAll(messages, setsId, end, nowMs),
@@ -354,7 +363,7 @@ function encodingOf(
   const writeAll = (
     messages: readonly StoredMessage[],
     setsId: boolean,
-    end: End | null,
+    end: StreamEnd | null,
     nowMs: number,
   ): EncodedBatch => {
     let written = 0;
@@ -374,7 +383,7 @@ function encodingOf(
   };
   // An expired end-of-stream message is not sent, but still ends the stream. Otherwise the client would wait
   // forever.
-  const endIn = (messages: readonly StoredMessage[]): End | null => {
+  const endIn = (messages: readonly StoredMessage[]): StreamEnd | null => {
     const last = style.untilEnd ? messages.find(({ properties }) => marksOf(properties).end) : undefined;
     return last === undefined ? null : { topic: last.topic.name, position: last.position };
   };
@@ -394,14 +403,14 @@ function encodingOf(
   };
 }
 
-function kept<Value>(values: Map<string, Value>, key: string, make: () => Value): Value {
+function getOrCreate<Value>(values: Map<string, Value>, key: string, make: () => Value): Value {
   const value = values.get(key) ?? make();
   values.set(key, value);
   return value;
 }
 
 /** Creates the stream formats for one HTTP server. `broker` supplies event ids and the current time. */
-export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs" | "state">): StreamFormats {
+export function createStreamFormats(broker: Pick<NodeBroker, "eventId" | "nowMs" | "state">): StreamFormats {
   const writer = new BatchBuffer();
   const encodings = new Map<string, Encoding>();
   const formats = new Map<string, StreamFormat>();
@@ -409,9 +418,9 @@ export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs" | "
     of(style, reader = "standard") {
       const { body, naming, untilEnd } = style;
       const key = `${body} ${body === "lines" ? "none" : naming} ${untilEnd}`;
-      return kept(formats, `${key} ${reader}`, () => {
+      return getOrCreate(formats, `${key} ${reader}`, () => {
         const frame = body === "lines" ? lineFrame : SSE_FRAMES[reader];
-        const encoding = kept(encodings, key, () => encodingOf(broker, writer, style));
+        const encoding = getOrCreate(encodings, key, () => encodingOf(broker, writer, style));
         return { ...(untilEnd ? awaitingEnd(frame) : frame), ...encoding };
       });
     },

@@ -16,22 +16,22 @@ import { isStoredName, isTopicFilter, isWildcard } from "../../../base/topic-nam
 import type { Warn } from "../../../config/units.js";
 import type { PresenceRequest } from "../../../services/presences.js";
 import { FilterSet } from "../../../topics/filter-set.js";
-import type { Past } from "../../past-rules.js";
+import type { ReplayWindow } from "../../past-rules.js";
 import { presenceOf } from "../../presence-rules.js";
 import { isLost } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { preferredType } from "../request/accept.js";
-import { pastOf } from "../request/past.js";
+import { parseReplayQuery } from "../request/past.js";
 import { Query } from "../request/query.js";
 import { topicFilterOf } from "../request/topic-path.js";
 import { type Cursor, readCursor } from "./cursor.js";
 import {
   EVENT_STREAM_TYPE,
   NDJSON_TYPE,
-  readerOf,
   type StreamFormat,
   type StreamFormats,
   type StreamStyle,
+  sseClientKindOf,
 } from "./stream-formats.js";
 
 /**
@@ -59,7 +59,7 @@ export interface StreamPlan {
    * The replay requested by `?last=` and `?since=`, or `null` if there is none or an event id overrides it.
    * Once resolved to a position, it replaces `start`.
    */
-  readonly past: Past | null;
+  readonly history: ReplayWindow | null;
   /**
    * Whether the client's cursor shows that the stream has already ended. It is `null` without `until=end`.
    */
@@ -76,7 +76,7 @@ export interface StreamPlan {
   readonly retained: "none" | "older" | "all";
 }
 
-const NO_SHARES =
+const NO_SHARED_SUBSCRIPTIONS =
   "streams cannot join a shared subscription: use the filter without $share/NAME/, or subscribe over MQTT";
 
 export function filtersOf(names: readonly string[]): FilterSet {
@@ -87,7 +87,7 @@ export function filtersOf(names: readonly string[]): FilterSet {
     );
   }
   for (const name of names) {
-    if (name.startsWith("$share/")) throw new JangadaError("invalid_topic", NO_SHARES);
+    if (name.startsWith("$share/")) throw new JangadaError("invalid_topic", NO_SHARED_SUBSCRIPTIONS);
     if (!isTopicFilter(name)) throw new JangadaError("invalid_filter");
     if (!isWildcard(name) && !isStoredName(name)) throw new JangadaError("invalid_topic");
   }
@@ -172,14 +172,14 @@ export function streamPlanOf(
   const given = resumed ?? queryCursor(query) ?? query.one("from");
   const cursor = given === undefined ? undefined : readCursor(given);
   const style = styleOf(request, query, isBare);
-  const past = pastOf(query, warn);
+  const history = parseReplayQuery(query, warn);
   const start = startOf(context, cursor?.id, resumed === undefined);
   return {
     filters,
     presence,
-    format: formats.of(style, readerOf(request.headers)),
+    format: formats.of(style, sseClientKindOf(request.headers)),
     start,
-    past: typeof start === "number" ? null : past,
+    history: typeof start === "number" ? null : history,
     end: style.untilEnd ? (cursor?.end ?? "to come") : null,
     isStartFound: false,
     lostId: cursor && typeof start === "number" && isLost(cursor.id, start) ? cursor.id : undefined,

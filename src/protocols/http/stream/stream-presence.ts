@@ -2,11 +2,11 @@
  * Manages the presence that an event stream holds. It is acquired before the stream opens, so that a failure
  * can still be sent as an HTTP error.
  */
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { Hold, PresenceRequest, Presences } from "../../../services/presences.js";
-import { refusal } from "../access/requirement.js";
+import type { Hold, PresenceRequest, PresenceService } from "../../../services/presences.js";
+import { accessError } from "../access/requirement.js";
 
 export class StreamPresence {
   /**
@@ -16,20 +16,20 @@ export class StreamPresence {
   readonly #hold: Hold;
   readonly #holdForRenewal: () => Hold;
   readonly #topic: string;
-  readonly #login: Login;
+  readonly #identity: Identity;
   #isRevoked = false;
 
   /** Acquires the presence. The caller must have checked the client's permission to write its topic. */
-  constructor(presences: Pick<Presences, "hold">, request: PresenceRequest, login: Login) {
+  constructor(presences: Pick<PresenceService, "hold">, request: PresenceRequest, identity: Identity) {
     this.#topic = request.topic;
-    this.#login = login;
+    this.#identity = identity;
     const ended = (): void => {
       this.#isRevoked = true;
       this.onRevoked();
     };
-    this.#hold = presences.hold({ ...request, login, clientId: "", ended });
+    this.#hold = presences.hold({ ...request, identity, clientId: "", ended });
     this.#holdForRenewal = () =>
-      presences.hold({ ...request, graceMs: limits.renewalGraceMs, login, clientId: "", ended });
+      presences.hold({ ...request, graceMs: limits.renewalGraceMs, identity, clientId: "", ended });
   }
 
   /**
@@ -46,7 +46,7 @@ export class StreamPresence {
 
   /** Throws an access error if the permission to write the presence topic has been revoked. */
   assertHeld(): void {
-    if (this.#isRevoked) throw refusal(this.#login, `write ${JSON.stringify(this.#topic)}`);
+    if (this.#isRevoked) throw accessError(this.#identity, `write ${JSON.stringify(this.#topic)}`);
   }
 
   /**

@@ -8,10 +8,10 @@
 import type { ServerResponse } from "node:http";
 import type { Writable } from "node:stream";
 import type { Scheduler } from "../../../../common/scheduler.js";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import type { Backlog } from "../../../services/overview/lags.js";
+import type { ConnectionBacklog } from "../../../services/overview/lags.js";
 import type { Meter, Meters } from "../../../services/overview/meters.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topics/subscriber.js";
@@ -21,9 +21,9 @@ import type { RetainedQueue } from "../../retained-queue.js";
 import { SendQueue } from "../../send-queue.js";
 import { chunkOf, type SharedBytes } from "./chunked.js";
 import { withEndReached, withRetainedToCome } from "./cursor.js";
-import type { Outlet } from "./outlet.js";
+import type { StreamOutlet } from "./outlet.js";
 import type { Removal } from "./removal.js";
-import type { End, StreamFormat } from "./stream-formats.js";
+import type { StreamEnd, StreamFormat } from "./stream-formats.js";
 
 const RETAINED_PAGE_MESSAGES = 256;
 
@@ -33,12 +33,12 @@ const RETAINED_PAGE_MESSAGES = 256;
  */
 export const HEARTBEATS_PER_PERIOD = 5;
 
-export interface StreamOptions {
+export interface EventStreamOptions {
   readonly id: string;
   readonly response: ServerResponse;
-  readonly outlet: Outlet;
+  readonly outlet: StreamOutlet;
   readonly format: StreamFormat;
-  readonly login: Login;
+  readonly identity: Identity;
   /** The stream's filters, restricted to the topics that the client may read. */
   readonly filters: FilterSet;
   /** The retained messages to send before any others. The queue is empty if none were requested. */
@@ -72,7 +72,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   readonly id: string;
   readonly writesLater: boolean;
   meter: Meter | null = null;
-  readonly #options: StreamOptions;
+  readonly #options: EventStreamOptions;
   readonly #wire: Writable;
   readonly #output: SendQueue;
   readonly #isChunked: boolean;
@@ -84,17 +84,17 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   /**
    * Whether all retained messages have been sent, so that event ids no longer need the `~retained` suffix.
    */
-  #isPlaced = false;
+  #hasSentRetained = false;
   #over = false;
   /**
    * The first retained message with the end-of-stream flag, if any. The stream ends when its cursor reaches
    * that message.
    */
-  #retainedEnd: End | null = null;
+  #retainedEnd: StreamEnd | null = null;
   #isComplete = false;
   #isEvicted = false;
 
-  constructor(options: StreamOptions) {
+  constructor(options: EventStreamOptions) {
     this.id = options.id;
     this.#options = options;
     this.#filters = options.filters;
@@ -102,7 +102,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#isChunked = options.outlet.isChunked;
     this.writesLater = options.outlet.protocol === "HTTP/2";
     const account = new BufferAccount(this);
-    account.user = options.login.user;
+    account.user = options.identity.user;
     this.#output = new SendQueue({
       stream: this.#wire,
       budget: options.buffers,
@@ -125,16 +125,17 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     response.writeHead(200, headers);
     response.flushHeaders();
     const { lostId, retained, startId } = this.#options;
-    this.#isPlaced = retained.isEmpty;
-    const id = startId === null || this.#isPlaced ? startId : withRetainedToCome(startId);
-    const gap = lostId === undefined || startId === null ? "" : format.gap(lostId, startId, this.#isPlaced);
+    this.#hasSentRetained = retained.isEmpty;
+    const id = startId === null || this.#hasSentRetained ? startId : withRetainedToCome(startId);
+    const gap =
+      lostId === undefined || startId === null ? "" : format.gap(lostId, startId, this.#hasSentRetained);
     this.#write(chunkOf(format.opening + gap + (id === null ? "" : format.place(id))));
     this.#sendRetained();
     this.#wire.uncork();
   }
 
-  get login(): Login {
-    return this.#options.login;
+  get identity(): Identity {
+    return this.#options.identity;
   }
 
   /** Whether the stream uses `until=end` and has reached its end-of-stream message. */
@@ -144,7 +145,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   /** Whether the stream has sent every matching message that this node has. */
   get isCaughtUp(): boolean {
-    return this.#isPlaced && this.#subscription?.behind === false && this.#output.backlogBytes === 0;
+    return this.#hasSentRetained && this.#subscription?.behind === false && this.#output.backlogBytes === 0;
   }
 
   get filters(): FilterSet {
@@ -177,11 +178,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
    */
   moved(cursor: number): void {
     const end = this.#retainedEnd;
-    if (end !== null && this.#isPlaced && cursor >= end.position) this.#complete(end);
+    if (end !== null && this.#hasSentRetained && cursor >= end.position) this.#complete(end);
   }
 
   isWritable(): boolean {
-    return this.#options.retained.isEmpty && this.#hasRoom();
+    return this.#options.retained.isEmpty && this.#hasCapacity();
   }
 
   gap(after: number, resumedAt: number): void {
@@ -212,7 +213,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     const { eventId, format } = this.#options;
     this.#silentFor += 1;
     if (this.#silentFor < HEARTBEATS_PER_PERIOD || this.#output.backlogBytes > 0) return;
-    if (this.#over || !this.#isPlaced) return;
+    if (this.#over || !this.#hasSentRetained) return;
     if (this.#subscription !== null)
       this.#write(chunkOf(format.heartbeat(eventId(this.#subscription.cursor))));
   }
@@ -285,7 +286,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
       id: this.id,
       edge: this.edge,
       protocol: this.#options.outlet.protocol,
-      user: this.login.user,
+      user: this.identity.user,
       address: this.#options.outlet.address,
       connectedAtMs,
       subscriptions: filters.asked.map(({ filter }) => filter),
@@ -293,12 +294,12 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     };
   }
 
-  backlog(): Backlog | null {
+  backlog(): ConnectionBacklog | null {
     if (!this.#subscription?.behind) return null;
     return { cursor: this.#subscription.cursor, subscriptions: this.#filters.asked, unacknowledged: 0 };
   }
 
-  #complete({ topic, position }: End): void {
+  #complete({ topic, position }: StreamEnd): void {
     const { eventId, format } = this.#options;
     this.#isComplete = true;
     this.end(format.end(topic, withEndReached(eventId(position))));
@@ -323,7 +324,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     if (!this.#over && this.#options.retained.isEmpty) this.#subscription?.resume();
   };
 
-  #hasRoom(): boolean {
+  #hasCapacity(): boolean {
     return !this.#isEvicted && this.#output.backlogBytes < limits.subscriberBufferBytesMax;
   }
 
@@ -333,7 +334,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
    */
   #sendRetained(): void {
     const { filters, format, retained, scheduler, startId } = this.#options;
-    for (let page = 0; !retained.isEmpty && !this.#over && this.#hasRoom(); page += 1) {
+    for (let page = 0; !retained.isEmpty && !this.#over && this.#hasCapacity(); page += 1) {
       if (page > 0 && scheduler.isDue()) {
         scheduler.later(this.#drained, "retained messages");
         return;
@@ -342,8 +343,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
       this.#retainedEnd ??= encoded.end;
       this.#send(encoded);
     }
-    if (this.#isPlaced || this.#over || !retained.isEmpty) return;
-    this.#isPlaced = true;
+    if (this.#hasSentRetained || this.#over || !retained.isEmpty) return;
+    this.#hasSentRetained = true;
     // Check for a retained end-of-stream message before sending the start id, because a client that resumed
     // from that id would never see the end.
     if (this.#subscription !== null) this.moved(this.#subscription.cursor);

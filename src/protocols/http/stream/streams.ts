@@ -3,7 +3,7 @@
  * shared timer.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import { streamPrefixOf } from "../../../services/overview/clients/node-clients.js";
@@ -12,14 +12,19 @@ import { BUFFERS_FULL, type BufferBudget } from "../../buffer-budget.js";
 import {
   ConnectionLog,
   connectionLost,
-  type Departure,
   DISCONNECTED,
+  type DisconnectReason,
   KICKED,
   STOPPING,
 } from "../../connection-log.js";
 import type { ConnectedClient } from "../../protocol-server.js";
 import { RetainedQueue } from "../../retained-queue.js";
-import { accountWithRoom, keptFilters, readableFilters, takePlace } from "../access/stream-rights.js";
+import {
+  checkStreamQuota,
+  readableFilters,
+  reauthorizeFilters,
+  reserveStreamQuota,
+} from "../access/stream-rights.js";
 import type { HttpContext } from "../context.js";
 import { outletOf } from "./outlet.js";
 import { PresenceWatch, type WatchedStream } from "./presence-watch.js";
@@ -36,22 +41,22 @@ const STREAM_HEADERS = Object.freeze({
   "X-Content-Type-Options": "nosniff",
 });
 
-const REVOKED: Departure = {
+const REVOKED: DisconnectReason = {
   code: "not_authorized",
   detail: "the login has ended, or a right that this stream needs was revoked",
 };
-const EXPIRED: Departure = { code: "login_expired", detail: "the login has expired" };
-const FAILED: Departure = { code: "internal", detail: "the stream failed" };
-const COMPLETE: Departure = { code: "ended", detail: "the stream has sent its last message" };
-const RENEWED: Departure = {
+const EXPIRED: DisconnectReason = { code: "login_expired", detail: "the login has expired" };
+const FAILED: DisconnectReason = { code: "internal", detail: "the stream failed" };
+const COMPLETE: DisconnectReason = { code: "ended", detail: "the stream has sent its last message" };
+const RENEWED: DisconnectReason = {
   code: "renewed",
   detail: "the client is to connect again, to show that it is present",
 };
-const SILENT: Departure = { code: "connection_lost", detail: "the client has stopped answering" };
-const TOPIC_DELETED: Departure = { code: "topic_not_found", detail: "the stream's topic was deleted" };
+const SILENT: DisconnectReason = { code: "connection_lost", detail: "the client has stopped answering" };
+const TOPIC_DELETED: DisconnectReason = { code: "topic_not_found", detail: "the stream's topic was deleted" };
 
 /** Returns the response headers for an event stream. */
-export function streamHeaders(format: StreamFormat, { by }: Login): Readonly<Record<string, string>> {
+export function streamHeaders(format: StreamFormat, { by }: Identity): Readonly<Record<string, string>> {
   const unstored = by === "open" ? {} : { "Cache-Control": `no-store, ${STREAM_HEADERS["Cache-Control"]}` };
   return { "Content-Type": format.mediaType, ...STREAM_HEADERS, ...unstored };
 }
@@ -89,7 +94,7 @@ export class EventStreams {
     request: IncomingMessage,
     response: ServerResponse,
     plan: StreamPlan,
-    login: Login,
+    identity: Identity,
     extraHeaders: Readonly<Record<string, string>>,
     presence: StreamPresence | null,
   ): boolean {
@@ -97,8 +102,8 @@ export class EventStreams {
     const outlet = outletOf(request, response);
     if (outlet === null) return false;
     const { format, start } = plan;
-    const filters = readableFilters(gate, login, plan.filters);
-    const account = accountWithRoom(gate, login, filters);
+    const filters = readableFilters(gate, identity, plan.filters);
+    const account = checkStreamQuota(gate, identity, filters);
     const id = `${this.#idPrefix}${this.#nextId}`;
     this.#nextId += 1;
     const retained = new RetainedQueue(broker);
@@ -110,7 +115,7 @@ export class EventStreams {
       response,
       outlet,
       format,
-      login,
+      identity,
       filters,
       retained,
       startId: start === "earliest" ? null : broker.eventId(after ?? broker.head),
@@ -125,7 +130,7 @@ export class EventStreams {
         if (!this.#open.delete(id)) return;
         cancelExpiry();
         cancelWatch?.();
-        leavePlace();
+        releaseQuota();
         presence?.release();
         if (stream.isComplete) this.#ending(stream, COMPLETE);
         // If no reason has been logged yet, a cleanly ended response means that the stream's topic was
@@ -146,14 +151,14 @@ export class EventStreams {
       },
     });
     const subscription = broker.subscribe({ filters, sink: stream, after });
-    const leavePlace = takePlace(account, filters);
-    const cancelExpiry = gate.atExpiry(login, () => this.#ending(stream, EXPIRED).revoke());
+    const releaseQuota = reserveStreamQuota(account, filters);
+    const cancelExpiry = gate.atExpiry(identity, () => this.#ending(stream, EXPIRED).revoke());
     if (presence !== null) presence.onRevoked = () => this.#ending(stream, REVOKED).revoke();
     const cancelWatch =
       presence && this.#presenceWatch.add(request, response, this.#watched(stream, presence));
     this.#open.set(id, stream);
     this.#log.arrived(stream.view(), {});
-    stream.open(subscription, { ...extraHeaders, ...streamHeaders(format, login) });
+    stream.open(subscription, { ...extraHeaders, ...streamHeaders(format, identity) });
     return true;
   }
 
@@ -162,9 +167,9 @@ export class EventStreams {
    * `since` found nothing because retention removed every message, a stream with `until=end` starts at 0, so
    * that it reports the gap.
    */
-  #cursorOf({ start, past, end }: StreamPlan, filters: FilterSet, retained: RetainedQueue): number | null {
+  #cursorOf({ start, history, end }: StreamPlan, filters: FilterSet, retained: RetainedQueue): number | null {
     if (
-      past !== null &&
+      history !== null &&
       end !== null &&
       retained.isEmpty &&
       removalOf(this.#context.broker, filters, 0) === "all"
@@ -178,7 +183,7 @@ export class EventStreams {
     // Force a reconnect only if the client is caught up and the node can accept it again. A lagging client
     // would notice the close too late, and a browser stops retrying once it is rejected.
     const mayRenew = (): boolean =>
-      stream.isCaughtUp && broker.memory.lackFor(stream.login.user) === null && broker.readiness().ready;
+      stream.isCaughtUp && broker.memory.lackFor(stream.identity.user) === null && broker.readiness().ready;
     return {
       lost: () => this.#ending(stream, SILENT).destroy(),
       renew: async () => {
@@ -190,7 +195,7 @@ export class EventStreams {
   /**
    * Logs why a stream is ending, unless a reason has already been logged. Returns the stream for chaining.
    */
-  #ending(stream: EventStream, departure: Departure): EventStream {
+  #ending(stream: EventStream, departure: DisconnectReason): EventStream {
     if (!this.#ended.has(stream)) this.#log.left(stream.view(), departure);
     this.#ended.add(stream);
     return stream;
@@ -200,11 +205,11 @@ export class EventStreams {
    * Reauthorizes the affected streams after the access rules change. Revocations are applied first, because
    * extending one stream's filters flushes pending messages to every stream that shares its topic broker.
    */
-  #review(isTouched: (login: Login) => boolean): void {
+  #review(isTouched: (identity: Identity) => boolean): void {
     const widened = new Map<EventStream, FilterSet>();
     for (const stream of this.#open.values()) {
-      if (!isTouched(stream.login)) continue;
-      const filters = keptFilters(this.#context.gate, stream.login, stream.filters);
+      if (!isTouched(stream.identity)) continue;
+      const filters = reauthorizeFilters(this.#context.gate, stream.identity, stream.filters);
       if (filters === null) this.#ending(stream, REVOKED).revoke();
       else if (filters !== stream.filters) widened.set(stream, filters);
     }

@@ -1,6 +1,6 @@
 /** Submits a transaction for a route, and counts its messages in the publish metrics. */
 import type { FastifyReply } from "fastify";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import type { TransactionCommand, Write } from "../../../state-machine/command.js";
 import type { Failed, Published } from "../../../state-machine/effects.js";
 import type { HttpContext } from "../context.js";
@@ -13,15 +13,17 @@ export function payloadBytesOf(writes: readonly Write[]): number {
  * Submits a transaction and resolves with its result. The caller must have checked the permissions in this
  * turn of the event loop. Each write must have exactly one message.
  */
-export function commit(
+export function commitTransaction(
   { broker, meters, metrics }: HttpContext,
   reply: FastifyReply,
-  login: Login,
+  identity: Identity,
   command: TransactionCommand,
 ): Promise<Published | Failed> {
   const messages = command.writes.length;
   const bytes = payloadBytesOf(command.writes);
-  meters.ofHttpPublisher(login.user, reply.request.raw.socket.remoteAddress ?? "?").received(messages, bytes);
+  meters
+    .ofHttpPublisher(identity.user, reply.request.raw.socket.remoteAddress ?? "?")
+    .received(messages, bytes);
   return new Promise((resolve) => {
     broker.submit(
       command,
@@ -34,7 +36,7 @@ export function commit(
         }
         resolve(result);
       },
-      login,
+      identity,
     );
   });
 }

@@ -7,8 +7,8 @@ import { invalid, JangadaError } from "../../../base/errors.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
 import { PINS_SINCE } from "../../../state-machine/behaviour.js";
 import { NO_PROPERTIES } from "../../../state-machine/command.js";
-import { refusal } from "../access/requirement.js";
-import { loginOf, submitted } from "../context.js";
+import { accessError } from "../access/requirement.js";
+import { identityOf, submitted } from "../context.js";
 import { withinRate } from "../publish/publish-guard.js";
 import { NO_CONTENT, type Route, route, WRITE_ERRORS } from "../routes/route.js";
 
@@ -24,13 +24,13 @@ export const pinRoutes: readonly Route[] = [
     operationId: "showPins",
     method: "GET",
     summary: "Lists the charts that the caller has pinned on the dashboard",
-    answer: {
+    response: {
       status: 200,
       description: "The pins, read from this node's local state. Null if the caller has never stored any.",
       body: z.object({ pins: pins.nullable() }).meta({ id: "Pins" }),
     },
     async handle({ request }, context) {
-      const { user } = await loginOf(context, request);
+      const { user } = await identityOf(context, request);
       const [stored] =
         user === "" && !context.gate.isOpen ? [] : context.broker.messages.retained(pinsTopicOf(user));
       return { pins: stored === undefined ? null : JSON.parse(Buffer.from(stored.payload).toString()) };
@@ -43,26 +43,26 @@ export const pinRoutes: readonly Route[] = [
     method: "PUT",
     summary: "Replaces the caller's pinned charts",
     body: z.strictObject({ pins }).meta({ id: "NewPins" }),
-    answer: NO_CONTENT,
+    response: NO_CONTENT,
     errors: ["upgrade_pending", "too_many_topics", "retained_full", ...WRITE_ERRORS],
     async handle({ body, request }, context) {
-      const login = await loginOf(context, request);
+      const identity = await identityOf(context, request);
       // Reject anonymous clients, because they would all share one set of pins and overwrite each other's
       // changes.
-      if (login.user === "" && !context.gate.isOpen) throw refusal(login, "keep pins on the node");
-      if (context.broker.state.behaviour < PINS_SINCE) throw new JangadaError("upgrade_pending");
+      if (identity.user === "" && !context.gate.isOpen) throw accessError(identity, "keep pins on the node");
+      if (context.broker.state.clusterVersion < PINS_SINCE) throw new JangadaError("upgrade_pending");
       const payload = Buffer.from(JSON.stringify(body.pins));
       if (payload.length > BYTES_MAX) throw invalid(`all pins together have at most ${BYTES_MAX} bytes`);
-      await withinRate(context, login, 1, payload.length);
+      await withinRate(context, identity, 1, payload.length);
       const message = { payload, contentType: "application/json", expiresAtMs: 0, properties: NO_PROPERTIES };
       await submitted(
         context,
         {
-          ...{ kind: "publish", topic: pinsTopicOf(login.user), autoCreate: true },
+          ...{ kind: "publish", topic: pinsTopicOf(identity.user), autoCreate: true },
           ...{ idempotency: null, publisher: 0, receipt: null },
           messages: [{ ...message, qos: 1, retain: true }],
         },
-        login,
+        identity,
       );
     },
   }),

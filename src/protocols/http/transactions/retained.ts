@@ -3,10 +3,10 @@
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { TransactionCommand } from "../../../state-machine/command.js";
 import type { Published, StoredMessage } from "../../../state-machine/effects.js";
 import { JsonFault, readPatch } from "../../../state-machine/transactions/merge-patch.js";
@@ -15,25 +15,31 @@ import { traceHeaderSchemas, withTrace } from "../../trace.js";
 import { versionIn } from "../../version-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency, positionHeader, positionHeaderSchema } from "../consistency.js";
-import { loginOf } from "../context.js";
+import { identityOf } from "../context.js";
 import { loadedPayloadHeaders } from "../message/bare-payload.js";
 import { asBuffer, envelopeJson, envelopeSchema } from "../message/envelope.js";
 import { withMarks } from "../message/marks.js";
 import {
-  answeredPropertySchemas,
   propertiesOf,
   propertyHeaderSchemas,
   propertyHeaders,
+  responsePropertySchemas,
 } from "../message/properties.js";
 import { conditionalWrite, conditionHeaders, conditionsOf, errorOf } from "../publish/conditions.js";
 import { withinRate } from "../publish/publish-guard.js";
 import { type PublishTarget, publishQuery, publishTargetOf } from "../publish/publish-target.js";
-import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
+import {
+  checkedKey,
+  digestOf,
+  keyHeader,
+  replayedHeader,
+  storedIdempotencyKey,
+} from "../request/idempotency-key.js";
 import { topicNameOf, topicParams } from "../request/topic-path.js";
 import { JSON_TYPE } from "../routes/history-page.js";
 import { anyBytes, type Call, type Route, type RouteContext, route, WRITE_ERRORS } from "../routes/route.js";
 import { topicNamed } from "../routes/topics.js";
-import { commit } from "./commit.js";
+import { commitTransaction } from "./commit.js";
 
 const PATH = "/topics/:topic/retained";
 const PATCH_TYPE = "application/merge-patch+json";
@@ -41,7 +47,7 @@ const versionHeader = {
   ETag: z.string().describe("The version of the retained message: its event id, in quotes."),
 };
 
-function retainedOf(broker: Broker, topic: string): StoredMessage | undefined {
+function retainedOf(broker: NodeBroker, topic: string): StoredMessage | undefined {
   return broker.messages.retained(topic)[0];
 }
 
@@ -82,7 +88,7 @@ function assertPatch({ payloadBytesMax }: RouteContext, { headers }: IncomingMes
 function patchCommand(
   { autoCreate, payloadBytesMax }: RouteContext,
   request: IncomingMessage,
-  login: Login,
+  identity: Identity,
   { name: topic, qos, expiresSeconds, marks }: PublishTarget,
   payload: Buffer,
 ): TransactionCommand {
@@ -99,7 +105,10 @@ function patchCommand(
         { payload, contentType: "application/json", qos, retain: true, expiresAtMs: 0, properties },
       ]),
       autoCreate,
-      idempotency: key === undefined ? null : { key: keyOf(login, key), digest: digestOf(options, payload) },
+      idempotency:
+        key === undefined
+          ? null
+          : { key: storedIdempotencyKey(identity, key), digest: digestOf(options, payload) },
       publisher: 0,
       receipt: null,
     },
@@ -114,7 +123,7 @@ function patchCommand(
  * record has no payload. That is not an error, because the patch is already committed.
  */
 async function recordOf(
-  broker: Broker,
+  broker: NodeBroker,
   { topic, firstPosition, firstOffset, timestampMs }: Published,
 ): Promise<string> {
   const id = broker.eventId(firstPosition);
@@ -139,22 +148,27 @@ async function patch(
   const target = publishTargetOf(raw.url ?? "");
   if (target.delay !== null) throw invalid("a patch cannot be delayed");
   const payload = Buffer.isBuffer(body) ? body : Buffer.alloc(0);
-  const login = await loginOf(context, raw);
+  const identity = await identityOf(context, raw);
   // Charge the rate limit for the existing payload as well as the patch, because the whole result is stored
   // and delivered.
   const bytes = payload.length + (retainedOf(broker, target.name)?.payload.length ?? 0);
-  await withinRate(context, login, 1, bytes);
+  await withinRate(context, identity, 1, bytes);
   const work = async (): Promise<string> => {
     assertPatch(context, raw, payload);
-    assertMet(gate, login, "write", target.name);
-    assertMet(gate, login, "read", target.name);
-    const result = await commit(context, reply, login, patchCommand(context, raw, login, target, payload));
+    assertMet(gate, identity, "write", target.name);
+    assertMet(gate, identity, "read", target.name);
+    const result = await commitTransaction(
+      context,
+      reply,
+      identity,
+      patchCommand(context, raw, identity, target, payload),
+    );
     if (result.kind === "failed") throw errorOf(broker, result, target.name);
     reply.type(JSON_TYPE).header("ETag", `"${broker.eventId(result.firstPosition)}"`);
     return recordOf(broker, result);
   };
   return bytes > limits.managementBodyBytesMax
-    ? context.largeBodies.ofOthers.run(login.user, reply.raw, work)
+    ? context.largeBodies.ofOthers.run(identity.user, reply.raw, work)
     : work();
 }
 
@@ -167,10 +181,12 @@ const READ = {
   headers: {
     "If-None-Match": z.string().optional().describe("The ETag of the version that the client already has."),
   },
-  otherAnswers: [{ status: 304, description: "The client has the current version.", headers: versionHeader }],
+  otherResponses: [
+    { status: 304, description: "The client has the current version.", headers: versionHeader },
+  ],
   errors: ["invalid_topic", "topic_not_found", "retained_not_found", "no_leader"],
 } as const;
-const READ_HEADERS = { ...versionHeader, ...positionHeaderSchema, ...answeredPropertySchemas };
+const READ_HEADERS = { ...versionHeader, ...positionHeaderSchema, ...responsePropertySchemas };
 
 /**
  * Returns a topic's retained message, and sets the headers common to the JSON and raw responses. If the
@@ -200,7 +216,7 @@ export const retainedRoutes: readonly Route[] = [
     operationId: "retained",
     path: PATH,
     summary: "Returns a topic's retained message",
-    answer: {
+    response: {
       status: 200,
       description: "The message. Up to 4 KiB of its properties are also sent as headers.",
       body: { [JSON_TYPE]: envelopeSchema },
@@ -220,7 +236,7 @@ export const retainedRoutes: readonly Route[] = [
     operationId: "retainedPayload",
     path: `${PATH}/payload`,
     summary: "Returns the raw payload of a topic's retained message",
-    answer: {
+    response: {
       status: 200,
       description: "The payload. Up to 4 KiB of the message's properties are sent as headers.",
       body: anyBytes(
@@ -262,7 +278,7 @@ export const retainedRoutes: readonly Route[] = [
         .meta({ id: "MergePatch" }),
     },
     bodyBytesMax: limits.batchBytesMax,
-    answers: [
+    responses: [
       {
         status: 200,
         description:
@@ -284,8 +300,8 @@ export const retainedRoutes: readonly Route[] = [
       "upgrade_pending",
       ...WRITE_ERRORS,
     ],
-    assertRights: (request, { guard, gate }) =>
-      guard.admit(request, (login) => assertMet(gate, login, "read", topicNameOf(request.url ?? ""))),
+    assertPermissions: (request, { guard, gate }) =>
+      guard.admit(request, (identity) => assertMet(gate, identity, "read", topicNameOf(request.url ?? ""))),
     serve: patch,
   },
 ];

@@ -17,14 +17,14 @@ import {
   type Write,
 } from "../../../state-machine/command.js";
 import { withTrace } from "../../trace.js";
-import { asksForAbsence, versionOf } from "../../version-rules.js";
+import { asksForAbsence, parseMessageVersion } from "../../version-rules.js";
 import { consumerParams } from "../consumers/consumer-access.js";
 import type { HttpContext } from "../context.js";
 import { envelopeSchema } from "../message/envelope.js";
 import { assertNoCondition } from "../message/properties.js";
 import { EXPIRES_SECONDS_MAX, publishQuery } from "../publish/publish-target.js";
 import { contentOfFields } from "../publish/records.js";
-import { type Delay, delayed, delayOf, delayQuery } from "../request/delay.js";
+import { type Delay, delayOf, delayQuery, toDelayCommand } from "../request/delay.js";
 import { assertWritable } from "../request/topic-path.js";
 
 const job = z.strictObject({ consumer: consumerParams.name, receipt: z.string() }).meta({ id: "Receipt" });
@@ -183,7 +183,7 @@ function versionConditionOf(given: Extract<z.output<typeof condition>, { topic: 
   if (!isStoredName(topic)) throw new JangadaError("invalid_topic");
   if ("absent" in given) return { topic, versions: null, isNegated: given.absent };
   if (given.version === null) return { topic, versions: null, isNegated: true };
-  return { topic, versions: [versionOf(given.version, "this")], isNegated: false };
+  return { topic, versions: [parseMessageVersion(given.version, "this")], isNegated: false };
 }
 
 function writeOf(
@@ -215,7 +215,7 @@ function writeOf(
   const delay = delayIn(given, warn);
   if (delay === null) return immediateWrite(publish, expires ?? null);
   if (isReplyTopic(topic)) throw invalid("a reply is sent at once: leave its delay or schedule out");
-  return { ...delayed(publish, expires ?? 0, delay, broker.dateMs()), idempotency: null };
+  return { ...toDelayCommand(publish, expires ?? 0, delay, broker.dateMs()), idempotency: null };
 }
 
 function withFieldNames(text: string): string {

@@ -2,24 +2,30 @@
 
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import type { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { HeldJob, TransactionCommand } from "../../../state-machine/command.js";
 import type { Failed, Published } from "../../../state-machine/effects.js";
 import { traceHeaderSchemas } from "../../trace.js";
-import { assertMet, refusal } from "../access/requirement.js";
-import { despiteLag, pulledConsumer } from "../consumers/consumer-access.js";
-import { type HttpContext, loginOf } from "../context.js";
+import { accessError, assertMet } from "../access/requirement.js";
+import { pulledConsumer, retryAfterCatchUp } from "../consumers/consumer-access.js";
+import { type HttpContext, identityOf } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
 import { checkEmptyLocks, errorOf, warnOfLostExpiry } from "../publish/conditions.js";
 import { chargeRate, withinRate } from "../publish/publish-guard.js";
-import { delayedAnswer, scheduleJson } from "../request/delay.js";
-import { checkedKey, digestOf, keyHeader, keyOf, replayedHeader } from "../request/idempotency-key.js";
+import { delayedResponse, scheduleJson } from "../request/delay.js";
+import {
+  checkedKey,
+  digestOf,
+  keyHeader,
+  replayedHeader,
+  storedIdempotencyKey,
+} from "../request/idempotency-key.js";
 import { type Json, type Route, route, WRITE_ERRORS } from "../routes/route.js";
-import { commit, payloadBytesOf } from "./commit.js";
+import { commitTransaction, payloadBytesOf } from "./commit.js";
 import { type NamedJob, type Parts, partsOf, tooManyParts, transactionSchema } from "./transaction-body.js";
 
 const committed = z
@@ -29,7 +35,7 @@ const committed = z
       .array(
         z.union([
           z.object({ topic: z.string(), id: eventId, offset }).meta({ id: "CommittedMessage" }),
-          delayedAnswer,
+          delayedResponse,
         ]),
       )
       .describe("The result for each message, in the order of `publish`."),
@@ -40,15 +46,15 @@ const committed = z
  * Authorizes a transaction before its body is read. The topics are not known yet, so this only ensures that a
  * client without any write permission cannot make the node read a large body.
  */
-function assertMaySend({ gate }: HttpContext, login: Login, { headers }: IncomingMessage): void {
-  if (gate.rightsOf(login).write.length > 0) return;
+function assertMaySend({ gate }: HttpContext, identity: Identity, { headers }: IncomingMessage): void {
+  if (gate.permissionsOf(identity).write.length > 0) return;
   const bytesMax = limits.managementBodyBytesMax;
   const isSmall = Number(headers["content-length"]) <= bytesMax && headers["content-encoding"] === undefined;
   // Allow small bodies, because a worker that is listed in a consumer's settings needs no grant to complete a
   // job and send a reply.
-  if (isSmall && gate.admits(login)) return;
+  if (isSmall && gate.admits(identity)) return;
   const remedy = `that needs a grant to write, or credentials and an uncompressed body with a Content-Length of at most ${bytesMax}`;
-  throw refusal(login, "send this transaction", remedy);
+  throw accessError(identity, "send this transaction", remedy);
 }
 
 /**
@@ -57,7 +63,7 @@ function assertMaySend({ gate }: HttpContext, login: Login, { headers }: Incomin
  */
 function commandOf(
   context: HttpContext,
-  login: Login,
+  identity: Identity,
   { conditions, writes, done }: Parts,
   idempotency: TransactionCommand["idempotency"],
 ): TransactionCommand {
@@ -65,11 +71,11 @@ function commandOf(
   const heldJob = ({ name, receipt: { tag, consumer, number, lease } }: NamedJob): HeldJob => {
     // A receipt from a different consumer must fail, because the client may have no permission for that
     // consumer. Give it consumer number 0, which never exists.
-    const isOwn = pulledConsumer(context, login, name).number === consumer;
+    const isOwn = pulledConsumer(context, identity, name).number === consumer;
     return { tag, consumer: isOwn ? consumer : 0, job: number, lease };
   };
-  for (const { topic } of writes) assertMet(gate, login, "write", topic);
-  for (const it of conditions) if ("topic" in it) assertMet(gate, login, "read", it.topic);
+  for (const { topic } of writes) assertMet(gate, identity, "write", topic);
+  for (const it of conditions) if ("topic" in it) assertMet(gate, identity, "read", it.topic);
   return {
     kind: "transaction",
     conditions: conditions.map((it) => ("topic" in it ? it : heldJob(it))),
@@ -80,7 +86,7 @@ function commandOf(
   };
 }
 
-function refusalOf(broker: Broker, { conditions }: Parts, failed: Failed): JangadaError {
+function transactionErrorOf(broker: NodeBroker, { conditions }: Parts, failed: Failed): JangadaError {
   const index = failed.unmet?.index ?? 0;
   const condition = conditions[index];
   if (condition === undefined)
@@ -88,7 +94,7 @@ function refusalOf(broker: Broker, { conditions }: Parts, failed: Failed): Janga
   return errorOf(broker, failed, "topic" in condition ? condition.topic : undefined, `if[${index}]`);
 }
 
-function answerOf(broker: Broker, { writes }: Parts, result: Published): Json<typeof committed> {
+function responseOf(broker: NodeBroker, { writes }: Parts, result: Published): Json<typeof committed> {
   let newest = result.firstPosition - 1;
   return {
     timestamp: broker.state.calendar.dateOf(result.timestampMs),
@@ -120,7 +126,7 @@ export const transactionRoute: Route = route({
   body: transactionSchema,
   bodyBytesMax: limits.batchBytesMax,
   bodyEntries: () => ({ max: limits.bodyEntriesMax, refusal: tooManyParts }),
-  answer: {
+  response: {
     status: 201,
     description: "The whole transaction was committed.",
     body: committed,
@@ -144,27 +150,29 @@ export const transactionRoute: Route = route({
     "upgrade_pending",
     ...WRITE_ERRORS,
   ],
-  async assertRights(request, context) {
-    await context.guard.admit(request, (login) => assertMaySend(context, login, request));
+  async assertPermissions(request, context) {
+    await context.guard.admit(request, (identity) => assertMaySend(context, identity, request));
     // Wait for the rate limit here, while the request holds neither a body in memory nor a queue slot.
-    await withinRate(context, await loginOf(context, request), 1, 0);
+    await withinRate(context, await identityOf(context, request), 1, 0);
   },
   async handle({ body, request, reply }, context) {
-    const login = await loginOf(context, request);
+    const identity = await identityOf(context, request);
     const key = checkedKey(request);
     const bytes = reply.request.body as Buffer;
     const idempotency =
-      key === undefined ? null : { key: `\n${keyOf(login, key)}`, digest: digestOf([], bytes) };
+      key === undefined
+        ? null
+        : { key: `\n${storedIdempotencyKey(identity, key)}`, digest: digestOf([], bytes) };
     const warn = context.warnings.to(reply.raw);
     const parts = await partsOf(context, request, body, idempotency, warn);
-    chargeRate(context, login, Math.max(0, parts.writes.length - 1), payloadBytesOf(parts.writes));
-    const result = await despiteLag(context, () => {
-      const command = commandOf(context, login, parts, idempotency);
+    chargeRate(context, identity, Math.max(0, parts.writes.length - 1), payloadBytesOf(parts.writes));
+    const result = await retryAfterCatchUp(context, () => {
+      const command = commandOf(context, identity, parts, idempotency);
       checkEmptyLocks(command, warn);
-      warnOfLostExpiry(context, login, command, warn);
-      return commit(context, reply, login, command);
+      warnOfLostExpiry(context, identity, command, warn);
+      return commitTransaction(context, reply, identity, command);
     });
-    if (result.kind === "failed") throw refusalOf(context.broker, parts, result);
-    return answerOf(context.broker, parts, result);
+    if (result.kind === "failed") throw transactionErrorOf(context.broker, parts, result);
+    return responseOf(context.broker, parts, result);
   },
 });

@@ -7,7 +7,7 @@ import * as z from "zod";
 import { RASTER_FORMATS, rasterOf } from "../../../../common/raster.js";
 import { JangadaError } from "../../../base/errors.js";
 import { isCacheable } from "../../../base/topic-names/topic-name.js";
-import type { Broker, TopicView } from "../../../replica/broker.js";
+import type { NodeBroker, TopicView } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
 import { FilterSet } from "../../../topics/filter-set.js";
@@ -17,7 +17,7 @@ import { PreviewFields, previewFieldsSchema } from "./preview-fields.js";
 const TEXT_BYTES_MAX = 160;
 const HEX_BYTES_MAX = 16;
 /** The maximum number of cached previews. This covers the rows of many open dashboards in a few megabytes. */
-const KEPT_MAX = 2_000;
+const CACHED_MAX = 2_000;
 const CONTROL = /[^\P{Cc}\t\n\r]/u;
 
 export const previewSchema = z
@@ -52,7 +52,7 @@ export interface LastValue {
 
 export const NO_VALUE: LastValue = { retained: false, value: null };
 
-type Reads = Pick<Broker, "topics" | "messages" | "eventId" | "nowMs" | "state">;
+type Reads = Pick<NodeBroker, "topics" | "messages" | "eventId" | "nowMs" | "state">;
 
 const only = (name: string): FilterSet => new FilterSet([{ filter: name, qos: 0 }]);
 
@@ -72,7 +72,7 @@ export class LastValues {
   /**
    * Previews cached by message position, so that an idle topic's message is not read from disk every second.
    */
-  readonly #kept = new Map<number, { readonly preview: Preview; readonly expiresAtMs: number }>();
+  readonly #cache = new Map<number, { readonly preview: Preview; readonly expiresAtMs: number }>();
   readonly #fields = new PreviewFields((...wanted) => messagesOf(() => this.#readEarlier(...wanted)));
 
   constructor(broker: Reads) {
@@ -92,22 +92,22 @@ export class LastValues {
   async #newest(topic: TopicView): Promise<Preview | null> {
     const { messages, newestPosition } = topic;
     if (messages === 0) return null;
-    const kept = this.#kept.get(newestPosition);
-    if (kept !== undefined)
-      return kept.expiresAtMs === 0 || kept.expiresAtMs > this.#broker.nowMs() ? kept.preview : null;
+    const cached = this.#cache.get(newestPosition);
+    if (cached !== undefined)
+      return cached.expiresAtMs === 0 || cached.expiresAtMs > this.#broker.nowMs() ? cached.preview : null;
     const [message] = await messagesOf(() =>
       this.#broker.messages.history(topic, newestPosition - 1, 1, newestPosition),
     );
     if (message === undefined) return null;
     const preview = await this.#previewOf(topic, message);
-    if (this.#kept.size >= KEPT_MAX) this.#kept.clear();
-    if (isCacheable(topic)) this.#kept.set(newestPosition, { preview, expiresAtMs: message.expiresAtMs });
+    if (this.#cache.size >= CACHED_MAX) this.#cache.clear();
+    if (isCacheable(topic)) this.#cache.set(newestPosition, { preview, expiresAtMs: message.expiresAtMs });
     return preview;
   }
 
   async #readEarlier(topic: TopicView, position: number, last: number): Promise<ReadPage> {
     const through = position - 1;
-    const after = await this.#broker.messages.startOfPast(only(topic.name), { last, sinceMs: 0, through });
+    const after = await this.#broker.messages.startOfHistory(only(topic.name), { last, sinceMs: 0, through });
     return this.#broker.messages.history(topic, after, last, through);
   }
 

@@ -3,9 +3,9 @@
  * visited, so a page from the middle of a long branch is as cheap as the first page.
  */
 import { firstIndex } from "../../../../common/search.js";
-import type { Entry, Selection } from "./selection.js";
+import type { TopicSelection, TopicTreeEntry } from "./selection.js";
 
-export interface Row extends Entry {
+export interface Row extends TopicTreeEntry {
   /** The row's name without the prefix of its parent branch. */
   readonly label: string;
   readonly depth: number;
@@ -36,7 +36,7 @@ export interface Folding {
 
 /** An expanded branch of the topic tree. */
 class Branch implements Outline {
-  readonly #selection: Selection;
+  readonly #selection: TopicSelection;
   readonly #prefix: string;
   readonly #depth: number;
   readonly #children: readonly number[];
@@ -45,8 +45,8 @@ class Branch implements Outline {
   readonly rowCount: number;
 
   constructor(
-    selection: Selection,
-    { prefix, depth }: Place,
+    selection: TopicSelection,
+    { prefix, depth }: BranchLocation,
     children: readonly number[],
     open: ReadonlyMap<number, Branch>,
   ) {
@@ -111,13 +111,13 @@ class Branch implements Outline {
   }
 }
 
-interface Place {
+interface BranchLocation {
   /** The prefix that all topic names in the branch share. */
   readonly prefix: string;
   readonly depth: number;
 }
 
-const sizeOf = ({ beneath }: Entry): number => beneath.end - beneath.start;
+const sizeOf = ({ beneath }: TopicTreeEntry): number => beneath.end - beneath.start;
 
 /**
  * Matches the discovery topics in which devices describe themselves: those of Home Assistant, under any
@@ -130,7 +130,7 @@ const DISCOVERY = { topicsMin: 8, share: 0.9 } as const;
  * Returns whether a branch holds device discovery topics. Such a branch is not expanded automatically,
  * because each device has several of them and they would push the actual values off the screen.
  */
-function isDiscovery({ topics }: Selection, entry: Entry): boolean {
+function isDiscovery({ topics }: TopicSelection, entry: TopicTreeEntry): boolean {
   const { length } = topics
     .slice(entry.beneath.start, entry.beneath.end)
     .filter(({ name }) => DISCOVERY_TOPIC.test(name));
@@ -142,7 +142,7 @@ function isDiscovery({ topics }: Selection, entry: Entry): boolean {
 
 /** Builds the outline of the topic tree under `prefix`, which is empty or ends with a slash. */
 export async function outlineOf(
-  selection: Selection,
+  selection: TopicSelection,
   prefix: string,
   folding: Folding,
   depth = 0,
@@ -152,17 +152,17 @@ export async function outlineOf(
   const places = new Set(wanted.map((name) => selection.placeOf(children, prefix, name).place));
   if (children.length <= folding.unfold) for (const place of children.keys()) places.add(place);
   const open = new Map<number, Branch>();
-  let room = folding.unfold;
+  let remaining = folding.unfold;
   for (const place of [...places].filter((at) => at < children.length).sort((a, b) => a - b)) {
     const child = selection.childAt(children[place] ?? 0, prefix);
     const size = sizeOf(child);
     // Do not automatically expand system topics (starting with `$`), which are rarely what the user is
     // looking for.
     const isOffered = folding.unfold > 0 && !(prefix === "" && child.name.startsWith("$"));
-    const isWhole = isOffered && size <= room && !isDiscovery(selection, child);
+    const isWhole = isOffered && size <= remaining && !isDiscovery(selection, child);
     // Count the branch even if the user has collapsed it. Otherwise collapsing one branch would expand
     // another.
-    if (isWhole) room -= size;
+    if (isWhole) remaining -= size;
     const stem = `${child.name}/`;
     const isWanted = wanted.some((name) => `${name}/`.startsWith(stem));
     const isOnly = isOffered && children.length === 1;
@@ -174,7 +174,10 @@ export async function outlineOf(
 }
 
 /** Returns an outline that shows a range of topics as a flat list, each labelled with its full name. */
-export function listOf({ topics }: Selection, { start, end }: Entry["beneath"]): Outline {
+export function flatOutlineOf(
+  { topics }: TopicSelection,
+  { start, end }: TopicTreeEntry["beneath"],
+): Outline {
   const rowCount = end - start;
   const beneath = { start, end: start };
   return {

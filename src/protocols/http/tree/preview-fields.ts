@@ -1,8 +1,8 @@
 /** Chooses the fields of a JSON payload to show in its preview. Fields whose values change come first. */
 
 import * as z from "zod";
-import { byInterest, changingPaths, type Fields } from "../../../../common/changing-fields.js";
-import { fieldsOf } from "../../../../common/fields.js";
+import { changingPaths, type FieldsByPath, sortByInterest } from "../../../../common/changing-fields.js";
+import { flattenJsonFields } from "../../../../common/fields.js";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { isCacheable } from "../../../base/topic-names/topic-name.js";
 import type { TopicView } from "../../../replica/broker.js";
@@ -85,7 +85,7 @@ export class PreviewFields {
     // value repeats.
     for (const { path, changes } of seen?.shown ?? []) if (changes) changing.add(path);
     const paths = [...fields.keys()].filter(({ length }) => length <= PATH_CHARACTERS_MAX);
-    const shown = byInterest(paths, changing)
+    const shown = sortByInterest(paths, changing)
       .slice(0, FIELDS_MAX)
       .map((path) => ({ path, value: shortened(fields.get(path) ?? ""), changes: changing.has(path) }));
     if (seen === undefined && this.#seen.size >= TOPICS_MAX) this.#seen.clear();
@@ -99,8 +99,8 @@ export class PreviewFields {
     return (await this.#readEarlier(topic, position, count)).map(objectTextOf);
   }
 
-  async #parse(text: string): Promise<Fields> {
+  async #parse(text: string): Promise<FieldsByPath> {
     if (systemScheduler.isDue()) await systemScheduler.nextTurn();
-    return fieldsOf(text, 4 * PAYLOAD_BYTES_MAX) ?? new Map();
+    return flattenJsonFields(text, 4 * PAYLOAD_BYTES_MAX) ?? new Map();
   }
 }

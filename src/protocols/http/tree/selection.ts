@@ -12,23 +12,23 @@ const SUMS_PER_STEP = 5_000;
  * The minimum number of children for which a branch's child list is cached. Smaller lists are recomputed for
  * each request.
  */
-const KEPT_CHILDREN_MIN = 1_000;
+const CACHED_CHILDREN_MIN = 1_000;
 
 /** A range of indexes in the sorted topic list, from `start` (inclusive) to `end` (exclusive). */
-export interface Range {
+export interface TopicRange {
   readonly start: number;
   readonly end: number;
 }
 
 /** A node of the topic tree. It is a topic, a branch with topics under it, or both. */
-export interface Entry {
+export interface TopicTreeEntry {
   readonly name: string;
   readonly topic: ListedTopic | undefined;
-  readonly beneath: Range;
+  readonly beneath: TopicRange;
 }
 
 /** Returns the index range of the topics whose names begin with `prefix`. */
-export function rangeOf(topics: readonly ListedTopic[], prefix: string): Range {
+export function rangeOf(topics: readonly ListedTopic[], prefix: string): TopicRange {
   const start = firstIndex(topics, ({ name }) => name >= prefix);
   return { start, end: firstIndexFrom(topics, start, ({ name }) => !name.startsWith(prefix)) };
 }
@@ -39,7 +39,7 @@ function throughLevel(name: string, from: number): string {
   return slash === -1 ? name : name.slice(0, slash);
 }
 
-export class Selection {
+export class TopicSelection {
   readonly topics: readonly ListedTopic[];
   readonly #children = new Map<string, readonly number[]>();
   #steps: number;
@@ -60,8 +60,8 @@ export class Selection {
    * one of its topics.
    */
   async children(prefix: string): Promise<readonly number[]> {
-    const kept = this.#children.get(prefix);
-    if (kept !== undefined) return kept;
+    const cached = this.#children.get(prefix);
+    if (cached !== undefined) return cached;
     const { start, end } = rangeOf(this.topics, prefix);
     const children: number[] = [];
     let last: string | null = null;
@@ -82,7 +82,7 @@ export class Selection {
         child === name ? at + 1 : firstIndexFrom(this.topics, at + 1, (next) => !next.name.startsWith(stem));
       if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
-    if (children.length >= KEPT_CHILDREN_MIN && !this.#children.has(prefix)) {
+    if (children.length >= CACHED_CHILDREN_MIN && !this.#children.has(prefix)) {
       this.#children.set(prefix, children);
       this.#steps += children.length;
     }
@@ -109,7 +109,7 @@ export class Selection {
    * Returns the child of the branch at `prefix` that contains the topic at index `at`. A level that is not a
    * topic and has only one child is merged with that child.
    */
-  childAt(at: number, prefix: string): Entry {
+  childAt(at: number, prefix: string): TopicTreeEntry {
     const child = this.entry(throughLevel(this.#nameAt(at), prefix.length));
     if (child.topic !== undefined) return child;
     const first = this.#nameAt(child.beneath.start);
@@ -125,7 +125,7 @@ export class Selection {
     return this.entry(first === last ? first : name);
   }
 
-  entry(name: string): Entry {
+  entry(name: string): TopicTreeEntry {
     const found = this.topics[firstIndex(this.topics, (topic) => topic.name >= name)];
     return {
       name,
@@ -138,7 +138,7 @@ export class Selection {
    * Returns the number of messages ever published to an entry and the topics under it. The sum is computed on
    * demand, so that publishing does not have to update per-branch counters.
    */
-  async published({ topic, beneath }: Entry): Promise<number> {
+  async published({ topic, beneath }: TopicTreeEntry): Promise<number> {
     let sum = topic?.nextOffset ?? 0;
     for (let from = beneath.start; from < beneath.end; from += SUMS_PER_STEP) {
       const to = Math.min(beneath.end, from + SUMS_PER_STEP);

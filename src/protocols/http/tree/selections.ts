@@ -3,17 +3,17 @@
  * later requests.
  */
 import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Rights } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/rights.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
-import type { Broker, ListedTopic } from "../../../replica/broker.js";
-import { rangeOf, Selection } from "./selection.js";
+import type { ListedTopic, NodeBroker } from "../../../replica/broker.js";
+import { rangeOf, TopicSelection } from "./selection.js";
 
-const KEPT_MAX = 8;
+const CACHED_MAX = 8;
 /**
  * The idle time after which all cached selections are dropped, because they keep deleted topics in memory.
  */
-const KEPT_MS = 15_000;
+const CACHE_MS = 15_000;
 /** The cost, in steps, below which a selection is always recomputed after a topic was created or deleted. */
 const CHEAP_STEPS = 10_000;
 /**
@@ -22,14 +22,15 @@ const CHEAP_STEPS = 10_000;
  */
 const STEPS_PER_STALE_MS = 50;
 
-interface Kept {
+interface CachedSelection {
   readonly all: readonly ListedTopic[];
-  readonly selection: Selection;
+  readonly selection: TopicSelection;
   readonly madeAtMs: number;
 }
 
 /** Returns a cache key that is equal for clients with the same read permissions. */
-export const keyOfRights = ({ isAdmin, read }: Rights): string => (isAdmin ? "\n" : read.join("\n"));
+export const keyOfPermissions = ({ isAdmin, read }: Permissions): string =>
+  isAdmin ? "\n" : read.join("\n");
 
 /**
  * Returns a predicate that matches topic names against a search. A wildcard filter matches as in a
@@ -45,33 +46,37 @@ function matcherOf(search: string): (name: string) => boolean {
   };
 }
 
-async function select(all: readonly ListedTopic[], rights: Rights, search: string): Promise<Selection> {
-  if (rights.isAdmin && search === "") return new Selection(all);
+async function select(
+  all: readonly ListedTopic[],
+  permissions: Permissions,
+  search: string,
+): Promise<TopicSelection> {
+  if (permissions.isAdmin && search === "") return new TopicSelection(all);
   const matches = matcherOf(search);
   const topics: ListedTopic[] = [];
   let steps = 0;
   // Scan only the prefixes that the client may read, so that a client with few readable topics does not cause
   // a scan of all topics.
-  for (const stem of rights.isAdmin ? [""] : stemsOf(rights.read, "")) {
+  for (const stem of permissions.isAdmin ? [""] : stemsOf(permissions.read, "")) {
     const { start, end } = rangeOf(all, stem);
     for (let at = start; at < end; at += 1) {
       const topic = all[at] as ListedTopic;
-      if (matches(topic.name) && rights.mayRead(topic.name)) topics.push(topic);
+      if (matches(topic.name) && permissions.mayRead(topic.name)) topics.push(topic);
       if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
     steps += end - start;
   }
-  return new Selection(topics, steps);
+  return new TopicSelection(topics, steps);
 }
 
 export class Selections {
-  readonly #topics: Pick<Broker["topics"], "inOrder">;
+  readonly #topics: Pick<NodeBroker["topics"], "inOrder">;
   readonly #clock: Clock;
   /** The cached selections, keyed by permissions and search text, least recently used first. */
-  readonly #kept = new Map<string, Kept>();
+  readonly #cache = new Map<string, CachedSelection>();
   #cancelExpiry: Cancel = () => undefined;
 
-  constructor(topics: Pick<Broker["topics"], "inOrder">, clock: Clock) {
+  constructor(topics: Pick<NodeBroker["topics"], "inOrder">, clock: Clock) {
     this.#topics = topics;
     this.#clock = clock;
   }
@@ -80,33 +85,33 @@ export class Selections {
    * Returns the readable topics that match `search`. With `mayBeStale`, a large selection may not reflect the
    * topics that were created or deleted in the last few seconds.
    */
-  async of(rights: Rights, search: string, mayBeStale: boolean): Promise<Selection> {
-    const key = JSON.stringify([keyOfRights(rights), search]);
-    let kept = this.#kept.get(key);
-    if (kept === undefined || !(mayBeStale && this.#isRecent(kept))) {
+  async of(permissions: Permissions, search: string, mayBeStale: boolean): Promise<TopicSelection> {
+    const key = JSON.stringify([keyOfPermissions(permissions), search]);
+    let cached = this.#cache.get(key);
+    if (cached === undefined || !(mayBeStale && this.#isRecent(cached))) {
       const madeAtMs = this.#clock.monotonicMs();
       const all = await this.#topics.inOrder();
-      if (kept?.all !== all) kept = { all, madeAtMs, selection: await select(all, rights, search) };
+      if (cached?.all !== all) cached = { all, madeAtMs, selection: await select(all, permissions, search) };
     }
-    this.#keep(key, kept);
-    return kept.selection;
+    this.#store(key, cached);
+    return cached.selection;
   }
 
-  #isRecent({ selection: { steps }, madeAtMs }: Kept): boolean {
+  #isRecent({ selection: { steps }, madeAtMs }: CachedSelection): boolean {
     return steps >= CHEAP_STEPS && this.#clock.monotonicMs() - madeAtMs < steps / STEPS_PER_STALE_MS;
   }
 
-  #keep(key: string, kept: Kept): void {
-    this.#kept.delete(key);
-    if (this.#kept.size === KEPT_MAX) {
+  #store(key: string, cached: CachedSelection): void {
+    this.#cache.delete(key);
+    if (this.#cache.size === CACHED_MAX) {
       // Evict a cheap selection first, so that many clients with few topics do not evict the selection of a
       // large tree.
-      const cheap = [...this.#kept].find(([, { selection }]) => selection.steps < CHEAP_STEPS);
-      const [oldest = ""] = this.#kept.keys();
-      this.#kept.delete(cheap?.[0] ?? oldest);
+      const cheap = [...this.#cache].find(([, { selection }]) => selection.steps < CHEAP_STEPS);
+      const [oldest = ""] = this.#cache.keys();
+      this.#cache.delete(cheap?.[0] ?? oldest);
     }
-    this.#kept.set(key, kept);
+    this.#cache.set(key, cached);
     this.#cancelExpiry();
-    this.#cancelExpiry = this.#clock.after(KEPT_MS, () => this.#kept.clear());
+    this.#cancelExpiry = this.#clock.after(CACHE_MS, () => this.#cache.clear());
   }
 }

@@ -2,11 +2,11 @@
  * The inputs of message delivery: the components that all clients of an MQTT server share, and the options of
  * one connection.
  */
-import type { Rights } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/rights.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";
@@ -14,7 +14,7 @@ import { PublishEncoder } from "./publish-encoder.js";
 import { VersionedEncoder } from "./stamp.js";
 
 export interface DeliveryContextOptions {
-  readonly broker: Broker;
+  readonly broker: NodeBroker;
   /**
    * The counter of bytes held by pending retained-message deliveries, which count towards the node's memory
    * limit.
@@ -54,7 +54,7 @@ export function createDeliveryContext(options: DeliveryContextOptions): Delivery
 }
 
 /** The part of the client's connection that is used to send messages. */
-export interface Outlet {
+export interface DeliveryOutlet {
   readonly isOpen: boolean;
   /** The number of written bytes that the operating system has not accepted yet. */
   readonly backlogBytes: number;
@@ -72,15 +72,15 @@ export interface Outlet {
 export interface ClientSession {
   readonly number: number;
   readonly epoch: number;
-  readonly isKept: boolean;
+  readonly isPersistent: boolean;
 }
 
 export interface DeliveryOptions {
   readonly context: DeliveryContext;
-  readonly outlet: Outlet;
+  readonly outlet: DeliveryOutlet;
   readonly meter?: { sent(messages: number, bytes: number): void };
   /** The client's identity and current permissions. */
-  readonly access: { readonly rights: Rights; readonly login?: { readonly user: string } };
+  readonly access: { readonly permissions: Permissions; readonly identity?: { readonly user: string } };
   readonly level: 4 | 5;
   readonly session: ClientSession;
   readonly clientId: string;
@@ -106,7 +106,7 @@ export interface Pump {
  * Returns the session's current replicated state, or `undefined` if the session has ended or another
  * connection owns it.
  */
-export function presentSession({ context, session }: DeliveryOptions): Session | undefined {
+export function currentSession({ context, session }: DeliveryOptions): Session | undefined {
   const present = context.broker.state.sessions.byNumber(session.number);
   return present?.epoch === session.epoch ? present : undefined;
 }

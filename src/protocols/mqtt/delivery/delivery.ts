@@ -23,16 +23,16 @@
  * message, is sent.
  */
 
-import type { Backlog } from "../../../services/overview/lags.js";
+import type { ConnectionBacklog } from "../../../services/overview/lags.js";
 import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import type { SharedItem, StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
-import { type DeliveryOptions, presentSession } from "./context.js";
+import { currentSession, type DeliveryOptions } from "./context.js";
 import { Exchanges } from "./exchanges.js";
 import { type LiveOwner, LiveSource } from "./live-source.js";
 import { Outbox, type OutboxOwner } from "./outbox.js";
-import { type RetainedOwner, RetainedSource, type WantedPast } from "./retained-source.js";
+import { type RequestedHistory, type RetainedOwner, RetainedSource } from "./retained-source.js";
 import { Sender } from "./sender.js";
 import { SharedSource } from "./shared-source.js";
 
@@ -42,10 +42,10 @@ const NONE = -1;
 
 /**
  * Chooses the next live, retained or shared-subscription message to send to one client. A session with no
- * subscriptions and no in-flight messages needs no `Delivery` until it subscribes. Unless that session is
+ * subscriptions and no in-flight messages needs no `MqttDelivery` until it subscribes. Unless that session is
  * persistent, it needs no call to `resume` either.
  */
-export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
+export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   /**
    * The handler for the client's acknowledgements. Call `pump` after passing it those from one chunk of
    * input.
@@ -87,16 +87,16 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.#live = new LiveSource(options, this.#sender, this);
   }
 
-  backlog(): Backlog | null {
+  backlog(): ConnectionBacklog | null {
     const { isBehind, cursor } = this.#live;
     const { unacknowledged } = this.#outbox;
     if (!isBehind && unacknowledged === 0) return null;
-    return { cursor, subscriptions: isBehind ? this.#live.stretches() : [], unacknowledged };
+    return { cursor, subscriptions: isBehind ? this.#live.subscriptionRanges() : [], unacknowledged };
   }
 
   /** Whether the client is catching up from memory or the store, instead of receiving messages live. */
   get isBehind(): boolean {
-    return this.#live.isBehind || this.#retained?.isPastNext === true;
+    return this.#live.isBehind || this.#retained?.isHistoryNext === true;
   }
 
   /**
@@ -105,7 +105,7 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
    */
   resume(session: Session): void {
     this.#subscriptions = session.subscriptions;
-    if (session.isKept) {
+    if (session.isPersistent) {
       this.exchanges.reporter.track(this.#live.resume(session));
       this.#addPasses(session, true);
       this.exchanges.resume(session);
@@ -126,12 +126,12 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     if (!this.#keepsOrder) {
       this.#shared?.pumpBefore(this.#ownTurns);
       this.#retained?.pump(NEVER);
-      if (this.#retained?.isPastNext === true && this.#live.cursor < this.#nextPass)
+      if (this.#retained?.isHistoryNext === true && this.#live.cursor < this.#nextPass)
         this.#awaitedCursor = this.#nextPass;
     }
     this.#outbox.flush();
     this.#live.pump();
-    if (this.#shared !== null && !this.#keepsOrder) this.#pumpSharesAfterLive();
+    if (this.#shared !== null && !this.#keepsOrder) this.#pumpSharedAfterLive();
   }
 
   expired(packetId: number): void {
@@ -144,7 +144,7 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     if (!this.#isUpToDate()) return NONE;
     this.#relaxOrder();
     if (this.#keepsOrder) return Math.min(this.#nextPass, this.#nextItem);
-    if (this.#retained?.isPastNext === true) return this.#nextPass;
+    if (this.#retained?.isHistoryNext === true) return this.#nextPass;
     // Hold back a lagging client's backlog while retained messages are pending, so that they do not wait
     // behind it.
     return this.#live.isBehind && this.#nextPass !== NEVER ? NONE : this.#nextPass;
@@ -156,7 +156,7 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   sourceMoved(): void {
-    if (this.#awaitsLive && this.#isRunning && this.#isUpToDate()) this.#pumpSharesAfterLive();
+    if (this.#awaitsLive && this.#isRunning && this.#isUpToDate()) this.#pumpSharedAfterLive();
   }
 
   /**
@@ -166,34 +166,34 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
    */
   knowsSubscriptions(): boolean {
     const options = this.#options;
-    return !options.session.isKept || presentSession(options)?.subscriptions === this.#subscriptions;
+    return !options.session.isPersistent || currentSession(options)?.subscriptions === this.#subscriptions;
   }
 
   /**
    * Replaces the filters of a non-persistent session, starting at the newest stream position. The retained
-   * messages that match `wanted`, and the history requested by `past`, are sent first.
+   * messages that match `wanted`, and the history requested by `history`, are sent first.
    */
   setFilters(
     filters: readonly SubscriptionOptions[],
     wanted: readonly SubscriptionOptions[],
-    past?: WantedPast,
+    history?: RequestedHistory,
   ): void {
     this.#live.set(filters);
-    this.#retained?.keepPastOf(filters);
-    if (wanted.length > 0) this.#ensureRetained().want(wanted);
-    if (past !== undefined) this.#ensureRetained().wantPast(past);
+    this.#retained?.keepHistoryOf(filters);
+    if (wanted.length > 0) this.#ensureRetained().requestRetained(wanted);
+    if (history !== undefined) this.#ensureRetained().requestHistory(history);
     this.pump();
   }
 
   /** Updates the delivery after one of the session's `subscribe` or `unsubscribe` commands was applied. */
   subscriptionsChanged(): void {
-    const session = presentSession(this.#options);
+    const session = currentSession(this.#options);
     if (session === undefined || !this.#isRunning) return;
     if (session.subscriptions !== this.#subscriptions) {
       this.#subscriptions = session.subscriptions;
       if (session.memberships.length > 0 || this.#shared !== null) this.#ensureShared().changed(session);
       this.#addPasses(session, false);
-      if (session.isKept) this.#live.changed(session);
+      if (session.isPersistent) this.#live.changed(session);
       // Report progress so that ended subscriptions are freed. The replicated state holds a limited number of
       // them, and removes each once the session's cursor has passed its end.
       if (session.subscriptions.some(({ until }) => until !== NEVER)) this.exchanges.reporter.later();
@@ -277,7 +277,9 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
    * has its packet identifier again, and for as long as the session has no in-flight table.
    */
   get #keepsOrder(): boolean {
-    return this.#options.session.isKept && (this.exchanges.isResuming || !this.exchanges.hasInflightTable);
+    return (
+      this.#options.session.isPersistent && (this.exchanges.isResuming || !this.exchanges.hasInflightTable)
+    );
   }
 
   /**
@@ -289,7 +291,7 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     const { exchanges } = this;
     // End the retransmission phase on reaching an unfinished history replay. Shared subscriptions would
     // otherwise wait for the whole replay.
-    if (this.#retained?.isInOpenPast === true) exchanges.isResuming = false;
+    if (this.#retained?.isInUncommittedReplay === true) exchanges.isResuming = false;
     exchanges.isResuming &&=
       this.#live.resendsThrough > this.#live.cursor ||
       this.#retained?.isResuming === true ||
@@ -299,7 +301,7 @@ export class Delivery implements OutboxOwner, LiveOwner, RetainedOwner {
     if (!this.#keepsOrder && (this.#retained ?? this.#shared) !== null) this.#pumpSoon();
   }
 
-  #pumpSharesAfterLive(): void {
+  #pumpSharedAfterLive(): void {
     this.#awaitsLive = this.#live.isAboutToSend || this.#retained?.isAboutToSend === true;
     if (this.#awaitsLive) return;
     this.#shared?.pumpAll(this.#ownTurns);

@@ -2,7 +2,7 @@
  * Tracks a client's open exchanges (in-flight QoS 1 and 2 deliveries) by packet identifier (MQTT-2.2.1-4).
  * The low bits of the identifier select a slot in a flat array of numbers, so adding a message allocates
  * nothing. Collisions are rare, because open identifiers are close together. Colliding entries are stored in
- * the overflow map `#aside`.
+ * the overflow map `#overflow`.
  */
 import type { OpenExchange } from "../../../state-machine/command.js";
 
@@ -47,13 +47,13 @@ const BYTES = 3;
 const FIELDS = 4;
 
 /**
- * The base of the slot numbers for the overflow map `#aside`, in which an entry has the number `ASIDE + id`.
+ * The base of the slot numbers for the overflow map `#overflow`, in which an entry has the number `OVERFLOW + id`.
  */
-const ASIDE = 0x1_0000;
+const OVERFLOW = 0x1_0000;
 
 /** The empty slot array that all tables share until their first entry is added. */
 const NO_SLOTS: number[] = [];
-const NONE_ASIDE = new Map<number, { position: number; stage: Stage; bytes: number }>();
+const NO_OVERFLOW = new Map<number, { position: number; stage: Stage; bytes: number }>();
 const NONE_OPEN: ReadonlyMap<number, readonly OpenExchange[]> = new Map();
 const NO_DETAILS = new Map<number, OpenExchange>();
 
@@ -65,7 +65,7 @@ export class ExchangeTable {
    */
   #slots = NO_SLOTS;
   #mask = -1;
-  #aside = NONE_ASIDE;
+  #overflow = NO_OVERFLOW;
   /**
    * The details with which each exchange was opened, keyed by packet identifier. Exchanges opened by the fast
    * path, `openLive`, have no entry.
@@ -121,9 +121,9 @@ export class ExchangeTable {
     if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * (this.#mask + 1)));
     const slot = id & this.#mask;
     const taken = this.#slots[FIELDS * slot + ID];
-    if (taken === id || (this.#aside.size > 0 && this.#aside.has(id))) return false;
+    if (taken === id || (this.#overflow.size > 0 && this.#overflow.has(id))) return false;
     if (taken === 0) this.#put(slot, id, position, stage, bytes);
-    else this.#putAside(id, position, stage, bytes);
+    else this.#putOverflow(id, position, stage, bytes);
     this.#unackedBytes += bytes;
     this.#size += 1;
     this.#count(stage, 1);
@@ -139,7 +139,7 @@ export class ExchangeTable {
     if (id === 0 || this.#size === 0) return -1;
     const slot = id & this.#mask;
     if (this.#slots[FIELDS * slot + ID] === id) return slot;
-    return this.#aside.size > 0 && this.#aside.has(id) ? ASIDE + id : -1;
+    return this.#overflow.size > 0 && this.#overflow.has(id) ? OVERFLOW + id : -1;
   }
 
   /** Records that the PUBLISH of an `Unsent` exchange was sent, and counts its bytes as unacknowledged. */
@@ -147,9 +147,9 @@ export class ExchangeTable {
     const slot = this.find(id);
     this.advance(slot, this.#details.get(id)?.qos ?? Stage.AwaitsPuback);
     this.#unackedBytes += bytes;
-    const aside = slot < ASIDE ? undefined : this.#aside.get(id);
-    if (aside === undefined) this.#slots[FIELDS * slot + BYTES] = bytes;
-    else aside.bytes = bytes;
+    const overflow = slot < OVERFLOW ? undefined : this.#overflow.get(id);
+    if (overflow === undefined) this.#slots[FIELDS * slot + BYTES] = bytes;
+    else overflow.bytes = bytes;
   }
 
   /** Returns the exchanges that the client has not completed, grouped by the source of their message. */
@@ -164,19 +164,21 @@ export class ExchangeTable {
       else others.push(exchange);
     };
     for (let slot = 0; slot <= this.#mask; slot += 1) if (this.#slots[FIELDS * slot + ID] !== 0) add(slot);
-    for (const id of this.#aside.keys()) add(ASIDE + id);
+    for (const id of this.#overflow.keys()) add(OVERFLOW + id);
     return bySource;
   }
 
   stageAt(slot: number): Stage {
     return (
-      slot < ASIDE ? this.#slots[FIELDS * slot + STAGE] : this.#aside.get(slot - ASIDE)?.stage
+      slot < OVERFLOW ? this.#slots[FIELDS * slot + STAGE] : this.#overflow.get(slot - OVERFLOW)?.stage
     ) as Stage;
   }
 
   positionAt(slot: number): number {
     return (
-      (slot < ASIDE ? this.#slots[FIELDS * slot + POSITION] : this.#aside.get(slot - ASIDE)?.position) ?? 0
+      (slot < OVERFLOW
+        ? this.#slots[FIELDS * slot + POSITION]
+        : this.#overflow.get(slot - OVERFLOW)?.position) ?? 0
     );
   }
 
@@ -188,24 +190,24 @@ export class ExchangeTable {
    * Moves the exchange in `slot` to a new stage. At `Done`, it no longer counts towards the Receive Maximum.
    */
   advance(slot: number, stage: Stage): void {
-    this.#heard(slot);
+    this.#clearUnackedBytes(slot);
     this.#count(this.stageAt(slot), -1);
     this.#count(stage, 1);
-    if (slot < ASIDE) {
+    if (slot < OVERFLOW) {
       this.#slots[FIELDS * slot + STAGE] = stage;
       return;
     }
-    const aside = this.#aside.get(slot - ASIDE);
-    if (aside !== undefined) aside.stage = stage;
+    const overflow = this.#overflow.get(slot - OVERFLOW);
+    if (overflow !== undefined) overflow.stage = stage;
   }
 
   /** Removes the exchange in `slot`, which frees its packet identifier. */
   remove(slot: number): void {
     this.#count(this.stageAt(slot), -1);
-    this.#heard(slot);
+    this.#clearUnackedBytes(slot);
     if (this.#details.size > 0) this.#details.delete(this.#idAt(slot));
-    if (slot < ASIDE) this.#slots[FIELDS * slot + ID] = 0;
-    else this.#aside.delete(slot - ASIDE);
+    if (slot < OVERFLOW) this.#slots[FIELDS * slot + ID] = 0;
+    else this.#overflow.delete(slot - OVERFLOW);
     this.#size -= 1;
     if (this.#size === 0) this.#emptied();
   }
@@ -216,24 +218,24 @@ export class ExchangeTable {
   }
 
   /** Stops counting the bytes of the PUBLISH in `slot` as unacknowledged. */
-  #heard(slot: number): void {
-    const aside = slot < ASIDE ? undefined : this.#aside.get(slot - ASIDE);
-    if (aside === undefined) {
+  #clearUnackedBytes(slot: number): void {
+    const overflow = slot < OVERFLOW ? undefined : this.#overflow.get(slot - OVERFLOW);
+    if (overflow === undefined) {
       this.#unackedBytes -= this.#slots[FIELDS * slot + BYTES] ?? 0;
       this.#slots[FIELDS * slot + BYTES] = 0;
     } else {
-      this.#unackedBytes -= aside.bytes;
-      aside.bytes = 0;
+      this.#unackedBytes -= overflow.bytes;
+      overflow.bytes = 0;
     }
   }
 
   #idAt(slot: number): number {
-    return slot < ASIDE ? (this.#slots[FIELDS * slot + ID] ?? 0) : slot - ASIDE;
+    return slot < OVERFLOW ? (this.#slots[FIELDS * slot + ID] ?? 0) : slot - OVERFLOW;
   }
 
-  #putAside(id: number, position: number, stage: Stage, bytes: number): void {
-    if (this.#aside === NONE_ASIDE) this.#aside = new Map();
-    this.#aside.set(id, { position, stage, bytes });
+  #putOverflow(id: number, position: number, stage: Stage, bytes: number): void {
+    if (this.#overflow === NO_OVERFLOW) this.#overflow = new Map();
+    this.#overflow.set(id, { position, stage, bytes });
   }
 
   #detailsAt(slot: number): OpenExchange | undefined {
@@ -268,7 +270,7 @@ export class ExchangeTable {
     const slots = this.#mask + 1;
     if (slots > SLOTS_MIN && 8 * this.#sizePeak < slots) this.#resize(slots / 2);
     this.#sizePeak = 0;
-    this.#aside = NONE_ASIDE;
+    this.#overflow = NO_OVERFLOW;
     this.#details = NO_DETAILS;
   }
 
@@ -287,11 +289,11 @@ export class ExchangeTable {
         before[at + BYTES] ?? 0,
       );
     }
-    for (const [id, { position, stage, bytes: own }] of this.#aside) {
+    for (const [id, { position, stage, bytes: own }] of this.#overflow) {
       const slot = id & this.#mask;
       if (this.#slots[FIELDS * slot + ID] !== 0) continue;
       this.#put(slot, id, position, stage, own);
-      this.#aside.delete(id);
+      this.#overflow.delete(id);
     }
   }
 }

@@ -12,7 +12,7 @@ import type { DeliveryOptions, Pump } from "./context.js";
 import { type ExchangeTable, LIVE, Stage } from "./exchange-table.js";
 import type { Outbox } from "./outbox.js";
 import { packetIdOf } from "./packet-id.js";
-import { type Progress, Reporter } from "./progress.js";
+import { Reporter, type SourceProgress } from "./progress.js";
 
 /** Reason codes from this value up are failures (MQTT 5.0, 2.4). */
 const FAILURE_MIN = 0x80;
@@ -107,7 +107,10 @@ export class Exchanges {
    * version supports that.
    */
   startInflightTable(): void {
-    if (this.reporter.hasInflightTable || this.#options.context.broker.state.behaviour < INFLIGHT_TABLE_SINCE)
+    if (
+      this.reporter.hasInflightTable ||
+      this.#options.context.broker.state.clusterVersion < INFLIGHT_TABLE_SINCE
+    )
       return;
     this.reporter.hasInflightTable = true;
     for (const source of [LIVE, ...this.#table.openBySource().keys()])
@@ -118,7 +121,7 @@ export class Exchanges {
    * Records a message source's open exchanges in the replicated in-flight table, and holds later packets
    * until that is committed. Returns false if the session has no in-flight table.
    */
-  persist(progress: Progress): boolean {
+  persist(progress: SourceProgress): boolean {
     if (this.reporter.hasInflightTable) {
       progress.persist();
       this.reporter.holdUntilCommit();
@@ -130,7 +133,7 @@ export class Exchanges {
    * Returns whether there is capacity to track another QoS 1 or 2 message. A possible retransmission
    * (`again`) needs no additional capacity in the replicated state.
    */
-  hasPlace(progress: Progress | null, again: boolean): boolean {
+  canTrack(progress: SourceProgress | null, again: boolean): boolean {
     return this.#orReport(this.#table.size < limits.unsettledMax && (again || progress?.isFull !== true));
   }
 
@@ -170,7 +173,7 @@ export class Exchanges {
    * that resumes the session might otherwise send the message with a packet identifier that was reused here.
    * `mayBeHeld` is true if the client may have received the message at QoS 2 on an earlier connection.
    */
-  passOver(progress: Progress, position: number, mayBeHeld: boolean): void {
+  skip(progress: SourceProgress, position: number, mayBeHeld: boolean): void {
     if (mayBeHeld && !this.isTaken(position)) {
       const exchange = this.#canonical(progress.source, position, false);
       this.open(exchange);
@@ -179,7 +182,7 @@ export class Exchanges {
       return;
     }
     progress.done(position);
-    if (this.#options.session.isKept) this.reporter.holdUntilCommit();
+    if (this.#options.session.isPersistent) this.reporter.holdUntilCommit();
     else this.reporter.later();
   }
 
@@ -197,13 +200,13 @@ export class Exchanges {
   }
 
   /**
-   * Returns `hasRoom`, and schedules a progress report if it is false. A report may free capacity, because
+   * Returns `hasCapacity`, and schedules a progress report if it is false. A report may free capacity, because
    * the cursor may have passed positions recorded in the replicated state, or exchanges from an earlier
    * connection.
    */
-  #orReport(hasRoom: boolean): boolean {
-    if (!hasRoom) this.reporter.later();
-    return hasRoom;
+  #orReport(hasCapacity: boolean): boolean {
+    if (!hasCapacity) this.reporter.later();
+    return hasCapacity;
   }
 
   /** Builds a QoS 2 exchange whose packet identifier is derived from the message's position. */

@@ -8,7 +8,7 @@ import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type {
   DeliveryBatch,
-  FilterWay,
+  FilterTimeline,
   SubscribeRequest,
   SubscriberSink,
   Subscription,
@@ -16,9 +16,16 @@ import type {
 import type { DeliveryOptions } from "./context.js";
 import { LIVE } from "./exchange-table.js";
 import { reportGap } from "./lost.js";
-import { Progress } from "./progress.js";
-import { boundaries, filtersAbove, removedThrough, type Stretch, stillOwed, wayOf } from "./schedule.js";
-import type { Offer, Sender } from "./sender.js";
+import { SourceProgress } from "./progress.js";
+import {
+  boundaries,
+  filterSequenceOf,
+  filtersAbove,
+  pendingRanges,
+  removedThrough,
+  type SubscriptionRange,
+} from "./schedule.js";
+import type { DeliveryOffer, Sender } from "./sender.js";
 
 /** The part of `Delivery` that the live source calls. */
 export interface LiveOwner {
@@ -41,7 +48,7 @@ export class LiveSource implements SubscriberSink {
   readonly #sender: Sender;
   readonly #owner: LiveOwner;
   /** The delivery progress to record in the replicated state, or `null` if the session is not persistent. */
-  #progress: Progress | null = null;
+  #progress: SourceProgress | null = null;
   #filters = NO_FILTERS;
   #running: Subscription | null = null;
   /** The stream position from which to continue. It serves as the cursor while no subscription is running. */
@@ -60,7 +67,7 @@ export class LiveSource implements SubscriberSink {
    * The position up to which undelivered messages were skipped, for example after UNSUBSCRIBE. Until progress
    * is committed that far, another node could not distinguish them from sent messages, and would send them.
    */
-  #gaveUpThrough = 0;
+  #skippedThrough = 0;
   /**
    * The start position of each filter that was added while the client was behind. Only non-persistent
    * sessions use it.
@@ -113,7 +120,7 @@ export class LiveSource implements SubscriberSink {
    * would send the same messages up to that position.
    */
   hasPassed(asOf: number): boolean {
-    return this.cursor >= asOf && (this.#progress?.committed ?? 0) >= Math.min(asOf, this.#gaveUpThrough);
+    return this.cursor >= asOf && (this.#progress?.committed ?? 0) >= Math.min(asOf, this.#skippedThrough);
   }
 
   deliver(batch: DeliveryBatch): number {
@@ -133,7 +140,7 @@ export class LiveSource implements SubscriberSink {
     // Record whether the send window caused the wait, because QoS 0 messages may still be sent while it is
     // full (MQTT 5.0, 4.9).
     this.#awaitsWindow =
-      next !== undefined && next.position <= ceiling && outbox.isWritable && outbox.room <= 0;
+      next !== undefined && next.position <= ceiling && outbox.isWritable && outbox.capacity <= 0;
     outbox.flush();
     if (next === undefined) return batch.through;
     this.#blockedAt = next.position;
@@ -162,7 +169,7 @@ export class LiveSource implements SubscriberSink {
     reportGap(this.#options, after, resumedAt);
     // Mark the missing messages as skipped, because another node may still store them and would send them.
     if (this.#sender.exchanges.hasInflightTable)
-      this.#gaveUpThrough = Math.max(this.#gaveUpThrough, resumedAt);
+      this.#skippedThrough = Math.max(this.#skippedThrough, resumedAt);
   }
 
   /**
@@ -175,7 +182,7 @@ export class LiveSource implements SubscriberSink {
     this.#options.context.clock.soon(() => {
       if (!this.#isEnded) return;
       this.#isEnded = false;
-      this.#subscribe(this.#wayFrom(this.#stoppedAt));
+      this.#subscribe(this.#filterSequenceFrom(this.#stoppedAt));
       this.moved(this.cursor);
     });
   }
@@ -187,17 +194,17 @@ export class LiveSource implements SubscriberSink {
   /** Resumes a blocked subscription if its next message may be sent now. */
   pump(): void {
     const { outbox } = this.#sender;
-    if (this.#blockedAt === 0 || !outbox.isWritable || (this.#awaitsWindow && outbox.room <= 0)) return;
+    if (this.#blockedAt === 0 || !outbox.isWritable || (this.#awaitsWindow && outbox.capacity <= 0)) return;
     if (this.#blockedAt > this.#owner.liveCeiling()) return;
     this.#isResumed = true;
     this.#unblock();
   }
 
   /** Resumes live delivery for a persistent session from its committed state. */
-  resume({ subscriptions, live: state, sentThrough, openedAt, closedAt }: Session): Progress {
+  resume({ subscriptions, live: state, sentThrough, openedAt, closedAt }: Session): SourceProgress {
     this.backlogThrough = openedAt;
     const sent = Math.max(state.through, sentThrough);
-    this.#progress = new Progress(LIVE, {
+    this.#progress = new SourceProgress(LIVE, {
       state,
       cursor: () =>
         Math.max(
@@ -209,10 +216,10 @@ export class LiveSource implements SubscriberSink {
       quietThrough: openedAt,
       offlineAbove: Math.min(closedAt, sent),
     });
-    this.#gaveUpThrough = removedThrough(subscriptions, sent);
-    this.#stoppedAt = Math.max(state.through, this.#gaveUpThrough);
+    this.#skippedThrough = removedThrough(subscriptions, sent);
+    this.#stoppedAt = Math.max(state.through, this.#skippedThrough);
     this.#noteChanges(subscriptions);
-    const way = this.#wayFrom(state.through);
+    const way = this.#filterSequenceFrom(state.through);
     // Share one `FilterSet` object with the topic broker if the filters do not change within the backlog.
     if (way.after >= this.#changedAt) this.#filters = way.filters;
     if (way.filters.asked.length > 0) this.#subscribe(way);
@@ -229,12 +236,12 @@ export class LiveSource implements SubscriberSink {
       if (!running.behind) return;
     }
     const cursor = Math.max(live.through, this.sentThrough, Math.min(this.cursor, first));
-    this.#gaveUpThrough = Math.max(
-      this.#gaveUpThrough,
+    this.#skippedThrough = Math.max(
+      this.#skippedThrough,
       removedThrough(subscriptions, Math.max(cursor, sentThrough)),
     );
     if (running !== null) this.#follow(running, cursor);
-    else if (!this.#isEnded) this.#subscribe(this.#wayFrom(cursor));
+    else if (!this.#isEnded) this.#subscribe(this.#filterSequenceFrom(cursor));
   }
 
   /**
@@ -275,13 +282,13 @@ export class LiveSource implements SubscriberSink {
     });
   }
 
-  #orderOf(position: number): Offer["order"] {
+  #orderOf(position: number): DeliveryOffer["order"] {
     const committed = this.#progress?.committed ?? 0;
-    if (committed >= this.#gaveUpThrough) return "canonical";
+    if (committed >= this.#skippedThrough) return "canonical";
     if (this.#sender.exchanges.hasInflightTable) return "noncanonical";
     // Without an in-flight table, a range with skipped messages can only be committed by advancing through
     // it. Allow that as far as no packet identifier is used twice.
-    return position <= Math.min(this.#gaveUpThrough, committed + this.#options.context.packetIds)
+    return position <= Math.min(this.#skippedThrough, committed + this.#options.context.packetIds)
       ? "canonical"
       : "noncanonical";
   }
@@ -293,7 +300,7 @@ export class LiveSource implements SubscriberSink {
   }
 
   #follow(running: Subscription, after: number): void {
-    running.follow(this.#wayFrom(after));
+    running.follow(this.#filterSequenceFrom(after));
     this.#unblock();
   }
 
@@ -308,16 +315,16 @@ export class LiveSource implements SubscriberSink {
     this.#running = null;
   }
 
-  #wayFrom(after: number): FilterWay {
-    return wayOf(() => this.stretches(), after, this.#options.session.number);
+  #filterSequenceFrom(after: number): FilterTimeline {
+    return filterSequenceOf(() => this.subscriptionRanges(), after, this.#options.session.number);
   }
 
-  stretches(): readonly Stretch[] {
+  subscriptionRanges(): readonly SubscriptionRange[] {
     const { session, context } = this.#options;
-    if (session.isKept) {
+    if (session.isPersistent) {
       const { subscriptions = [], sentThrough = 0 } =
         context.broker.state.sessions.byNumber(session.number) ?? {};
-      return stillOwed(subscriptions, Math.max(sentThrough, this.sentThrough));
+      return pendingRanges(subscriptions, Math.max(sentThrough, this.sentThrough));
     }
     return this.#filters.asked.map((filter) => {
       const since = this.#addedAt.get(filter.filter) ?? 0;

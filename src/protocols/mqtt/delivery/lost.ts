@@ -1,5 +1,5 @@
 /** Counts the messages that retention removed before they were delivered to a session. */
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type { DeliveryOptions } from "./context.js";
@@ -15,10 +15,13 @@ export function reportGap({ context, clientId }: DeliveryOptions, after: number,
  * Returns the number of QoS 1 and 2 messages that the session lost to retention, or 0 for none. This is an
  * upper bound, because positions cover all topics. Must be called before the session is resumed.
  */
-export function lostMessages(messages: Pick<Broker["messages"], "trimmedThrough">, session: Session): number {
+export function lostMessages(
+  messages: Pick<NodeBroker["messages"], "trimmedThrough">,
+  session: Session,
+): number {
   let lostAbove = Number.POSITIVE_INFINITY;
   let lostThrough = 0;
-  for (const [above, subscriptions] of [...byStart(session), ...begunPasts(session)]) {
+  for (const [above, subscriptions] of [...byStart(session), ...startedReplays(session)]) {
     const trimmedThrough = messages.trimmedThrough(new FilterSet(subscriptions), above, undefined, true);
     if (trimmedThrough <= above) continue;
     lostAbove = Math.min(lostAbove, above);
@@ -31,10 +34,10 @@ export function lostMessages(messages: Pick<Broker["messages"], "trimmedThrough"
  * Yields each history replay that the client has started to receive: the position above which its messages
  * are undelivered, and its subscriptions.
  */
-function* begunPasts({ passes }: Session): Iterable<[above: number, subscriptions: readonly Filter[]]> {
-  for (const { pastAfter, through, inflightThrough, subscriptions } of passes) {
-    if (pastAfter !== undefined && Math.max(through, inflightThrough) > pastAfter)
-      yield [Math.max(through, pastAfter), subscriptions];
+function* startedReplays({ passes }: Session): Iterable<[above: number, subscriptions: readonly Filter[]]> {
+  for (const { historyAfter, through, inflightThrough, subscriptions } of passes) {
+    if (historyAfter !== undefined && Math.max(through, inflightThrough) > historyAfter)
+      yield [Math.max(through, historyAfter), subscriptions];
   }
 }
 

@@ -96,7 +96,7 @@ export class Outbox {
    * The number of additional QoS 1 and 2 messages that fit in the send window. It is 0 or less if the client
    * has to acknowledge messages first.
    */
-  get room(): number {
+  get capacity(): number {
     return this.#window - this.#queued.length;
   }
 
@@ -174,7 +174,7 @@ export class Outbox {
     let taken = 0;
     let exchange = 0;
     while (taken < ends.length && this.isWritable) {
-      const end = endOfWrite(ends, taken, this.#stream.roomAbove(this.#options.outlet.backlogBytes));
+      const end = endOfWrite(ends, taken, this.#stream.capacityAbove(this.#options.outlet.backlogBytes));
       exchange = this.#openShared(encoded, exchange, end);
       const blocked = indexes[exchange] ?? end;
       this.#writePart(encoded, taken, Math.min(blocked, end));
@@ -203,7 +203,7 @@ export class Outbox {
 
   /** Writes all queued packets that may be sent now. */
   flush(): void {
-    this.#stream.look(this.#options.outlet.backlogBytes);
+    this.#stream.sample(this.#options.outlet.backlogBytes);
     this.#sendQueued();
     this.#writeGathered();
   }
@@ -315,7 +315,7 @@ export class Outbox {
     if (bytes.length === 0 || this.#isClosed) return;
     const { outlet, context, meter } = this.#options;
     outlet.send(bytes);
-    this.#stream.look(outlet.backlogBytes);
+    this.#stream.sample(outlet.backlogBytes);
     context.metrics.messagesOut.inc(packets);
     context.metrics.bytesOut.inc(bytes.length);
     meter?.sent(packets, bytes.length);

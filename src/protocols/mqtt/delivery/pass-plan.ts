@@ -14,7 +14,7 @@ export class PassPlan {
   /**
    * A flag for each message: 1 if it was published at QoS 2, unless No Local prevents delivery at that QoS.
    */
-  readonly #mayBeAtTwo: Uint8Array;
+  readonly #mayBeQos2: Uint8Array;
 
   /**
    * Merges `messages` with `gone`, the positions of deleted QoS 2 messages. Both lists must be in position
@@ -24,13 +24,13 @@ export class PassPlan {
     const size = messages.length + gone.length;
     this.#filters = filters;
     this.#positions = new Float64Array(size);
-    this.#mayBeAtTwo = new Uint8Array(size);
+    this.#mayBeQos2 = new Uint8Array(size);
     let nextGone = 0;
     for (const message of messages) {
       for (; (gone[nextGone] ?? Number.POSITIVE_INFINITY) < message.position; nextGone += 1) {
         this.#add(null, gone[nextGone] ?? 0, true);
       }
-      this.#add(message.topic.name, message.position, this.#mayGoAtTwo(message));
+      this.#add(message.topic.name, message.position, this.#maySendAtQos2(message));
     }
     for (const position of gone.slice(nextGone)) this.#add(null, position, true);
   }
@@ -52,20 +52,20 @@ export class PassPlan {
    * Returns whether the message at `index` would have been sent at QoS 2. This is computed only for deleted
    * messages, because there may be many filters to match.
    */
-  wasForTwo(index: number): boolean {
-    if (this.#mayBeAtTwo[index] !== 1) return false;
+  wasQos2(index: number): boolean {
+    if (this.#mayBeQos2[index] !== 1) return false;
     const topic = this.topicAt(index);
     return topic === null || this.#filters.knownMatchOf(topic, 0)?.qos === 2;
   }
 
-  #mayGoAtTwo({ qos, topic, publisher }: StoredMessage): boolean {
+  #maySendAtQos2({ qos, topic, publisher }: StoredMessage): boolean {
     if (qos < 2 || publisher === 0 || publisher !== this.#filters.excluding) return qos === 2;
     return this.#filters.knownMatchOf(topic.name, publisher)?.qos === 2;
   }
 
-  #add(topic: string | null, position: number, mayBeAtTwo: boolean): void {
+  #add(topic: string | null, position: number, mayBeQos2: boolean): void {
     const index = this.#topics.push(topic) - 1;
     this.#positions[index] = position;
-    this.#mayBeAtTwo[index] = Number(mayBeAtTwo);
+    this.#mayBeQos2[index] = Number(mayBeQos2);
   }
 }

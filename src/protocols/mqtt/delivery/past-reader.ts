@@ -9,7 +9,7 @@ import type { DeliveryOptions } from "./context.js";
 import { reportGap } from "./lost.js";
 import type { Outbox } from "./outbox.js";
 
-export interface PastRange {
+export interface ReplayRange {
   readonly filters: FilterSet;
   /** The position after which reading starts. It must be less than `through`. */
   readonly after: number;
@@ -32,16 +32,16 @@ const NO_FILTERS = new FilterSet([]);
  */
 const MESSAGES_PER_STEP = 256;
 
-export class PastReader implements SubscriberSink {
+export class ReplayReader implements SubscriberSink {
   /** Whether reading is suspended until `resume` is called. */
   isBlocked = false;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
-  readonly #range: PastRange;
+  readonly #range: ReplayRange;
   readonly #running: Subscription;
   #awaitsWindow = false;
 
-  constructor(options: DeliveryOptions, outbox: Outbox, range: PastRange) {
+  constructor(options: DeliveryOptions, outbox: Outbox, range: ReplayRange) {
     const { filters, after, through } = range;
     this.#options = options;
     this.#outbox = outbox;
@@ -56,7 +56,7 @@ export class PastReader implements SubscriberSink {
   }
 
   resume(): void {
-    if (!this.isBlocked || (this.#awaitsWindow && this.#outbox.room <= 0)) return;
+    if (!this.isBlocked || (this.#awaitsWindow && this.#outbox.capacity <= 0)) return;
     this.isBlocked = false;
     this.#running.resume();
   }
@@ -71,7 +71,7 @@ export class PastReader implements SubscriberSink {
     );
     if (waiting !== undefined && waiting === messages[MESSAGES_PER_STEP]) this.#running.resume();
     else this.isBlocked = waiting !== undefined;
-    this.#awaitsWindow = this.isBlocked && this.#outbox.room <= 0;
+    this.#awaitsWindow = this.isBlocked && this.#outbox.capacity <= 0;
     this.#outbox.flush();
     return waiting === undefined ? through : waiting.position - 1;
   }

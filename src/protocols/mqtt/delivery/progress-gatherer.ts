@@ -7,7 +7,7 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { SessionProgress } from "../../../state-machine/command.js";
 
 /** Supplies the delivery progress reports of one connection. */
@@ -22,7 +22,7 @@ export interface ProgressReporter {
 }
 
 export interface ProgressGathererOptions {
-  readonly broker: Pick<Broker, "submit">;
+  readonly broker: Pick<NodeBroker, "submit">;
   readonly clock: Clock;
 }
 

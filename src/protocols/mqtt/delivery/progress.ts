@@ -1,6 +1,6 @@
 /**
  * Records a client's acknowledgements in the replicated state. A `Reporter` serves one connection. A
- * `Progress` tracks one message source of the session: what earlier connections completed, and what remains
+ * `SourceProgress` tracks one message source of the session: what earlier connections completed, and what remains
  * to be reported. It uses three positions:
  *
  * - `cursor`: the source has offered every message up to this position for sending.
@@ -11,17 +11,17 @@
 import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
 import type { DeliveryState } from "../../../state-machine/sessions/session-view.js";
-import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
+import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
 import { LIVE, Stage } from "./exchange-table.js";
 import type { Outbox } from "./outbox.js";
 import type { ProgressReporter } from "./progress-gatherer.js";
-import { ShareWindows } from "./share-windows.js";
+import { SharedSubscriptionWindows } from "./share-windows.js";
 
 /**
  * Describes a message source that is read in position order: the live stream, or the retained messages for
  * one SUBSCRIBE. Shared subscriptions are not read in this way.
  */
-export interface Reading {
+export interface OrderedSource {
   /** The delivery progress that was committed when the connection started. */
   readonly state: DeliveryState;
   readonly cursor: () => number;
@@ -44,7 +44,7 @@ type Connection = { readonly number: number; readonly epoch: number };
  * unacknowledged. Beyond it, the replicated state stores the in-flight messages instead of listing the
  * completed ones.
  */
-const DONE_ABOVE_SHARE = 1 / 16;
+const DONE_ABOVE_RATIO = 1 / 16;
 
 /**
  * Reports one connection's acknowledgements to the replicated state. In a persistent session, PUBREL is sent
@@ -60,8 +60,8 @@ export class Reporter implements ProgressReporter {
   /**
    * The delivery progress of each message source, keyed by source number. The map is created on first use.
    */
-  #progress: Map<number, Progress> | null = null;
-  #shares: ShareWindows | null = null;
+  #progress: Map<number, SourceProgress> | null = null;
+  #sharedWindows: SharedSubscriptionWindows | null = null;
   /**
    * The packet identifiers whose acknowledgement is not committed yet, in order of acknowledgement. The last
    * report covers the first `#reportedIds` of them.
@@ -77,9 +77,9 @@ export class Reporter implements ProgressReporter {
   }
 
   /** The flow control windows of the client's shared subscriptions, created on first use. */
-  get shares(): ShareWindows {
-    this.#shares ??= new ShareWindows(this.#options);
-    return this.#shares;
+  get sharedWindows(): SharedSubscriptionWindows {
+    this.#sharedWindows ??= new SharedSubscriptionWindows(this.#options);
+    return this.#sharedWindows;
   }
 
   /**
@@ -88,7 +88,7 @@ export class Reporter implements ProgressReporter {
    */
   received(slot: number, packetId: number): void {
     const { table } = this.#outbox;
-    if (!this.#options.session.isKept) {
+    if (!this.#options.session.isPersistent) {
       this.#release(slot, packetId);
       return;
     }
@@ -105,11 +105,11 @@ export class Reporter implements ProgressReporter {
     const source = table.sourceAt(slot);
     // Skip the report for a non-persistent session's live messages. The replicated state tracks only the
     // shared subscriptions of such a session.
-    if (session.isKept || source !== LIVE) {
+    if (session.isPersistent || source !== LIVE) {
       if (this.progressOf(source).done(table.positionAt(slot))) this.soon();
       else if (this.#uncommitted.length === 0) this.later();
     }
-    if (session.isKept) {
+    if (session.isPersistent) {
       table.advance(slot, Stage.Done);
       this.#uncommitted.push(packetId);
     } else table.remove(slot);
@@ -125,7 +125,7 @@ export class Reporter implements ProgressReporter {
     else this.done(slot, packetId);
   }
 
-  track(progress: Progress): Progress {
+  track(progress: SourceProgress): SourceProgress {
     this.#progress ??= new Map();
     this.#progress.set(progress.source, progress);
     return progress;
@@ -134,8 +134,8 @@ export class Reporter implements ProgressReporter {
   /**
    * Returns the delivery progress of a message source. For a shared subscription, it is created on demand.
    */
-  progressOf(source: number): Progress {
-    return this.#progress?.get(source) ?? this.track(new Progress(source, null, this.shares));
+  progressOf(source: number): SourceProgress {
+    return this.#progress?.get(source) ?? this.track(new SourceProgress(source, null, this.sharedWindows));
   }
 
   /** Schedules an urgent progress report, because the client is blocked until it is committed. */
@@ -156,12 +156,12 @@ export class Reporter implements ProgressReporter {
 
   /** Submits the remaining progress immediately, because the connection is closing. */
   close(): void {
-    this.#shares?.close();
+    this.#sharedWindows?.close();
     this.#options.context.progress.leave(this);
   }
 
   takeProgress(): readonly SessionProgress[] {
-    if (this.#progress === null && this.#shares === null) return [];
+    if (this.#progress === null && this.#sharedWindows === null) return [];
     this.#progress ??= new Map();
     for (const progress of this.#progress.values())
       for (const orphan of progress.takeOrphans()) this.abandon(orphan);
@@ -172,7 +172,7 @@ export class Reporter implements ProgressReporter {
       if (entry !== null) entries.push(entry);
       else if (progress.isOver && !open.has(source)) this.#progress.delete(source);
     }
-    this.#shares?.report(entries, open);
+    this.#sharedWindows?.report(entries, open);
     this.#reportedIds = this.#uncommitted.length;
     this.#reports += 1;
     return entries;
@@ -181,7 +181,7 @@ export class Reporter implements ProgressReporter {
   progressApplied(): void {
     // Stop if this connection no longer owns the session, because the state machine has then ignored its
     // report.
-    if (presentSession(this.#options) === undefined) return;
+    if (currentSession(this.#options) === undefined) return;
     const { table } = this.#outbox;
     for (const progress of this.#progress?.values() ?? []) progress.commit();
     for (const packetId of this.#uncommitted.splice(0, this.#reportedIds)) {
@@ -190,7 +190,7 @@ export class Reporter implements ProgressReporter {
       else this.#release(slot, packetId);
     }
     if (this.#uncommitted.length > 0) this.later();
-    if (this.#shares?.commit() === true) this.soon();
+    if (this.#sharedWindows?.commit() === true) this.soon();
     this.#outbox.committed(this.#reports);
     this.#delivery.pump();
   }
@@ -201,14 +201,14 @@ export class Reporter implements ProgressReporter {
   }
 }
 
-export class Progress {
+export class SourceProgress {
   readonly source: number;
   /** The position of the last message that this connection sent. It is set only for the live stream. */
   sentThrough = 0;
   /** The cursor and bounds of the message source, or `null` for a shared subscription. */
-  readonly #reading: Reading | null;
+  readonly #ordered: OrderedSource | null;
   /** The client's shared-subscription windows, or `null` if this source is not a shared subscription. */
-  readonly #windows: ShareWindows | null;
+  readonly #windows: SharedSubscriptionWindows | null;
   /**
    * The position up to which earlier connections completed all messages, except those in `#toResend`.
    * `#doneAbove` lists the completed positions above it.
@@ -244,17 +244,21 @@ export class Progress {
    */
   #reported: { entry: SessionProgress; received: number; done: number; persists: number } | null = null;
 
-  constructor(source: number, reading: Reading | null, windows: ShareWindows | null = null) {
-    const { through = 0, inflightThrough = 0, done = [], received = [] } = reading?.state ?? {};
+  constructor(
+    source: number,
+    ordered: OrderedSource | null,
+    windows: SharedSubscriptionWindows | null = null,
+  ) {
+    const { through = 0, inflightThrough = 0, done = [], received = [] } = ordered?.state ?? {};
     this.source = source;
-    this.#reading = reading;
+    this.#ordered = ordered;
     this.#windows = windows;
     this.#through = through;
     this.#inflightThrough = inflightThrough;
     this.#doneInState = done;
     this.#doneThrough = this.committed;
     this.#doneAbove = done.length + received.length === 0 ? null : new Set([...done, ...received]);
-    this.#newAbove = Math.max(this.committed, reading?.resendsThrough ?? 0, done.at(-1) ?? 0, ...received);
+    this.#newAbove = Math.max(this.committed, ordered?.resendsThrough ?? 0, done.at(-1) ?? 0, ...received);
   }
 
   get committed(): number {
@@ -265,11 +269,11 @@ export class Progress {
    * The position up to which messages may be retransmissions from an earlier connection, or 0 if none remain.
    */
   get resendsThrough(): number {
-    return this.#resendsLeft > 0 ? (this.#reading?.resendsThrough ?? 0) : 0;
+    return this.#resendsLeft > 0 ? (this.#ordered?.resendsThrough ?? 0) : 0;
   }
 
   get offlineAbove(): number {
-    return this.#reading?.offlineAbove ?? 0;
+    return this.#ordered?.offlineAbove ?? 0;
   }
 
   /**
@@ -297,7 +301,7 @@ export class Progress {
    * are not queued for an offline client.
    */
   dropsQos0(position: number): boolean {
-    return position <= (this.#reading?.quietThrough ?? 0);
+    return position <= (this.#ordered?.quietThrough ?? 0);
   }
 
   /** Counts the sending of a message that an earlier connection may already have had in flight. */
@@ -333,8 +337,8 @@ export class Progress {
    * retransmission, which means that their messages no longer exist.
    */
   takeOrphans(): readonly OpenExchange[] {
-    if (this.#toResend === null || this.#reading === null) return [];
-    const cursor = this.#reading.cursor();
+    if (this.#toResend === null || this.#ordered === null) return [];
+    const cursor = this.#ordered.cursor();
     const orphans = [...this.#toResend.values()].flat().filter(({ position }) => position <= cursor);
     for (const { position } of orphans) this.resent(position);
     return orphans;
@@ -371,10 +375,10 @@ export class Progress {
     open: readonly OpenExchange[],
     hasInflightTable: boolean,
   ): SessionProgress | null {
-    const cursor = Math.max(this.#reading?.cursor() ?? 0, this.committed);
+    const cursor = Math.max(this.#ordered?.cursor() ?? 0, this.committed);
     const through = open.reduce((lowest, { position }) => Math.min(lowest, position - 1), cursor);
     if (!this.#hasUnreported && through <= this.#through) return null;
-    if (hasInflightTable && this.#reading !== null && this.#hasManyDoneAbove(through)) this.persist();
+    if (hasInflightTable && this.#ordered !== null && this.#hasManyDoneAbove(through)) this.persist();
     const inflightThrough = this.#persistsAsked > 0 ? cursor : this.#inflightThrough;
     const isAbove = (position: number): boolean => position > through && position > inflightThrough;
     const { source, sentThrough } = this;
@@ -385,7 +389,7 @@ export class Progress {
       // Record only the QoS 2 exchanges of a shared subscription, because its QoS 1 messages are reassigned
       // when the connection closes.
       const exchanges = open.filter(({ position, qos }) =>
-        this.#reading === null ? qos === 2 : position <= inflightThrough,
+        this.#ordered === null ? qos === 2 : position <= inflightThrough,
       );
       entry = {
         ...entry,
@@ -414,7 +418,7 @@ export class Progress {
       this.#inflightThrough = entry.inflight.through;
       this.#hasPersisted = entry.inflight.exchanges.length > 0;
     }
-    if (this.#reading === null || this.#doneInState.length + entry.done.length === 0) return;
+    if (this.#ordered === null || this.#doneInState.length + entry.done.length === 0) return;
     this.#doneInState = [...this.#doneInState, ...entry.done].filter((position) => position > this.committed);
   }
 
@@ -422,17 +426,17 @@ export class Progress {
    * Whether this source has nothing left to report, provided that none of its messages is still in flight.
    */
   get isOver(): boolean {
-    return !this.#hasUnreported && this.#through >= (this.#reading?.end ?? 0);
+    return !this.#hasUnreported && this.#through >= (this.#ordered?.end ?? 0);
   }
 
   #touchesInflight(inflightThrough: number): boolean {
-    return this.#reading === null || [...this.#received, ...this.#done].some((it) => it <= inflightThrough);
+    return this.#ordered === null || [...this.#received, ...this.#done].some((it) => it <= inflightThrough);
   }
 
   #hasManyDoneAbove(through: number): boolean {
     let done = this.#doneInState.length;
     for (const position of this.#done) if (position > through) done += 1;
-    return done > DONE_ABOVE_SHARE * limits.unsettledMax;
+    return done > DONE_ABOVE_RATIO * limits.unsettledMax;
   }
 
   get #hasUnreported(): boolean {

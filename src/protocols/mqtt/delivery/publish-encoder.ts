@@ -7,7 +7,7 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { PACKET_IDS, packetIdOf } from "./packet-id.js";
-import { type AliasUse, PublishPacket } from "./publish-packet.js";
+import { type AliasUse, PublishPacketWriter } from "./publish-packet.js";
 
 /** A batch of messages encoded as PUBLISH packets. */
 export interface EncodedPublishes {
@@ -53,13 +53,13 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   readonly #level: 4 | 5;
   readonly #nowMs: () => number;
   readonly #packetIds: number;
-  readonly #packet: PublishPacket;
+  readonly #packet: PublishPacketWriter;
 
   constructor(level: 4 | 5, nowMs: () => number, packetIds = PACKET_IDS) {
     this.#packetIds = packetIds;
     this.#level = level;
     this.#nowMs = nowMs;
-    this.#packet = new PublishPacket(level);
+    this.#packet = new PublishPacketWriter(level);
   }
 
   /**
@@ -183,7 +183,7 @@ class Encoding implements EncodedPublishes {
     this.ends[this.#messages++] = this.#at;
   }
 
-  add({ position }: StoredMessage, packet: PublishPacket, packetId: number): void {
+  add({ position }: StoredMessage, packet: PublishPacketWriter, packetId: number): void {
     const end = packet.write(this.bytes, this.#at, packetId);
     this.packetBytesMax = Math.max(this.packetBytesMax, end - this.#at);
     this.packets += 1;

@@ -31,7 +31,7 @@ export interface AliasUse {
 /**
  * A reusable writer for PUBLISH packets. `plan` sets the fields of the next packet, and `write` encodes them.
  */
-export class PublishPacket {
+export class PublishPacketWriter {
   readonly #level: 4 | 5;
   #message: StoredMessage | null = null;
   #flags = 0;
@@ -65,7 +65,7 @@ export class PublishPacket {
     alias: AliasUse | null = null,
   ): number {
     this.#message = message;
-    this.#qos = qosOf(message, match);
+    this.#qos = deliveryQosOf(message, match);
     this.#flags = PUBLISH | (this.#qos << 1) | (retain ? RETAIN : 0);
     const topic = alias?.isKnown === true ? "" : message.topic.name;
     if (topic !== this.#topic) this.#topicBytes = Buffer.byteLength(topic);
@@ -146,7 +146,7 @@ export class PublishPacket {
 }
 
 /** The lower of the message's and the subscription's QoS (MQTT 5.0, 3.8.4). */
-export function qosOf(message: StoredMessage, match: Match): 0 | 1 | 2 {
+export function deliveryQosOf(message: StoredMessage, match: Match): 0 | 1 | 2 {
   return Math.min(message.qos, match.qos) as 0 | 1 | 2;
 }
 

@@ -17,20 +17,20 @@ import type { SubscriptionOptions } from "../../../state-machine/command.js";
 import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
 import type { RetainedPass } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.js";
-import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
+import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
 import type { LiveSource } from "./live-source.js";
 import { PassPlan } from "./pass-plan.js";
-import { PastReader } from "./past-reader.js";
-import { Progress } from "./progress.js";
-import { qosOf } from "./publish-packet.js";
-import type { Offer, Sender } from "./sender.js";
+import { ReplayReader } from "./past-reader.js";
+import { SourceProgress } from "./progress.js";
+import { deliveryQosOf } from "./publish-packet.js";
+import type { DeliveryOffer, Sender } from "./sender.js";
 import { stamped } from "./stamp.js";
 
 /**
  * The history that one SUBSCRIBE requested: the stored messages above the position `after` that match
  * `subscriptions`.
  */
-export interface WantedPast {
+export interface RequestedHistory {
   readonly after: number;
   readonly subscriptions: readonly SubscriptionOptions[];
 }
@@ -45,9 +45,9 @@ interface Pass {
   readonly asOf: number;
   /** The filters of the subscriptions that requested retained messages. */
   filters: FilterSet;
-  past: (WantedPast & { readonly filters: FilterSet }) | null;
+  history: (RequestedHistory & { readonly filters: FilterSet }) | null;
   /** The delivery progress to record in the replicated state, or `null` if the session is not persistent. */
-  readonly progress: Progress | null;
+  readonly progress: SourceProgress | null;
   /** The list of retained messages to send, or `null` until sending starts. */
   plan: PassPlan | null;
   /** The index in `plan` of the next message to send. */
@@ -96,7 +96,7 @@ export class RetainedSource {
    */
   #release: (() => void) | null = null;
   /** The reader of the history replay in progress, if any. */
-  #reader: PastReader | null = null;
+  #reader: ReplayReader | null = null;
 
   constructor(options: DeliveryOptions, sender: Sender, live: LiveSource, delivery: RetainedOwner) {
     this.#options = options;
@@ -115,17 +115,17 @@ export class RetainedSource {
    * Whether the oldest pending SUBSCRIBE requested history. Its replay waits for the backlog of earlier
    * subscriptions, which would otherwise deliver old messages after newer ones.
    */
-  get isPastNext(): boolean {
-    return (this.#passes[0]?.past ?? null) !== null;
+  get isHistoryNext(): boolean {
+    return (this.#passes[0]?.history ?? null) !== null;
   }
 
   /**
    * Whether a persistent session has reached a history replay whose end is not committed. If so, no earlier
    * connection can have sent any message that follows the replay.
    */
-  get isInOpenPast(): boolean {
+  get isInUncommittedReplay(): boolean {
     const pass = this.#passes[0];
-    if (pass === undefined || pass.past === null || pass.progress === null) return false;
+    if (pass === undefined || pass.history === null || pass.progress === null) return false;
     return pass.progress.committed < pass.asOf && this.#live.cursor >= pass.asOf;
   }
 
@@ -142,17 +142,17 @@ export class RetainedSource {
   }
 
   /** Queues the delivery of the retained messages that match `wanted`, for a non-persistent session. */
-  want(wanted: readonly Filter[]): void {
+  requestRetained(wanted: readonly Filter[]): void {
     if (this.#passBytes > FEW_PASS_BYTES && !this.#options.context.broker.memory.takesClients) {
       this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
       return;
     }
     const newest =
-      this.#passes.length >= PASSES_MAX ? this.#passes.findLastIndex(({ past }) => past === null) : 0;
+      this.#passes.length >= PASSES_MAX ? this.#passes.findLastIndex(({ history }) => history === null) : 0;
     const [joined] = newest > 0 ? this.#passes.splice(newest, 1) : [];
     const filters = new FilterSet([...(joined?.filters.asked ?? []), ...wanted], this.#clientNumber);
     const asOf = this.#options.context.broker.head;
-    this.#passes.push({ asOf, filters, past: null, progress: null, plan: null, next: 0, cursor: 0 });
+    this.#passes.push({ asOf, filters, history: null, progress: null, plan: null, next: 0, cursor: 0 });
     this.#count(passBytesOf(filters) - (joined === undefined ? 0 : passBytesOf(joined.filters)));
   }
 
@@ -160,9 +160,9 @@ export class RetainedSource {
    * Queues a history replay for a non-persistent session. Each replay needs a new subscription, so the
    * subscription limit also bounds the number of replays.
    */
-  wantPast(past: WantedPast): void {
+  requestHistory(history: RequestedHistory): void {
     const asOf = this.#options.context.broker.head;
-    const pass: Pass = { asOf, ...this.#partsOf(past), progress: null, plan: null, next: 0, cursor: 0 };
+    const pass: Pass = { asOf, ...this.#partsOf(history), progress: null, plan: null, next: 0, cursor: 0 };
     this.#passes.push(pass);
     this.#count(bytesOf(pass));
   }
@@ -171,17 +171,17 @@ export class RetainedSource {
    * Cancels the history replay of every filter that is not in `filters`, after a non-persistent session has
    * unsubscribed.
    */
-  keepPastOf(filters: readonly Filter[]): void {
-    if (this.#passes.every(({ past }) => past === null)) return;
+  keepHistoryOf(filters: readonly Filter[]): void {
+    if (this.#passes.every(({ history }) => history === null)) return;
     const names = new Set(filters.map(({ filter }) => filter));
     this.#passes = this.#passes.filter((pass, index) => {
-      this.#limitPast(
+      this.#limitHistory(
         pass,
-        pass.past?.subscriptions.filter(({ filter }) => names.has(filter)),
+        pass.history?.subscriptions.filter(({ filter }) => names.has(filter)),
       );
       // Keep the first pass even if it has no subscriptions left, because building its message list may be
       // scheduled already. `pump` removes it later.
-      const stays = index === 0 || pass.past?.subscriptions.length !== 0;
+      const stays = index === 0 || pass.history?.subscriptions.length !== 0;
       if (!stays) this.#count(-bytesOf(pass));
       return stays;
     });
@@ -193,18 +193,18 @@ export class RetainedSource {
    */
   add(passes: readonly RetainedPass[], isResumed: boolean): void {
     for (const pass of this.#passes) {
-      if (pass.past === null) continue;
+      if (pass.history === null) continue;
       const own = pass.progress?.source ?? 0;
       const state = passes[firstIndex(passes, ({ source }) => source >= own)];
-      if (state?.source === own) this.#limitPast(pass, state.subscriptions);
+      if (state?.source === own) this.#limitHistory(pass, state.subscriptions);
     }
     for (const state of passes) {
-      const { source, asOf, subscriptions, through, pastAfter } = state;
+      const { source, asOf, subscriptions, through, historyAfter } = state;
       if (source <= this.#newestSource) continue;
       this.#newestSource = source;
-      const resendsThrough = isResumed && pastAfter === undefined ? asOf : 0;
+      const resendsThrough = isResumed && historyAfter === undefined ? asOf : 0;
       const cursor = (): number => pass.cursor;
-      const reading = {
+      const ordered = {
         state,
         cursor,
         end: asOf,
@@ -212,11 +212,11 @@ export class RetainedSource {
         quietThrough: resendsThrough,
         offlineAbove: asOf,
       };
-      const progress = this.#sender.exchanges.reporter.track(new Progress(source, reading));
+      const progress = this.#sender.exchanges.reporter.track(new SourceProgress(source, ordered));
       const parts =
-        pastAfter === undefined
-          ? { filters: new FilterSet(subscriptions, this.#clientNumber), past: null }
-          : this.#partsOf({ after: pastAfter, subscriptions });
+        historyAfter === undefined
+          ? { filters: new FilterSet(subscriptions, this.#clientNumber), history: null }
+          : this.#partsOf({ after: historyAfter, subscriptions });
       const pass: Pass = { asOf, ...parts, progress, plan: null, next: 0, cursor: through };
       this.#passes.push(pass);
       this.#count(bytesOf(pass));
@@ -231,8 +231,8 @@ export class RetainedSource {
     const { scheduler } = this.#options.context.clock;
     for (let steps = 0; !this.#isScheduled && this.#sender.outbox.isWritable; steps += 1) {
       const pass = this.#passes[0];
-      if (pass === undefined || (pass.past !== null && this.#live.cursor < pass.asOf)) return;
-      if (steps > STEPS_MIN && scheduler.isDue()) this.#goOnLater();
+      if (pass === undefined || (pass.history !== null && this.#live.cursor < pass.asOf)) return;
+      if (steps > STEPS_MIN && scheduler.isDue()) this.#continueLater();
       else if (pass.plan === null) this.#makePlan(pass);
       else if (!this.#step(pass, pass.plan, asOfMax)) return;
     }
@@ -259,20 +259,20 @@ export class RetainedSource {
     this.#reader = null;
   }
 
-  #partsOf({ after, subscriptions }: WantedPast): Pick<Pass, "filters" | "past"> {
+  #partsOf({ after, subscriptions }: RequestedHistory): Pick<Pass, "filters" | "history"> {
     const withRetained = subscriptions.filter(({ retainHandling }) => retainHandling !== 2);
     return {
       filters: new FilterSet(withRetained, this.#clientNumber),
-      past: { after, subscriptions, filters: new FilterSet(subscriptions, this.#options.session.number) },
+      history: { after, subscriptions, filters: new FilterSet(subscriptions, this.#options.session.number) },
     };
   }
 
   /** Restricts a history replay to the remaining `subscriptions`. The replay continues from its cursor. */
-  #limitPast(pass: Pass, subscriptions: readonly SubscriptionOptions[] = []): void {
-    if (pass.past === null || subscriptions.length === pass.past.subscriptions.length) return;
+  #limitHistory(pass: Pass, subscriptions: readonly SubscriptionOptions[] = []): void {
+    if (pass.history === null || subscriptions.length === pass.history.subscriptions.length) return;
     if (pass.plan !== null) this.#releasePlan();
     this.#count(-bytesOf(pass));
-    Object.assign(pass, this.#partsOf({ after: pass.past.after, subscriptions }), { plan: null, next: 0 });
+    Object.assign(pass, this.#partsOf({ after: pass.history.after, subscriptions }), { plan: null, next: 0 });
     this.#count(bytesOf(pass));
   }
 
@@ -281,8 +281,8 @@ export class RetainedSource {
    * wait.
    */
   #step(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
-    if (pass.past !== null && this.#isStoredNext(pass, plan)) {
-      this.#reader ??= this.#readerOf(pass, plan, pass.past.filters);
+    if (pass.history !== null && this.#isStoredNext(pass, plan)) {
+      this.#reader ??= this.#readerOf(pass, plan, pass.history.filters);
       this.#reader.resume();
       return false;
     }
@@ -292,25 +292,25 @@ export class RetainedSource {
   }
 
   /** Returns the position up to which the pass has no history messages left to send. */
-  #storedThrough({ past, cursor, asOf }: Pass): number {
-    if (past === null || past.subscriptions.length === 0) return asOf;
-    return this.#reader?.cursor ?? Math.max(past.after, cursor);
+  #storedThrough({ history, cursor, asOf }: Pass): number {
+    if (history === null || history.subscriptions.length === 0) return asOf;
+    return this.#reader?.cursor ?? Math.max(history.after, cursor);
   }
 
   #isStoredNext(pass: Pass, plan: PassPlan): boolean {
     return this.#storedThrough(pass) < (pass.next < plan.size ? plan.positionAt(pass.next) : pass.asOf);
   }
 
-  #readerOf(pass: Pass, plan: PassPlan, filters: FilterSet): PastReader {
+  #readerOf(pass: Pass, plan: PassPlan, filters: FilterSet): ReplayReader {
     const after = this.#storedThrough(pass);
-    return new PastReader(this.#options, this.#sender.outbox, {
+    return new ReplayReader(this.#options, this.#sender.outbox, {
       filters,
       after,
       through: pass.asOf,
-      isBegun: Math.max(after, pass.progress?.committed ?? 0) !== pass.past?.after,
+      isBegun: Math.max(after, pass.progress?.committed ?? 0) !== pass.history?.after,
       offer: (message) => this.#offerStored(pass, plan, message, filters),
       moved: () => {
-        if (!this.#isScheduled && !this.#isStoredNext(pass, plan)) this.#goOnLater();
+        if (!this.#isScheduled && !this.#isStoredNext(pass, plan)) this.#continueLater();
         this.#delivery.sourceMoved();
       },
     });
@@ -326,12 +326,12 @@ export class RetainedSource {
     pass.cursor = position - 1;
     const isRetained = planned === position;
     const match = filters.knownMatchOf(topic.name, publisher);
-    if (match !== null && !this.#offerOfPast(pass, message, match, isRetained)) return false;
+    if (match !== null && !this.#offerHistory(pass, message, match, isRetained)) return false;
     this.#advance(pass, position, isRetained);
     return true;
   }
 
-  #offerOfPast({ progress }: Pass, stored: StoredMessage, match: Match, isRetained: boolean): boolean {
+  #offerHistory({ progress }: Pass, stored: StoredMessage, match: Match, isRetained: boolean): boolean {
     const { position } = stored;
     const message = stamped(this.#options, this.#sender.outbox.encoder, stored, match);
     return this.#sender.offer({
@@ -359,24 +359,24 @@ export class RetainedSource {
     const ownOrder = this.#live.hasPassed(asOf) ? "canonical" : "noncanonical";
     const order = asOf > asOfMax ? "later" : ownOrder;
     const isTaken =
-      pass.past === null || message === null
+      pass.history === null || message === null
         ? this.#sender.offer({ progress, position, message, match, isRetained: true, again, order })
-        : this.#offerOfPast(pass, message, match, true);
+        : this.#offerHistory(pass, message, match, true);
     if (isTaken) this.#advance(pass, position, true);
     return isTaken;
   }
 
-  #next({ next, filters }: Pass, plan: PassPlan): Pick<Offer, "message" | "match"> {
+  #next({ next, filters }: Pass, plan: PassPlan): Pick<DeliveryOffer, "message" | "match"> {
     const topic = plan.topicAt(next);
     const message = topic === null ? undefined : this.#lookUp(topic);
     // Skip a retained message that was deleted or replaced; a replacement is delivered live. At most a PUBREL
     // is still pending for the old message.
-    if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasForTwo(next) ? 2 : 0);
+    if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasQos2(next) ? 2 : 0);
     const match = filters.knownMatchOf(message.topic.name, message.publisher);
     if (match === null) return nothingAt(0);
     return this.#live.filters.matches(message.topic.name)
       ? { message, match }
-      : nothingAt(qosOf(message, match));
+      : nothingAt(deliveryQosOf(message, match));
   }
 
   #finish(pass: Pass): void {
@@ -389,7 +389,7 @@ export class RetainedSource {
     const { exchanges } = this.#sender;
     // Commit the end of the replay before sending later messages. Another node may store more history, and
     // would send it with the packet identifiers that those later messages get here.
-    if (pass.past !== null && pass.progress.committed < pass.asOf) exchanges.persist(pass.progress);
+    if (pass.history !== null && pass.progress.committed < pass.asOf) exchanges.persist(pass.progress);
     else exchanges.reporter.later();
   }
 
@@ -416,8 +416,8 @@ export class RetainedSource {
     };
     const { scheduler } = this.#options.context.clock;
     // Yield first if there are many filters, because handling their SUBSCRIBE has already taken a long time.
-    if (pass.filters.asked.length > STEPS_MIN) scheduler.later(make, this.#options.access.login);
-    else scheduler.run(make, this.#options.access.login);
+    if (pass.filters.asked.length > STEPS_MIN) scheduler.later(make, this.#options.access.identity);
+    else scheduler.run(make, this.#options.access.identity);
     isAtOnce = false;
   }
 
@@ -434,7 +434,7 @@ export class RetainedSource {
     const inOrder = messages
       .filter(({ position }) => isAhead(position))
       .sort((a, b) => a.position - b.position);
-    const state = presentSession(this.#options)?.passes.find(({ source }) => source === progress?.source);
+    const state = currentSession(this.#options)?.passes.find(({ source }) => source === progress?.source);
     return new PassPlan(filters, inOrder, state?.gone.filter(isAhead) ?? []);
   }
 
@@ -443,19 +443,19 @@ export class RetainedSource {
     return this.#options.context.broker.messages.retained(topic, true)[0];
   }
 
-  #goOnLater(): void {
+  #continueLater(): void {
     this.#isScheduled = true;
     this.#options.context.clock.scheduler.later(() => {
       this.#isScheduled = false;
       this.#delivery.pump();
-    }, this.#options.access.login);
+    }, this.#options.access.identity);
   }
 }
 
-function bytesOf({ filters, past }: Pass): number {
-  return passBytesOf(filters) + (past === null ? 0 : passBytesOf(past.filters));
+function bytesOf({ filters, history }: Pass): number {
+  return passBytesOf(filters) + (history === null ? 0 : passBytesOf(history.filters));
 }
 
-function nothingAt(qos: Match["qos"]): Pick<Offer, "message" | "match"> {
+function nothingAt(qos: Match["qos"]): Pick<DeliveryOffer, "message" | "match"> {
   return { message: null, match: { qos, retainAsPublished: false, subscriptionIds: [] } };
 }

@@ -4,17 +4,20 @@
  */
 import type { SessionSubscription } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
-import type { FilterChange, FilterWay } from "../../../topics/subscriber.js";
+import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.js";
 
 /** A subscription and the range of positions that it covers. */
-export type Stretch = Filter & Pick<SessionSubscription, "share" | "since" | "until">;
+export type SubscriptionRange = Filter & Pick<SessionSubscription, "share" | "since" | "until">;
 
 /**
  * Returns the subscriptions whose messages must still be delivered. A removed subscription is cut off at
  * `sentThrough`, because deliveries that may have started must be completed (MQTT-3.10.4-3). A replaced
  * subscription keeps its whole range (MQTT-3.8.4-4).
  */
-export function stillOwed(subscriptions: readonly Stretch[], sentThrough: number): readonly Stretch[] {
+export function pendingRanges(
+  subscriptions: readonly SubscriptionRange[],
+  sentThrough: number,
+): readonly SubscriptionRange[] {
   if (subscriptions.every(({ until }) => until === Number.POSITIVE_INFINITY)) return subscriptions;
   /** Maps each current filter to the position since which it has been subscribed without interruption. */
   const goesOnAt = new Map<string, number>();
@@ -33,16 +36,16 @@ export function stillOwed(subscriptions: readonly Stretch[], sentThrough: number
 /**
  * Returns the highest position above `sentThrough` that a removed subscription covers, or 0 if there is none.
  */
-export function removedThrough(subscriptions: readonly Stretch[], sentThrough: number): number {
-  const owed = new Set(stillOwed(subscriptions, 0));
-  const removed = subscriptions.filter((it) => !owed.has(it) && it.until > sentThrough);
+export function removedThrough(subscriptions: readonly SubscriptionRange[], sentThrough: number): number {
+  const pending = new Set(pendingRanges(subscriptions, 0));
+  const removed = subscriptions.filter((it) => !pending.has(it) && it.until > sentThrough);
   return removed.reduce((highest, { until }) => Math.max(highest, until), 0);
 }
 
 /**
  * Returns the positions above `after` at which a non-shared subscription starts or ends, in ascending order.
  */
-export function boundaries(subscriptions: readonly Stretch[], after: number): number[] {
+export function boundaries(subscriptions: readonly SubscriptionRange[], after: number): number[] {
   const places = new Set<number>();
   for (const { share, since, until } of subscriptions) {
     if (share !== "") continue;
@@ -54,7 +57,7 @@ export function boundaries(subscriptions: readonly Stretch[], after: number): nu
 
 /** Returns the non-shared filters that apply to the message directly after `position`. */
 export function filtersAbove(
-  subscriptions: readonly Stretch[],
+  subscriptions: readonly SubscriptionRange[],
   position: number,
   session: number,
 ): FilterSet {
@@ -64,7 +67,7 @@ export function filtersAbove(
   );
 }
 
-function isInForce({ share, since, until }: Stretch, position: number): boolean {
+function isInForce({ share, since, until }: SubscriptionRange, position: number): boolean {
   return share === "" && since <= position && position < until;
 }
 
@@ -73,7 +76,11 @@ function isInForce({ share, since, until }: Stretch, position: number): boolean 
  * initial range without filters. Each later set is built on demand by calling `subscriptions` again, because
  * all sets together may hold millions of filters.
  */
-export function wayOf(subscriptions: () => readonly Stretch[], after: number, session: number): FilterWay {
+export function filterSequenceOf(
+  subscriptions: () => readonly SubscriptionRange[],
+  after: number,
+  session: number,
+): FilterTimeline {
   const present = subscriptions();
   const places = boundaries(present, after);
   const isIdle = !present.some((it) => isInForce(it, after));
@@ -104,7 +111,7 @@ class LaterChange implements FilterChange {
  * Returns a copy of a subscription that ends at `until`. The fields are copied by name, because in the
  * replicated state they are getters, which a spread would miss.
  */
-function cutAt(it: Stretch, until: number): Stretch {
+function cutAt(it: SubscriptionRange, until: number): SubscriptionRange {
   const {
     filter,
     share,

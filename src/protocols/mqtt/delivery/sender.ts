@@ -2,7 +2,7 @@
  * Decides whether and when each message is sent to the client, in how many copies, and with which packet
  * identifiers.
  */
-import type { Rights } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/rights.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
@@ -11,14 +11,14 @@ import type { DeliveryBatch } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";
 import type { Exchanges } from "./exchanges.js";
 import type { Outbox } from "./outbox.js";
-import type { Progress } from "./progress.js";
+import type { SourceProgress } from "./progress.js";
 import { isExpired } from "./publish-encoder.js";
-import { qosOf } from "./publish-packet.js";
+import { deliveryQosOf } from "./publish-packet.js";
 
 /** A live, retained or shared-subscription message that its source offers to the `Sender` for delivery. */
-export interface Offer {
+export interface DeliveryOffer {
   /** The delivery progress of the message's source, or `null` if the replicated state does not track it. */
-  readonly progress: Progress | null;
+  readonly progress: SourceProgress | null;
   readonly position: number;
   /**
    * The message, or `null` if it was deleted or is no longer wanted. In that case, `match` has the QoS at
@@ -51,7 +51,7 @@ export class Sender {
    * Caches the last filter set that the client was fully permitted to read, with the permissions that were
    * checked.
    */
-  #readable: { readonly filters: FilterSet; readonly rights: Rights } | null = null;
+  #readable: { readonly filters: FilterSet; readonly permissions: Permissions } | null = null;
 
   constructor(options: DeliveryOptions, outbox: Outbox, exchanges: Exchanges) {
     this.#options = options;
@@ -63,17 +63,17 @@ export class Sender {
    * Sends or skips a message. Returns false if the message has to wait, which also blocks its source. The
    * packets are written by the outbox's next `flush`.
    */
-  offer(offer: Offer): boolean {
+  offer(offer: DeliveryOffer): boolean {
     const { progress, position, message, match } = offer;
     if (!this.outbox.isWritable) return false;
     const inflight = progress?.persistedAt(position);
     if (inflight !== undefined) return this.#resend(offer, inflight);
     if (progress?.isDone(position) === true) return true;
     if (offer.order === "later") return false;
-    const qos = message === null ? match.qos : qosOf(message, match);
-    if (qos > 0 && !this.exchanges.hasPlace(progress, offer.again)) return false;
-    if (!this.#canGo(message)) {
-      this.#passOver(offer, qos);
+    const qos = message === null ? match.qos : deliveryQosOf(message, match);
+    if (qos > 0 && !this.exchanges.canTrack(progress, offer.again)) return false;
+    if (!this.#canSend(message)) {
+      this.#skip(offer, qos);
       return true;
     }
     if (qos === 0 && progress?.dropsQos0(position) === true) {
@@ -88,7 +88,7 @@ export class Sender {
    * messages must be in canonical order (see delivery.ts). Returns the number of messages sent; the caller
    * passes the rest to `offer` one by one.
    */
-  sendBatch(batch: DeliveryBatch, progress: Progress | null): number {
+  sendBatch(batch: DeliveryBatch, progress: SourceProgress | null): number {
     const { outbox } = this;
     if (progress?.isNewAbove(batch.after) === false || !outbox.takesSharedBytes) return 0;
     if (!this.#mayRead(batch.filters)) return 0;
@@ -103,7 +103,7 @@ export class Sender {
     return outbox.writeShared(encoded);
   }
 
-  #send(offer: Offer, message: StoredMessage, qos: 0 | 1 | 2): boolean {
+  #send(offer: DeliveryOffer, message: StoredMessage, qos: 0 | 1 | 2): boolean {
     const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
@@ -111,24 +111,26 @@ export class Sender {
     // an older release sent only one. An additional copy could use a packet identifier that the client still
     // holds.
     const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
-    const copies = mayBeSingle || (session.isKept && !exchanges.hasInflightTable) ? undefined : match.copies;
+    const copies =
+      mayBeSingle || (session.isPersistent && !exchanges.hasInflightTable) ? undefined : match.copies;
     const matches = level === 5 && copies !== undefined ? copies : [match];
-    if (qos > 0 && (outbox.room <= 0 || !exchanges.hasIdentifiers(matches.length))) return false;
+    if (qos > 0 && (outbox.capacity <= 0 || !exchanges.hasIdentifiers(matches.length))) return false;
     const isNoncanonical =
       offer.order === "noncanonical" || (qos > 0 && (copies !== undefined || exchanges.isTaken(position)));
-    if (isNoncanonical && session.isKept && progress !== null && !exchanges.persist(progress)) return false;
+    if (isNoncanonical && session.isPersistent && progress !== null && !exchanges.persist(progress))
+      return false;
     for (const copy of matches) this.#sendCopy(offer, message, copy);
     return true;
   }
 
-  #sendCopy(offer: Offer, message: StoredMessage, match: Match): void {
+  #sendCopy(offer: DeliveryOffer, message: StoredMessage, match: Match): void {
     const { progress, position, again } = offer;
-    const qos = qosOf(message, match);
+    const qos = deliveryQosOf(message, match);
     if (qos === 0 && progress?.dropsQos0(position) === true) return;
     const packetId = qos === 0 ? 0 : this.exchanges.freeIdentifier(position);
     const packet = this.outbox.encode(message, match, offer.isRetained, packetId);
     if (packet === null) {
-      this.#passOver(offer, qos);
+      this.#skip(offer, qos);
       return;
     }
     if (qos !== 0) {
@@ -152,13 +154,13 @@ export class Sender {
    * (MQTT-4.4.0-1).
    */
   #resend(
-    { progress, position, message, match, isRetained }: Offer,
+    { progress, position, message, match, isRetained }: DeliveryOffer,
     inflight: readonly OpenExchange[],
   ): boolean {
-    if (this.outbox.room <= 0) return false;
+    if (this.outbox.capacity <= 0) return false;
     for (const exchange of inflight) {
       const { packetId } = exchange;
-      const packet = this.#canGo(message)
+      const packet = this.#canSend(message)
         ? this.outbox.encode(message, matchOf(exchange, match), isRetained, packetId)
         : null;
       if (packet === null) this.exchanges.reporter.abandon(exchange);
@@ -168,8 +170,8 @@ export class Sender {
     return true;
   }
 
-  #passOver({ progress, position, again }: Offer, qos: 0 | 1 | 2): void {
-    if (progress !== null && qos > 0) this.exchanges.passOver(progress, position, again && qos === 2);
+  #skip({ progress, position, again }: DeliveryOffer, qos: 0 | 1 | 2): void {
+    if (progress !== null && qos > 0) this.exchanges.skip(progress, position, again && qos === 2);
   }
 
   /**
@@ -178,18 +180,21 @@ export class Sender {
    * onwards.
    */
   #mayRead(filters: FilterSet): boolean {
-    const { rights } = this.#options.access;
-    if (rights.isAdmin || (this.#readable?.filters === filters && this.#readable.rights === rights))
+    const { permissions } = this.#options.access;
+    if (
+      permissions.isAdmin ||
+      (this.#readable?.filters === filters && this.#readable.permissions === permissions)
+    )
       return true;
-    if (!rights.mayReadAll(filters.filters.map(({ filter }) => filter))) return false;
-    this.#readable = { filters, rights };
+    if (!permissions.mayReadAll(filters.filters.map(({ filter }) => filter))) return false;
+    this.#readable = { filters, permissions };
     return true;
   }
 
-  #canGo(message: StoredMessage | null): message is StoredMessage {
+  #canSend(message: StoredMessage | null): message is StoredMessage {
     return (
       message !== null &&
-      this.#options.access.rights.mayRead(message.topic.name) &&
+      this.#options.access.permissions.mayRead(message.topic.name) &&
       (message.expiresAtMs === 0 || !isExpired(message, this.#options.context.broker.nowMs()))
     );
   }

@@ -10,10 +10,10 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { SHARE_WINDOWS_SINCE } from "../../../state-machine/behaviour.js";
+import { SHARED_WINDOWS_SINCE } from "../../../state-machine/behaviour.js";
 import type { OpenExchange, SessionProgress } from "../../../state-machine/command.js";
-import type { Membership } from "../../../state-machine/sessions/session-view.js";
-import { type DeliveryOptions, presentSession } from "./context.js";
+import type { SharedMembership } from "../../../state-machine/sessions/session-view.js";
+import { currentSession, type DeliveryOptions } from "./context.js";
 
 const SIZE_MAX = limits.sharedOutstandingMax;
 
@@ -29,7 +29,7 @@ const REPORTED_PART = 1 / 4;
 const NONE: readonly number[] = Object.freeze([]);
 
 /** Limits the number of messages that one shared subscription may assign to one connection at a time. */
-export class ShareWindow {
+export class SharedSubscriptionWindow {
   size: number;
   readonly #clock: Clock;
   readonly #sizeMin: number;
@@ -106,9 +106,9 @@ export class ShareWindow {
  * Holds one connection's flow control windows for shared subscriptions, and adds them to its progress
  * reports.
  */
-export class ShareWindows {
+export class SharedSubscriptionWindows {
   readonly #options: DeliveryOptions;
-  readonly #bySource = new Map<number, ShareWindow>();
+  readonly #bySource = new Map<number, SharedSubscriptionWindow>();
   /**
    * The shared subscriptions to which unsent messages are being returned, each with a callback to run after
    * the commit. `#reported` lists those included in the last progress report.
@@ -126,14 +126,14 @@ export class ShareWindows {
    * node runs an older release.
    */
   get areInForce(): boolean {
-    return this.#options.context.broker.state.behaviour >= SHARE_WINDOWS_SINCE;
+    return this.#options.context.broker.state.clusterVersion >= SHARED_WINDOWS_SINCE;
   }
 
-  of(source: number): ShareWindow {
+  of(source: number): SharedSubscriptionWindow {
     let window = this.#bySource.get(source);
     if (window === undefined) {
       const { context, receiveMax } = this.#options;
-      window = new ShareWindow(context.clock, receiveMax);
+      window = new SharedSubscriptionWindow(context.clock, receiveMax);
       this.#bySource.set(source, window);
     }
     return window;
@@ -151,7 +151,7 @@ export class ShareWindows {
    * Makes the next progress report return a shared subscription's unsent messages for reassignment. None of
    * its messages may be sent until `then` is called, because the report may be retried.
    */
-  giveBack(source: number, then: () => void): void {
+  releaseAll(source: number, then: () => void): void {
     this.#returning.set(source, then);
   }
 
@@ -168,7 +168,7 @@ export class ShareWindows {
    * `open` holds the in-flight messages by source number.
    */
   report(entries: SessionProgress[], open: ReadonlyMap<number, readonly OpenExchange[]>): void {
-    const memberships = presentSession(this.#options)?.memberships ?? [];
+    const memberships = currentSession(this.#options)?.memberships ?? [];
     this.#reported = this.#returning.size === 0 ? NONE : [...this.#returning.keys()];
     const leaving =
       this.#isClosed && this.areInForce ? memberships.map(({ source }) => source) : this.#reported;
@@ -207,6 +207,6 @@ export class ShareWindows {
   }
 }
 
-function differs({ window }: Membership, { size }: ShareWindow): boolean {
+function differs({ window }: SharedMembership, { size }: SharedSubscriptionWindow): boolean {
   return Math.min(window, SIZE_MAX) !== size;
 }

@@ -8,10 +8,10 @@ import { limits } from "../../../base/limits/limits.js";
 import { itemsBeyond, type SharedItem, type StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import type { Match } from "../../../topics/filter-set.js";
-import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
+import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
 import type { LiveSource } from "./live-source.js";
-import type { Offer, Sender } from "./sender.js";
-import type { ShareWindow, ShareWindows } from "./share-windows.js";
+import type { DeliveryOffer, Sender } from "./sender.js";
+import type { SharedSubscriptionWindow, SharedSubscriptionWindows } from "./share-windows.js";
 
 type Terms = Pick<Match, "retainAsPublished" | "subscriptionIds">;
 
@@ -19,9 +19,9 @@ type Terms = Pick<Match, "retainAsPublished" | "subscriptionIds">;
  * The delivery state of one of the client's shared subscriptions. It remains after UNSUBSCRIBE while messages
  * are waiting.
  */
-interface Share {
+interface SharedSubscriptionState {
   readonly source: number;
-  readonly window: ShareWindow;
+  readonly window: SharedSubscriptionWindow;
   terms: Terms;
   waiting: SharedItem[];
   /**
@@ -46,10 +46,10 @@ export class SharedSource {
   readonly #sender: Sender;
   readonly #live: LiveSource;
   readonly #delivery: Pump;
-  readonly #windows: ShareWindows;
-  readonly #shares = new Map<number, Share>();
+  readonly #windows: SharedSubscriptionWindows;
+  readonly #subscriptions = new Map<number, SharedSubscriptionState>();
   /** The shared subscriptions that have waiting messages, in round-robin order. */
-  #queue: Share[] = [];
+  #queue: SharedSubscriptionState[] = [];
   /** The total number of waiting messages in all of the client's shared subscriptions. */
   #count = 0;
   #isFetching = false;
@@ -59,7 +59,7 @@ export class SharedSource {
     this.#sender = sender;
     this.#live = live;
     this.#delivery = delivery;
-    this.#windows = sender.exchanges.reporter.shares;
+    this.#windows = sender.exchanges.reporter.sharedWindows;
   }
 
   /** The stream position at which the oldest waiting message was assigned to this client. */
@@ -100,7 +100,8 @@ export class SharedSource {
     const sources = new Set(session.subscriptions.map(({ source }) => source));
     for (const share of this.#queue) if (!sources.has(share.source)) this.#leave(share);
     for (const { source } of [...this.#queue, ...session.memberships]) sources.add(source);
-    for (const source of this.#shares.keys()) if (!sources.has(source)) this.#shares.delete(source);
+    for (const source of this.#subscriptions.keys())
+      if (!sources.has(source)) this.#subscriptions.delete(source);
     this.#windows.keepOnly(sources);
     // Report the window size promptly, because a new subscriber is assigned only one message until then.
     if (this.#windows.areInForce && session.memberships.length > 0) reporter.soon();
@@ -114,8 +115,8 @@ export class SharedSource {
       }
       // Load the options of an unknown shared subscription, whose SUBSCRIBE may be in the same log entry as
       // this message.
-      if (!this.#shares.has(item.source)) this.#learnTerms(presentSession(this.#options));
-      const share = this.#shareOf(item.source);
+      if (!this.#subscriptions.has(item.source)) this.#learnTerms(currentSession(this.#options));
+      const share = this.#subscriptionOf(item.source);
       if (share.waiting.length === 0) this.#enqueue(share, ownTurns);
       if (item.qos > 0) share.window.given();
       share.waiting.push(item);
@@ -155,8 +156,8 @@ export class SharedSource {
    * The shared subscription whose next message was assigned first. Ties are broken by source number, which is
    * the order in which the state machine assigns messages.
    */
-  get #oldest(): Share | undefined {
-    const asOf = ({ waiting }: Share): number => waiting[0]?.asOf ?? ANY;
+  get #oldest(): SharedSubscriptionState | undefined {
+    const asOf = ({ waiting }: SharedSubscriptionState): number => waiting[0]?.asOf ?? ANY;
     let oldest = this.#queue[0];
     for (const share of this.#queue)
       if (oldest !== undefined && (asOf(share) - asOf(oldest) || share.source - oldest.source) < 0)
@@ -179,7 +180,7 @@ export class SharedSource {
    * Sends the waiting messages of one shared subscription, and returns whether any was sent. It stops after a
    * message that was read from disk, so that one subscription cannot monopolize disk reads.
    */
-  #takeTurn(share: Share, asOfMax: number): boolean {
+  #takeTurn(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { fetched, waiting } = share;
     const before = waiting.length;
     while (this.#offerNext(share, asOfMax) && fetched === null);
@@ -190,12 +191,12 @@ export class SharedSource {
    * Tries to send a shared subscription's next message. Returns false if there is none or it has to wait. A
    * message assigned after the position `asOfMax` is sent only if it is in the in-flight table.
    */
-  #offerNext(share: Share, asOfMax: number): boolean {
+  #offerNext(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { outbox, exchanges } = this.#sender;
     const item = share.waiting[0];
     if (item === undefined || share.isReturning || !outbox.isWritable) return false;
     const { source, position, qos, again } = item;
-    if (qos > 0 && outbox.room <= 0) return false;
+    if (qos > 0 && outbox.capacity <= 0) return false;
     const message = this.#message(share, item);
     if (message === undefined) return false;
     const progress = qos === 0 ? null : exchanges.reporter.progressOf(source);
@@ -215,7 +216,7 @@ export class SharedSource {
    * another node would not reproduce the order of these messages. That matters only at QoS 2, where the
    * client remembers packet identifiers.
    */
-  #orderOf({ asOf, qos }: SharedItem, asOfMax: number): Offer["order"] {
+  #orderOf({ asOf, qos }: SharedItem, asOfMax: number): DeliveryOffer["order"] {
     if (asOf > asOfMax) return "later";
     const isCanonical = this.#sender.exchanges.hasInflightTable ? qos < 2 : this.#live.hasPassed(asOf);
     return isCanonical ? "canonical" : "noncanonical";
@@ -226,14 +227,14 @@ export class SharedSource {
    * that an earlier connection may have sent are still delivered (MQTT-3.10.4-3), as are any that stay
    * assigned to the client.
    */
-  #leave(share: Share): void {
+  #leave(share: SharedSubscriptionState): void {
     this.#keep(
       share,
       share.waiting.filter(({ qos }) => qos > 0),
     );
     if (!this.#windows.areInForce || share.isReturning || share.waiting.every(({ again }) => again)) return;
     share.isReturning = true;
-    this.#windows.giveBack(share.source, () => this.#returned(share));
+    this.#windows.releaseAll(share.source, () => this.#returned(share));
     this.#sender.exchanges.reporter.soon();
   }
 
@@ -242,19 +243,19 @@ export class SharedSource {
    * Also removes duplicates, because a client that resubscribed in the meantime may have been assigned a
    * message twice.
    */
-  #returned(share: Share): void {
+  #returned(share: SharedSubscriptionState): void {
     const { source, waiting } = share;
-    const shared = presentSession(this.#options)?.shared ?? [];
+    const shared = currentSession(this.#options)?.shared ?? [];
     const held = new Set(shared.filter((item) => item.source === source).map(({ position }) => position));
     const lastOf = new Map(waiting.map((item) => [item.position, item]));
     const stays = (item: SharedItem): boolean =>
       held.has(item.position) && lastOf.get(item.position) === item;
-    const kept = waiting.filter((item) => item.qos === 0 || stays(item));
+    const remaining = waiting.filter((item) => item.qos === 0 || stays(item));
     share.isReturning = false;
-    this.#keep(share, kept);
+    this.#keep(share, remaining);
   }
 
-  #keep(share: Share, waiting: SharedItem[]): void {
+  #keep(share: SharedSubscriptionState, waiting: SharedItem[]): void {
     this.#count -= share.waiting.length - waiting.length;
     share.window.takenBack(countAboveQos0(share.waiting) - countAboveQos0(waiting));
     share.waiting = waiting;
@@ -267,20 +268,20 @@ export class SharedSource {
    * Sets or clears the message that was read from disk. Its payload counts towards the node's buffer limit
    * while it waits.
    */
-  #setFetched(share: Share, fetched: Share["fetched"]): void {
+  #setFetched(share: SharedSubscriptionState, fetched: SharedSubscriptionState["fetched"]): void {
     const { outlet } = this.#options;
     if (share.fetched?.message) outlet.release(share.fetched.message.payload);
     share.fetched = fetched;
     if (fetched?.message) outlet.retain(fetched.message.payload);
   }
 
-  #enqueue(share: Share, ownTurns: number): void {
+  #enqueue(share: SharedSubscriptionState, ownTurns: number): void {
     share.ownTurns = ownTurns;
     this.#queue.push(share);
   }
 
-  #shareOf(source: number): Share {
-    let share = this.#shares.get(source);
+  #subscriptionOf(source: number): SharedSubscriptionState {
+    let share = this.#subscriptions.get(source);
     if (share === undefined) {
       const window = this.#windows.of(source);
       share = {
@@ -292,7 +293,7 @@ export class SharedSource {
         fetched: null,
         isReturning: false,
       };
-      this.#shares.set(source, share);
+      this.#subscriptions.set(source, share);
     }
     return share;
   }
@@ -301,7 +302,7 @@ export class SharedSource {
     for (const { share, source, retainAsPublished, subscriptionId } of session?.subscriptions ?? []) {
       if (share === "") continue;
       const subscriptionIds = subscriptionId === 0 ? [] : [subscriptionId];
-      this.#shareOf(source).terms = { retainAsPublished, subscriptionIds };
+      this.#subscriptionOf(source).terms = { retainAsPublished, subscriptionIds };
     }
   }
 
@@ -309,7 +310,10 @@ export class SharedSource {
    * Returns an assigned message, starting a disk read if necessary. Returns `null` if the message was
    * deleted, and `undefined` while any read is in progress.
    */
-  #message(share: Share, { topicId, position }: SharedItem): StoredMessage | null | undefined {
+  #message(
+    share: SharedSubscriptionState,
+    { topicId, position }: SharedItem,
+  ): StoredMessage | null | undefined {
     if (share.fetched?.position === position) return share.fetched.message;
     if (this.#isFetching) return undefined;
     const found = this.#options.context.broker.messages.at(topicId, position);

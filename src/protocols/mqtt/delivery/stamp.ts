@@ -2,7 +2,7 @@
  * Adds the server's user properties to outgoing messages: the timestamp and event id of a history message,
  * and the version of a retained message.
  */
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import { Property } from "../packets/properties.js";
@@ -16,7 +16,7 @@ export const VERSION_PROPERTY = "jangada-version";
  * original if the copy would exceed the client's Maximum Packet Size.
  */
 export function stamped(
-  { context, packetBytesMax }: Readonly<{ context: { broker: Broker }; packetBytesMax: number }>,
+  { context, packetBytesMax }: Readonly<{ context: { broker: NodeBroker }; packetBytesMax: number }>,
   encoder: PublishEncoder,
   message: StoredMessage,
   match: Match,
@@ -37,9 +37,9 @@ export function stamped(
  * The version is "" for a message that clears the retained message.
  */
 export class VersionedEncoder extends PublishEncoder {
-  readonly #broker: Broker;
+  readonly #broker: NodeBroker;
 
-  constructor(broker: Broker, packetIds: number) {
+  constructor(broker: NodeBroker, packetIds: number) {
     super(5, () => broker.nowMs(), packetIds);
     this.#broker = broker;
   }

@@ -28,7 +28,7 @@ export class StreamWindow {
    * Returns the maximum size of the next write. The queue may grow to twice its limit, so that an empty queue
    * accepts a large batch in one call.
    */
-  roomAbove(backlogBytes: number): number {
+  capacityAbove(backlogBytes: number): number {
     return 2 * this.#bytesMax - backlogBytes;
   }
 
@@ -36,7 +36,7 @@ export class StreamWindow {
    * Samples the size of the write queue and adjusts its limit. Must be called after each write, and whenever
    * the stream may have drained.
    */
-  look(backlogBytes: number): void {
+  sample(backlogBytes: number): void {
     if (backlogBytes > 0) {
       this.#peakBytes = Math.max(this.#peakBytes, backlogBytes);
       this.#filledAtMs ??= this.#clock.monotonicMs();

@@ -15,7 +15,7 @@ export type AckType =
   | typeof PacketType.Pubrel
   | typeof PacketType.Pubcomp;
 
-export interface Acknowledgement {
+export interface AckPacket {
   readonly packetId: number;
   /** The reason code. Values below 0x80 mean success. It is always 0 in MQTT 3.1.1. */
   readonly reason: number;
@@ -42,7 +42,7 @@ export function decodeAck(
   bytes: Buffer,
   start: number,
   end: number,
-): Acknowledgement {
+): AckPacket {
   const length = end - start;
   if (length < 2) throw malformed("an acknowledgement that is cut short");
   const packetId = uint16At(bytes, start);

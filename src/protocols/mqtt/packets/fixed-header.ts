@@ -81,7 +81,7 @@ export function firstByteOf31(first: number): number {
  * Validates a connected client's fixed header, and returns the number of body bytes to buffer. For an
  * oversized PUBLISH, this is only enough to reject the message.
  */
-export function bodyBytesKept(
+export function bodyBytesToBuffer(
   level: ProtocolLevel,
   first: number,
   remainingLength: number,
@@ -146,9 +146,9 @@ function checkOtherHeader(
   if (exact !== undefined && remainingLength !== exact) {
     throw malformed(`packet type ${type} with a length of ${remainingLength}`);
   }
-  const ceiling = ceilingOf(type, payloadBytesMax);
-  if (remainingLength <= ceiling) return;
-  const detail = `packet type ${type} with a length of ${remainingLength}, which may be ${ceiling}`;
+  const limit = lengthLimitOf(type, payloadBytesMax);
+  if (remainingLength <= limit) return;
+  const detail = `packet type ${type} with a length of ${remainingLength}, which may be ${limit}`;
   // Use Quota Exceeded instead of Packet Too Large (0x95), because the packet is within the Maximum Packet
   // Size that CONNACK announced.
   throw new PacketRefused("packet_too_large", detail, Reason.QuotaExceeded);
@@ -158,7 +158,7 @@ function checkOtherHeader(
  * Returns the maximum Remaining Length of a packet type other than PUBLISH. SUBSCRIBE and UNSUBSCRIBE may be
  * as large as a message payload.
  */
-function ceilingOf(type: number, payloadBytesMax: number): number {
+function lengthLimitOf(type: number, payloadBytesMax: number): number {
   const hasFilters = type === PacketType.Subscribe || type === PacketType.Unsubscribe;
   return hasFilters
     ? Math.max(limits.subscribePacketBytesMax, payloadBytesMax)

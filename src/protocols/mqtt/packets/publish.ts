@@ -16,11 +16,11 @@ import {
   readProperties,
 } from "./properties.js";
 import { byteAt, LEVEL_3_1_1, type ProtocolLevel, qosBits, uint16At } from "./protocol.js";
-import { PacketRefused, type RefusalCode } from "./refusal.js";
+import { type MqttRefusalCode, PacketRefused } from "./refusal.js";
 
 /** The reason why the message in a valid packet is rejected. The connection stays open. */
 export interface MessageFault {
-  readonly code: RefusalCode;
+  readonly code: MqttRefusalCode;
   /** The explanation for the log and for the Reason String sent to the client. */
   readonly detail: string;
 }
@@ -135,13 +135,13 @@ function withProperties(
 ): PublishPacket {
   const { qos, isDup, retain, packetId, topicStart, topicEnd } = head;
   const reader = new FieldReader(bytes, start, end);
-  const isKept = skipped === 0 || isSectionWhole(bytes, start, end);
-  const found = isKept ? readProperties(reader, PROPERTIES_OF.publish) : NO_PACKET_PROPERTIES;
+  const hasAllProperties = skipped === 0 || isSectionWhole(bytes, start, end);
+  const found = hasAllProperties ? readProperties(reader, PROPERTIES_OF.publish) : NO_PACKET_PROPERTIES;
   const topicAlias = found.number(Property.TopicAlias) ?? 0;
-  if (topicAlias === 0 && topicStart === topicEnd && isKept) {
+  if (topicAlias === 0 && topicStart === topicEnd && hasAllProperties) {
     throw protocolError("PUBLISH with neither topic nor alias");
   }
-  const payload = isKept ? bytes.subarray(reader.at, end) : NO_PAYLOAD;
+  const payload = hasAllProperties ? bytes.subarray(reader.at, end) : NO_PAYLOAD;
   const { contentType, expirySeconds, properties, fault } = fieldsOf(found, payload, skipped > 0);
   return {
     qos,
@@ -155,7 +155,7 @@ function withProperties(
     contentType,
     expirySeconds,
     properties,
-    fault: isKept ? fault : TOO_MANY_PROPERTIES,
+    fault: hasAllProperties ? fault : TOO_MANY_PROPERTIES,
   };
 }
 

@@ -50,8 +50,8 @@ export const Reason = {
 } as const;
 export type Reason = (typeof Reason)[keyof typeof Reason];
 
-const PUBLISH_ANSWERS: readonly Reason[] = [0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99];
-const RELEASE_ANSWERS: readonly Reason[] = [0x00, 0x92];
+const PUBLISH_ACK_REASONS: readonly Reason[] = [0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99];
+const RELEASE_REASONS: readonly Reason[] = [0x00, 0x92];
 
 /** The codes that each packet may carry; for DISCONNECT they depend on the sender. */
 export const ALLOWED_REASONS = {
@@ -61,11 +61,11 @@ export const ALLOWED_REASONS = {
     0x9a, 0x9b, 0x9c, 0x9d, 0x9f,
   ]),
   /** The reason codes allowed in PUBACK and PUBREC (MQTT 5.0, 3.4.2.1 and 3.5.2.1). */
-  puback: new Set<number>(PUBLISH_ANSWERS),
-  pubrec: new Set<number>(PUBLISH_ANSWERS),
+  puback: new Set<number>(PUBLISH_ACK_REASONS),
+  pubrec: new Set<number>(PUBLISH_ACK_REASONS),
   /** The reason codes allowed in PUBREL and PUBCOMP (MQTT 5.0, 3.6.2.1 and 3.7.2.1). */
-  pubrel: new Set<number>(RELEASE_ANSWERS),
-  pubcomp: new Set<number>(RELEASE_ANSWERS),
+  pubrel: new Set<number>(RELEASE_REASONS),
+  pubcomp: new Set<number>(RELEASE_REASONS),
   /** The reason codes allowed in SUBACK (MQTT 5.0, 3.9.3). */
   suback: new Set<number>([0x00, 0x01, 0x02, 0x80, 0x83, 0x87, 0x8f, 0x91, 0x97, 0x9e, 0xa1, 0xa2]),
   /** The reason codes allowed in UNSUBACK (MQTT 5.0, 3.11.3). */

@@ -5,37 +5,37 @@
 import { type ErrorCode, type ErrorRow, MQTT_ERRORS, REQUEST_ERRORS } from "../../../base/errors.js";
 import { ALLOWED_REASONS, Reason, type ReasonedPacket } from "./reason-codes.js";
 
-export type RefusalCode = ErrorCode | keyof typeof MQTT_ERRORS;
+export type MqttRefusalCode = ErrorCode | keyof typeof MQTT_ERRORS;
 
 /**
  * The definition of each error code, including its MQTT reason codes. The type is partial because a code may
  * be unknown to this release. Such a code is reported as `LAST_RESORT`.
  */
-export const REFUSALS: Partial<Record<RefusalCode, ErrorRow<keyof typeof Reason>>> = {
+export const REFUSALS: Partial<Record<MqttRefusalCode, ErrorRow<keyof typeof Reason>>> = {
   ...REQUEST_ERRORS,
   ...MQTT_ERRORS,
 };
 
 /** The error with which the server closes a connection. */
-export interface Refusal {
-  readonly code: RefusalCode;
+export interface MqttRefusal {
+  readonly code: MqttRefusalCode;
   /** The explanation for the log and for the Reason String sent to the client. */
   readonly detail: string;
   /** The reason code for the client; `null` to close without a packet. */
   readonly reason: Reason | null;
 }
 
-export const isUnanswerable = (code: RefusalCode): boolean => REFUSALS[code]?.resend === "unanswerable";
-export const isTransient = (code: RefusalCode): boolean => REFUSALS[code]?.resend === "transient";
-export const isRecoverable = (code: RefusalCode): boolean => REFUSALS[code]?.resend === "recoverable";
+export const isUnanswerable = (code: MqttRefusalCode): boolean => REFUSALS[code]?.resend === "unanswerable";
+export const isTransient = (code: MqttRefusalCode): boolean => REFUSALS[code]?.resend === "transient";
+export const isRecoverable = (code: MqttRefusalCode): boolean => REFUSALS[code]?.resend === "recoverable";
 
 /** The error thrown to reject a packet. It is counted and logged, and the connection is closed. */
 export class PacketRefused extends Error {
-  readonly code: RefusalCode;
+  readonly code: MqttRefusalCode;
   /** The reason code of CONNACK or DISCONNECT; `null` to close without a packet. */
   readonly reason: Reason | null;
 
-  constructor(code: RefusalCode, detail: string, reason: Reason | null = meaningOf(code)) {
+  constructor(code: MqttRefusalCode, detail: string, reason: Reason | null = preferredReasonOf(code)) {
     super(detail);
     this.name = "PacketRefused";
     this.code = code;
@@ -44,24 +44,27 @@ export class PacketRefused extends Error {
 }
 
 /** The packets in which a server can report an error. */
-type Answer = Extract<ReasonedPacket, "connack" | "puback" | "pubrec" | "suback" | "unsuback" | "disconnect">;
+type ResponsePacket = Extract<
+  ReasonedPacket,
+  "connack" | "puback" | "pubrec" | "suback" | "unsuback" | "disconnect"
+>;
 
 /** The fallback reason code, which is allowed in every packet that can report an error. */
 const LAST_RESORT = "ImplementationSpecificError";
 
 /** Returns the best MQTT reason code for the error `code` among those that `packet` may carry. */
-export function reasonFor(packet: Answer, code: RefusalCode): Reason {
+export function reasonFor(packet: ResponsePacket, code: MqttRefusalCode): Reason {
   const allowed = ALLOWED_REASONS[packet];
   return Reason[REFUSALS[code]?.reasons?.find((name) => allowed.has(Reason[name])) ?? LAST_RESORT];
 }
 
 /** Returns the best MQTT reason code for the error `code`, regardless of the packet type. */
-export function meaningOf(code: RefusalCode): Reason {
+export function preferredReasonOf(code: MqttRefusalCode): Reason {
   return Reason[REFUSALS[code]?.reasons?.[0] ?? LAST_RESORT];
 }
 
 /** Returns `reason` if `packet` may carry that reason code, and otherwise a substitute that it may carry. */
-export function allowedReason(packet: Answer, reason: Reason): Reason {
+export function allowedReason(packet: ResponsePacket, reason: Reason): Reason {
   const allowed = ALLOWED_REASONS[packet];
   if (allowed.has(reason)) return reason;
   // DISCONNECT cannot carry Server Unavailable, so use Server Busy, which also tells the client to retry

@@ -4,37 +4,37 @@
  * to which it is connected.
  */
 
-import type { Broker } from "../../../replica/broker.js";
-import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../services/overview/inquiry.js";
+import type { NodeBroker } from "../../../replica/broker.js";
+import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../../../services/overview/inquiry.js";
 import { sysQuestions as questions } from "../../../services/overview/report.js";
 import { throttled } from "../../../services/overview/throttled.js";
 import { WorkerTally } from "../../../services/overview/worker-tally.js";
 import type { SysBoardOptions, SysTopics } from "./sys-board.js";
-import { type Stored, SysFigures, type SysFiguresOptions } from "./sys-topics.js";
+import { SysStatistics, type SysStatisticsOptions, type SysStorageStatistics } from "./sys-topics.js";
 
-export interface SysSourceOptions extends SysFiguresOptions {
-  readonly broker: Pick<Broker, "topics">;
+export interface SysSourceOptions extends SysStatisticsOptions {
+  readonly broker: Pick<NodeBroker, "topics">;
   readonly links: NodeLinks | undefined;
 }
 
 export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "sample" | "topics"> {
   const { broker, clock, links } = options;
-  const figures = new SysFigures(options);
-  const topicsOf = (counts = figures.own()): SysTopics => {
-    const node = broker.topics.figures();
-    return figures.topics(counts, node, node);
+  const statistics = new SysStatistics(options);
+  const topicsOf = (counts = statistics.own()): SysTopics => {
+    const node = broker.topics.statistics();
+    return statistics.topics(counts, node, node);
   };
-  const alone = { sample: () => figures.sample(figures.own(false)), topics: topicsOf };
+  const alone = { sample: () => statistics.sample(statistics.own(false)), topics: topicsOf };
   if (links === undefined) return alone;
-  const workers = new WorkerTally({ links, clock, name: "figures-sys", read: async () => figures.own() });
+  const workers = new WorkerTally({ links, clock, name: "figures-sys", read: async () => statistics.own() });
   // Let concurrent callers share a single in-flight query to the worker processes.
-  const ofNode = throttled(clock, () => workers.addTo(figures.own()), 0);
-  const storedHere = throttled(clock, async () => broker.topics.figures());
-  const nodeTopics = new Inquiry<undefined, SysTopics>(links, questions.topics, async () => {
+  const ofNode = throttled(clock, () => workers.addTo(statistics.own()), 0);
+  const storedHere = throttled(clock, async () => broker.topics.statistics());
+  const nodeTopics = new NodeQuery<undefined, SysTopics>(links, questions.topics, async () => {
     const [counts, node] = await Promise.all([ofNode(), storedHere()]);
-    return figures.topics(counts, node, node);
+    return statistics.topics(counts, node, node);
   });
-  const stored = new Inquiry<undefined, Stored>(links, questions.stored, storedHere);
+  const stored = new NodeQuery<undefined, SysStorageStatistics>(links, questions.stored, storedHere);
   switch (roleOf(links)) {
     case "worker":
       return {
@@ -46,13 +46,13 @@ export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "s
         ...alone,
         topics: async () => {
           const atMember = await stored.at(MY_MEMBER, undefined);
-          return figures.topics(figures.own(), broker.topics.figures(), atMember);
+          return statistics.topics(statistics.own(), broker.topics.statistics(), atMember);
         },
       };
     case "member":
       return {
         sample: () =>
-          workers.isUsed ? void ofNode().then((counts) => figures.sample(counts)) : alone.sample(),
+          workers.isUsed ? void ofNode().then((counts) => statistics.sample(counts)) : alone.sample(),
         topics: () => (workers.isUsed ? ofNode().then(topicsOf) : topicsOf()),
       };
   }

@@ -6,9 +6,9 @@
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";
 import type { NodeFigures } from "../../../replica/broker.js";
-import type { Figures, Numbers } from "../../../services/overview/worker-tally.js";
+import type { Numbers, ProcessStats } from "../../../services/overview/worker-tally.js";
 
-export interface SysFiguresOptions {
+export interface SysStatisticsOptions {
   readonly version: string;
   readonly heapBytes: () => number;
   readonly clients: {
@@ -20,17 +20,17 @@ export interface SysFiguresOptions {
   readonly clock: Clock;
 }
 
-export type Stored = Pick<NodeFigures, "storedMessages" | "storedBytes">;
+export type SysStorageStatistics = Pick<NodeFigures, "storedMessages" | "storedBytes">;
 
 const PREFIX = "$SYS/broker/";
 
-export class SysFigures {
-  readonly #options: SysFiguresOptions;
+export class SysStatistics {
+  readonly #options: SysStatisticsOptions;
   readonly #startMs: number;
   readonly #loads: LoadAverages;
   #connectedMax = 0;
 
-  constructor(options: SysFiguresOptions) {
+  constructor(options: SysStatisticsOptions) {
     this.#options = options;
     this.#startMs = options.clock.monotonicMs();
     this.#loads = new LoadAverages(this.#startMs);
@@ -40,7 +40,7 @@ export class SysFigures {
    * Returns the statistics of this process. `details` adds the heap size and the subscription count, which
    * requires visiting every client and is not needed for periodic samples.
    */
-  own(details = true): Figures {
+  own(details = true): ProcessStats {
     const { clients, heapBytes } = this.#options;
     let subscriptions = 0;
     if (details) for (const client of clients.all()) subscriptions += client.subscriptions.localCount;
@@ -52,7 +52,7 @@ export class SysFigures {
    * Updates the peak client count and the load averages. It runs at every interval, even without subscribers,
    * because both need every sample.
    */
-  sample({ counters, gauges: { clients = 0 } }: Figures): void {
+  sample({ counters, gauges: { clients = 0 } }: ProcessStats): void {
     this.#connectedMax = Math.max(this.#connectedMax, clients);
     this.#loads.sample(counters, this.#options.clock.monotonicMs());
   }
@@ -62,9 +62,9 @@ export class SysFigures {
    * is `null`.
    */
   topics(
-    { counters, gauges }: Figures,
+    { counters, gauges }: ProcessStats,
     node: NodeFigures,
-    stored: Stored | null,
+    stored: SysStorageStatistics | null,
   ): readonly (readonly [string, string])[] {
     const { version, clock } = this.#options;
     const uptimeSeconds = Math.floor((clock.monotonicMs() - this.#startMs) / 1000);
@@ -82,7 +82,7 @@ export class SysFigures {
   #gauges(
     { clients = 0, subscriptions = 0, heapBytes = 0 }: Numbers,
     node: NodeFigures,
-    stored: Stored | null,
+    stored: SysStorageStatistics | null,
   ): Numbers {
     this.#connectedMax = Math.max(this.#connectedMax, clients);
     return {
@@ -93,7 +93,7 @@ export class SysFigures {
       "clients/total": clients + node.sessionsOffline,
       "clients/maximum": this.#connectedMax,
       "subscriptions/count": node.subscriptions + subscriptions,
-      "shared_subscriptions/count": node.shares,
+      "shared_subscriptions/count": node.sharedSubscriptions,
       "retained messages/count": node.retainedMessages,
       ...(stored && {
         "messages/stored": stored.storedMessages,

@@ -42,9 +42,9 @@ export async function dialMember(
   url: string,
   purpose: Purpose,
   secret: Uint8Array | null,
-  patienceMs = GREETING_MS,
+  timeoutMs = GREETING_MS,
 ): Promise<Socket> {
-  const signal = AbortSignal.timeout(patienceMs);
+  const signal = AbortSignal.timeout(timeoutMs);
   let socket: Socket | undefined;
   const giveUp = (): void => void socket?.destroy();
   signal.addEventListener("abort", giveUp);
@@ -82,7 +82,7 @@ function upgraded(
     const request = (target.protocol === "https:" ? httpsRequest : httpRequest)(target, options);
     const giveUp = (): void => void request.destroy(new Error("too late"));
     signal.addEventListener("abort", giveUp);
-    request.on("error", reject).on("response", (response) => refusalOf(response).then(reject, reject));
+    request.on("error", reject).on("response", (response) => upgradeErrorOf(response).then(reject, reject));
     // Ignore the event's `head` argument: the edge sends first, so no data follows the response headers.
     request.on("upgrade", (_response, socket) => {
       signal.removeEventListener("abort", giveUp);
@@ -92,7 +92,7 @@ function upgraded(
   });
 }
 
-async function refusalOf(response: IncomingMessage): Promise<Error> {
+async function upgradeErrorOf(response: IncomingMessage): Promise<Error> {
   if (!response.headers["content-type"]?.includes("problem+json")) {
     response.destroy();
     return new Error(`status ${response.statusCode}; ${NO_EDGES}`);

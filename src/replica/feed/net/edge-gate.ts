@@ -21,9 +21,9 @@ import {
   readProof,
   SECRET_HEADER,
 } from "./proof.js";
-import { WaitingRoom } from "./waiting-room.js";
+import { UnauthenticatedSockets } from "./waiting-room.js";
 
-export interface EdgeGateOptions {
+export interface MemberEdgeGateOptions {
   readonly secret: Uint8Array | null;
   /**
    * Returns whether clients have full access without credentials. Only then may a local program connect as an
@@ -52,19 +52,19 @@ const UNPROVED = { socketsMax: 64, waitMsMax: 5_000 };
  * The grace period for requests forwarded by edges that have just lost access. The response to the request
  * that adds the first user contains that user's password, and must still be delivered.
  */
-const LAST_ANSWER_MS = 5_000;
+const LAST_RESPONSE_MS = 5_000;
 const PROXY_HEADERS = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
 
-export class EdgeGate {
-  readonly #options: EdgeGateOptions;
+export class MemberEdgeGate {
+  readonly #options: MemberEdgeGateOptions;
   readonly #log: RateLimitedLog;
-  readonly #unproved: WaitingRoom;
+  readonly #unproved: UnauthenticatedSockets;
   readonly #sockets = new Map<Socket, Purpose>();
 
-  constructor(options: EdgeGateOptions) {
+  constructor(options: MemberEdgeGateOptions) {
     this.#options = options;
     this.#log = new RateLimitedLog(options.logger, options.clock);
-    this.#unproved = new WaitingRoom(options.clock, UNPROVED);
+    this.#unproved = new UnauthenticatedSockets(options.clock, UNPROVED);
   }
 
   /**
@@ -107,12 +107,12 @@ export class EdgeGate {
    * Disconnects edges without a cluster secret once the cluster has its first access rule or ticket. Call
    * this whenever the access rules change.
    */
-  lookAgain(): void {
+  recheckAccess(): void {
     const { secret, isOpen, hasKey, clock } = this.#options;
     if (secret !== null || (isOpen() && !hasKey())) return;
     for (const [socket, purpose] of this.#sockets) {
       if (purpose === "feed") socket.destroy();
-      else clock.after(LAST_ANSWER_MS, () => socket.destroy());
+      else clock.after(LAST_RESPONSE_MS, () => socket.destroy());
     }
   }
 
@@ -124,7 +124,7 @@ export class EdgeGate {
     const { onProved } = this.#options;
     const address = plain.remoteAddress;
     const leave = this.#unproved.enter(plain);
-    const judge = async (socket: Socket): Promise<void> => {
+    const verify = async (socket: Socket): Promise<void> => {
       socket.on("error", () => plain.destroy());
       const proof = await readProof(socket);
       // Require TLS: a plaintext connection has no channel binding, so its proof could be replayed.
@@ -145,6 +145,6 @@ export class EdgeGate {
       );
       socket.end(Buffer.alloc(PROOF_BYTES), () => plain.destroy());
     };
-    acceptTls(plain, (socket) => void judge(socket).catch(() => plain.destroy()));
+    acceptTls(plain, (socket) => void verify(socket).catch(() => plain.destroy()));
   }
 }

@@ -10,18 +10,18 @@ interface Socket {
   off(event: "close", listener: () => void): void;
 }
 
-export interface WaitingRoomLimits {
+export interface UnauthenticatedSocketLimits {
   readonly socketsMax: number;
   readonly waitMsMax: number;
 }
 
-export class WaitingRoom {
+export class UnauthenticatedSockets {
   readonly #clock: Clock;
-  readonly #limits: WaitingRoomLimits;
+  readonly #limits: UnauthenticatedSocketLimits;
   /** The sockets that have not authenticated yet, oldest first. */
   readonly #sockets = new Set<Socket>();
 
-  constructor(clock: Clock, limits: WaitingRoomLimits) {
+  constructor(clock: Clock, limits: UnauthenticatedSocketLimits) {
     this.#clock = clock;
     this.#limits = limits;
   }

@@ -1,13 +1,13 @@
 /** Commits a bridge's job acknowledgements in order, batching many into one command. */
-import type { Acknowledgement } from "../../../state-machine/command.js";
+import type { JobAcknowledgement } from "../../../state-machine/command.js";
 import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
 
-export class Answers {
+export class AckBatcher {
   readonly #parts: ConsumerParts;
   readonly #consumer: number;
   readonly #committed: () => void;
   /** The acknowledgements that are not yet committed, keyed by job number. */
-  readonly #pending = new Map<number, Acknowledgement>();
+  readonly #pending = new Map<number, JobAcknowledgement>();
   #isCommitting = false;
   #isStopped = false;
 
@@ -31,7 +31,7 @@ export class Answers {
     return outcome === "failed" || outcome === "retry";
   }
 
-  add(ack: Acknowledgement): void {
+  add(ack: JobAcknowledgement): void {
     this.#pending.set(ack.job, ack);
     if (this.#isCommitting) return;
     this.#isCommitting = true;

@@ -13,7 +13,7 @@ import { QUEUED_AT_ONCE } from "./replay.js";
  */
 const PINGING_MS_MAX = 10_000;
 
-export class Backlog {
+export class BacklogDetector {
   readonly #link: Pick<BridgeLink, "ping">;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #unacknowledged: () => number;

@@ -24,7 +24,7 @@ export const PROTOCOLS = ["auto", "5.0", "3.1.1"] as const;
 export const NOTIFICATIONS = ["off", "local", "both"] as const;
 
 /** The bridge settings that were introduced in cluster version 7. */
-export interface LaterSettings {
+export interface Version7Settings {
   /** If true, neither broker queues messages for the other while the bridge is disconnected. */
   readonly cleanSession: boolean;
   readonly outgoingRetain: boolean;
@@ -44,7 +44,7 @@ export interface LaterSettings {
  * The defaults of the settings introduced in cluster version 7. Defaults are not stored, so a bridge that
  * uses none of these settings is serialized exactly as in older releases.
  */
-export const LATER_UNSET: LaterSettings = {
+export const VERSION_7_DEFAULTS: Version7Settings = {
   cleanSession: false,
   outgoingRetain: true,
   notifications: "off",
@@ -54,7 +54,7 @@ export const LATER_UNSET: LaterSettings = {
 };
 
 /** All settings of an MQTT bridge. String fields that are not set are "". */
-export interface BridgeSettings extends LaterSettings {
+export interface BridgeSettings extends Version7Settings {
   /** The URL of the remote broker, without credentials. */
   readonly url: string;
   /** Alternative addresses of the same remote broker, which are tried in turn. */
@@ -84,14 +84,14 @@ export interface BridgeSettings extends LaterSettings {
 }
 
 export function readBridge(destination: string): BridgeSettings {
-  return { ...LATER_UNSET, ...(JSON.parse(destination) as { bridge: BridgeSettings }).bridge };
+  return { ...VERSION_7_DEFAULTS, ...(JSON.parse(destination) as { bridge: BridgeSettings }).bridge };
 }
 
 /** Returns the name of a setting in use that members older than cluster version 7 would ignore, if any. */
-export function laterSettingOf(settings: BridgeSettings): string | undefined {
+export function findVersion7Setting(settings: BridgeSettings): string | undefined {
   if (settings.mappings.some(({ outage }) => outage === "drop")) return "outage";
-  return (Object.keys(LATER_UNSET) as (keyof LaterSettings)[]).find(
-    (name) => settings[name] !== LATER_UNSET[name],
+  return (Object.keys(VERSION_7_DEFAULTS) as (keyof Version7Settings)[]).find(
+    (name) => settings[name] !== VERSION_7_DEFAULTS[name],
   );
 }
 
@@ -107,7 +107,7 @@ export function notificationTopicOf({ notificationTopic, clientId }: BridgeSetti
 export function writeBridge(settings: BridgeSettings): string {
   const mappings = settings.mappings.map(inOrder);
   const set = Object.entries(settings).filter(
-    ([name, value]) => LATER_UNSET[name as keyof LaterSettings] !== value,
+    ([name, value]) => VERSION_7_DEFAULTS[name as keyof Version7Settings] !== value,
   );
   return JSON.stringify({ bridge: inOrder({ ...Object.fromEntries(set), mappings }) });
 }

@@ -6,9 +6,9 @@
 import type { Cancel } from "../../../base/runtime/clock.js";
 import type { ReportPushCommand } from "../../../state-machine/command.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
-import { ackOf, beforeRetry, type ConsumerParts, printable, reportOf, submit } from "../parts.js";
+import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason, submit } from "../parts.js";
 import type { RunBridge, Running } from "../pusher.js";
-import { Answers } from "./answers.js";
+import { AckBatcher } from "./answers.js";
 import { type BridgeSettings, readBridge } from "./bridge-settings.js";
 import { Inbound } from "./inbound.js";
 import type { BridgeLink, Dialer, LinkEnd, LinkTerms } from "./link.js";
@@ -16,7 +16,7 @@ import { remoteFiltersOf, TopicMap } from "./mapping.js";
 import { Notifier } from "./notifier.js";
 import { Outbound, pauseMs } from "./outbound.js";
 import { Resend } from "./resend.js";
-import { type HangUp, Suspects } from "./suspects.js";
+import { type HangUp, PoisonMessageDetector } from "./suspects.js";
 
 /** How long a connection must last to count as successful, which resets the reconnect backoff. */
 const STEADY_MS = 10_000;
@@ -27,10 +27,10 @@ const STEADY_MS = 10_000;
 const RETURN_MS = 5_000;
 /**
  * The fraction of its peak send rate to which a bridge slows down when the remote broker seems to limit the
- * rate. The slowdown expires after `RATE_KEPT_MS`, because the cause may be temporary.
+ * rate. The slowdown expires after `SLOWDOWN_MS`, because the cause may be temporary.
  */
-const RATE_SHARE = 0.8;
-const RATE_KEPT_MS = 600_000;
+const SLOWDOWN_RATIO = 0.8;
+const SLOWDOWN_MS = 600_000;
 /**
  * The maximum number of connections that try to resend the retained messages. Without a limit, a retained
  * message that makes the remote broker disconnect would break every connection.
@@ -74,14 +74,14 @@ class Bridge implements Running {
   readonly #parts: ConsumerParts;
   readonly #dialer: Dialer;
   readonly #number: number;
-  readonly #answers: Answers;
+  readonly #acks: AckBatcher;
   readonly #notifier: Notifier;
-  readonly #suspects = new Suspects();
+  readonly #suspects = new PoisonMessageDetector();
   /**
    * The estimated rate, in messages per second, that the remote broker accepts without discarding messages,
    * and when that estimate expires. A rate of 0 means no estimate.
    */
-  #found = { rate: 0, untilMs: 0 };
+  #rateEstimate = { rate: 0, untilMs: 0 };
   /** Whether an earlier connection has subscribed with the current client id. */
   #hadSession = false;
   /**
@@ -115,13 +115,13 @@ class Bridge implements Running {
     this.#parts = parts;
     this.#dialer = dialer;
     this.#number = number;
-    this.#answers = new Answers(parts, number, () => this.look());
+    this.#acks = new AckBatcher(parts, number, () => this.look());
     this.#notifier = new Notifier(parts, number);
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#answers.stop();
+    this.#acks.stop();
     this.#endPause();
     const isDeleted = this.#parts.machine().consumers.byNumber(this.#number) === undefined;
     this.#notifier.stop(isDeleted);
@@ -144,7 +144,7 @@ class Bridge implements Running {
       this.#hasNewFilters = this.#settings !== null;
       // After a leader change, the count of received messages is the only evidence of an earlier session.
       this.#hadSession = this.#settings === null && consumer.counts.received > 0;
-      this.#found = { rate: 0, untilMs: 0 };
+      this.#rateEstimate = { rate: 0, untilMs: 0 };
       this.#destination = settings.destination;
       this.#settings = readBridge(settings.destination);
       this.#notifier.tell(this.#settings, false);
@@ -157,14 +157,14 @@ class Bridge implements Running {
   }
 
   #giveBack({ open }: Consumer): void {
-    for (const job of open) if (!this.#answers.has(job.number)) this.#answers.add(ackOf(job, "release"));
+    for (const job of open) if (!this.#acks.has(job.number)) this.#acks.add(ackOf(job, "release"));
   }
 
   #use(connection: Connection, consumer: Consumer): void {
     const { outbound, isAnnounced } = connection;
     // Wait for pending acknowledgements before using a new connection. Jobs that were released when the
     // bridge was paused must be sent before later jobs.
-    if (outbound === undefined || (!isAnnounced && !this.#answers.isEmpty)) return;
+    if (outbound === undefined || (!isAnnounced && !this.#acks.isEmpty)) return;
     // Release all open jobs if they are out of order, which can happen when later jobs were leased while
     // earlier ones were being released.
     if (!isAnnounced && consumer.hasJobOutOfTurn()) this.#giveBack(consumer);
@@ -201,7 +201,7 @@ class Bridge implements Running {
         connection.inbound?.subscribed();
         connection.outbound = new Outbound({
           ...both,
-          answers: this.#answers,
+          acks: this.#acks,
           sendMax: connection.terms?.sendMax ?? 1,
           suspect: this.#suspects.toProbe(),
           rate: () => this.#rate(settings),
@@ -265,7 +265,7 @@ class Bridge implements Running {
   }
 
   #rate({ maxRate }: BridgeSettings): number {
-    const { rate, untilMs } = this.#found;
+    const { rate, untilMs } = this.#rateEstimate;
     if (rate === 0 || this.#parts.clock.monotonicMs() > untilMs) return maxRate;
     return maxRate === 0 ? rate : Math.min(rate, maxRate);
   }
@@ -274,8 +274,8 @@ class Bridge implements Running {
    * Temporarily limits the send rate to a fraction of `peak`, and returns an explanation for the operator.
    */
   #slowDown(peak: number): string {
-    const rate = Math.max(1, Math.floor(RATE_SHARE * peak));
-    this.#found = { rate, untilMs: this.#parts.clock.monotonicMs() + RATE_KEPT_MS };
+    const rate = Math.max(1, Math.floor(SLOWDOWN_RATIO * peak));
+    this.#rateEstimate = { rate, untilMs: this.#parts.clock.monotonicMs() + SLOWDOWN_MS };
     return `; it seems to limit the rate, so the bridge sends ${rate} messages a second for a while; --max-rate sets a rate for good`;
   }
 
@@ -309,7 +309,7 @@ class Bridge implements Running {
     const { mayBeRefusal, wasTooFast = false } = end;
     const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(peak) : "");
     // Discard the rate estimate: the failure was caused by a single unacknowledged message, not by the rate.
-    if (mayBeRefusal && alone !== undefined && delivered === 0) this.#found = { rate: 0, untilMs: 0 };
+    if (mayBeRefusal && alone !== undefined && delivered === 0) this.#rateEstimate = { rate: 0, untilMs: 0 };
     const hasHope =
       mayBeRefusal &&
       alone !== undefined &&
@@ -324,7 +324,7 @@ class Bridge implements Running {
     });
     if (consumer.downSinceMs === 0)
       logger.warn(
-        { consumer: consumer.name, reason: printable(reason) },
+        { consumer: consumer.name, reason: sanitizeReason(reason) },
         "a bridge has no connection: its messages wait",
       );
     void this.#report("down", reason);
@@ -335,9 +335,9 @@ class Bridge implements Running {
    * connection may succeed, because the message has been given up on or still has attempts left.
    */
   #blame(consumer: Consumer, hangUp: HangUp): boolean {
-    const answer = this.#suspects.endedOn(consumer, hangUp);
-    if (answer !== null) this.#answers.add(answer);
-    return answer !== null || this.#suspects.hasAttempts(consumer);
+    const ack = this.#suspects.endedOn(consumer, hangUp);
+    if (ack !== null) this.#acks.add(ack);
+    return ack !== null || this.#suspects.hasAttempts(consumer);
   }
 
   #endPause(): void {
@@ -368,7 +368,7 @@ class Bridge implements Running {
 
   /** Submits a status report for the bridge to the cluster, and returns whether it was accepted. */
   async #report(endpoint: ReportPushCommand["endpoint"], reason: string): Promise<boolean> {
-    const report = reportOf({ number: this.#number, revision: this.#revision }, endpoint, reason);
+    const report = pushReportOf({ number: this.#number, revision: this.#revision }, endpoint, reason);
     return (await submit(this.#parts, report)).kind !== "failed";
   }
 }

@@ -13,7 +13,7 @@ interface InFlightParts<Item> {
    * Called with the result of each message, in send order, because if a message must be resent, so must all
    * later ones. `refusal` is "" on success.
    */
-  readonly answered: (item: Item, refusal: string, isCertain: boolean) => void;
+  readonly onResult: (item: Item, refusal: string, isCertain: boolean) => void;
   readonly sendMore: () => void;
 }
 
@@ -59,7 +59,7 @@ export class InFlight<Item> {
   }
 
   send(message: LinkMessage, item: Item): void {
-    const { clock, link, answered, sendMore } = this.#parts;
+    const { clock, link, onResult, sendMore } = this.#parts;
     const sent: Sent<Item> = { item, refusal: null, isCertain: false };
     const sentMs = this.#roundTripMs === null ? clock.monotonicMs() : 0;
     this.sent.push(sent);
@@ -70,7 +70,7 @@ export class InFlight<Item> {
       for (let oldest = this.sent[0]; oldest?.refusal != null; oldest = this.sent[0]) {
         this.sent.shift();
         if (oldest.refusal === "") this.#countDelivery(clock.monotonicMs());
-        answered(oldest.item, oldest.refusal, oldest.isCertain);
+        onResult(oldest.item, oldest.refusal, oldest.isCertain);
       }
       sendMore();
     });
@@ -108,17 +108,17 @@ export class InFlight<Item> {
     this.#cancelDiscardCheck = null;
     if (oldest === undefined || this.#isStopped || link.ping === undefined || this.peak < PEAK_MIN) return;
     const waitMs = Math.max(DISCARD_MS, 4 * (this.#roundTripMs ?? 0));
-    const ifUnanswered = (next: () => void) => (): void => {
+    const ifUnacknowledged = (next: () => void) => (): void => {
       if (this.#isStopped) return;
       if (this.sent[0] === oldest && this.sent.length > 1) next();
       else this.#checkForDiscards();
     };
     const after = (next: () => void): void => {
-      this.#cancelDiscardCheck = clock.after(waitMs, ifUnanswered(next));
+      this.#cancelDiscardCheck = clock.after(waitMs, ifUnacknowledged(next));
     };
     const reason = "the other broker has read messages and not acknowledged them";
     const end = (): void => fail({ reason, mayBeRefusal: false, wasTooFast: true });
-    after(() => link.ping?.(ifUnanswered(() => after(end))));
+    after(() => link.ping?.(ifUnacknowledged(() => after(end))));
   }
 
   /**

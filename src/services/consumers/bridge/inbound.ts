@@ -5,11 +5,11 @@ import { limits } from "../../../base/limits/limits.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import { isTopicName } from "../../../base/topic-names/topic-name.js";
 import type { Command, OutgoingMessage } from "../../../state-machine/command.js";
-import { type Consumer, refusalOf } from "../../../state-machine/consumers/consumer-view.js";
+import { type Consumer, describeRejectedMessage } from "../../../state-machine/consumers/consumer-view.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import { BACKLOG_PROPERTY, withUserProperty } from "../../../state-machine/message-properties.js";
-import { type ConsumerParts, reportOf, submit } from "../parts.js";
-import { Backlog } from "./backlog.js";
+import { type ConsumerParts, pushReportOf, submit } from "../parts.js";
+import { BacklogDetector } from "./backlog.js";
 import type { BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
 import { Replay } from "./replay.js";
@@ -36,16 +36,16 @@ interface Waiting {
 
 /**
  * Error codes that mean the cluster has no capacity for an incoming message. These errors tend to persist, so
- * the connection stays open for `NO_ROOM_MS` to let outgoing messages through before the bridge reconnects
+ * the connection stays open for `NO_CAPACITY_MS` to let outgoing messages through before the bridge reconnects
  * and retries.
  */
-const NO_ROOM: ReadonlySet<ErrorCode> = new Set([
+const NO_CAPACITY: ReadonlySet<ErrorCode> = new Set([
   "disk_full",
   "memory_full",
   "too_many_topics",
   "retention_full",
 ]);
-const NO_ROOM_MS = 10_000;
+const NO_CAPACITY_MS = 10_000;
 const UNASKED =
   "no incoming filter of the bridge matches it; the session there may have a subscription of earlier settings";
 
@@ -56,12 +56,12 @@ export class Inbound {
    */
   readonly #waiting = new Set<Waiting>();
   readonly #replay: Replay;
-  readonly #backlog: Backlog;
+  readonly #backlog: BacklogDetector;
   /**
    * Cancels the disconnect that is scheduled when a message is rejected for lack of capacity. While this is
    * set, further QoS 1 messages are ignored, to be redelivered on the next connection.
    */
-  #cancelNoRoom: Cancel | null = null;
+  #cancelNoCapacity: Cancel | null = null;
   #isSaturated = false;
   #isPaused = false;
   #isFlowControlDue = false;
@@ -70,7 +70,7 @@ export class Inbound {
   constructor(parts: InboundParts, consumer: Consumer) {
     this.#parts = parts;
     this.#replay = new Replay(parts.parts, parts.replay, consumer);
-    this.#backlog = new Backlog(parts.link, parts.parts.clock, () => this.#waiting.size);
+    this.#backlog = new BacklogDetector(parts.link, parts.parts.clock, () => this.#waiting.size);
   }
 
   subscribed(): void {
@@ -83,21 +83,21 @@ export class Inbound {
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelNoRoom?.();
+    this.#cancelNoCapacity?.();
   }
 
   take(message: LinkMessage | UnfitMessage | null, acknowledge: () => void): void {
     const { parts } = this.#parts;
     const consumer = this.#parts.consumer();
     const comesOnce = message !== null && "qos" in message && message.qos === 0;
-    if (consumer === undefined || (this.#cancelNoRoom !== null && !comesOnce)) return;
+    if (consumer === undefined || (this.#cancelNoCapacity !== null && !comesOnce)) return;
     const waiting: Waiting = { acknowledge, isDone: false, onceTo: comesOnce ? message.topic : null };
     // Stop tracking messages once one was rejected for lack of capacity. That message is never acknowledged,
     // so later ones would pile up behind it in `#waiting`.
-    if (this.#cancelNoRoom === null) this.#waiting.add(waiting);
+    if (this.#cancelNoCapacity === null) this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, message);
     if (command === null) this.#done(waiting);
-    else parts.broker.submit(command, (result) => this.#answered(waiting, result));
+    else parts.broker.submit(command, (result) => this.#onResult(waiting, result));
     if (!this.#isSaturated && parts.broker.saturated) {
       this.#isSaturated = true;
       parts.broker.onceDrained(() => {
@@ -114,7 +114,7 @@ export class Inbound {
    * read at once, its commits would time out and it would be redelivered.
    */
   #controlFlow(): void {
-    const isFull = this.#waiting.size > limits.bridgeReceiveMax && this.#cancelNoRoom === null;
+    const isFull = this.#waiting.size > limits.bridgeReceiveMax && this.#cancelNoCapacity === null;
     if (this.#isPaused === (isFull || this.#isSaturated)) return;
     this.#isPaused = !this.#isPaused;
     if (this.#isPaused) this.#parts.link.pause();
@@ -131,17 +131,17 @@ export class Inbound {
     const problem =
       topic === null ? UNASKED : "problem" in incoming ? incoming.problem : this.#problemOf(topic, incoming);
     if (topic === null || "problem" in incoming || problem !== "")
-      return reportOf(consumer, "refused", refusalOf(incoming.topic, problem));
+      return pushReportOf(consumer, "refused", describeRejectedMessage(incoming.topic, problem));
     const { payload, contentType, qos, properties, expirySeconds } = incoming;
-    const kept = this.#replay.judge(consumer, topic, incoming);
+    const classification = this.#replay.judge(consumer, topic, incoming);
     const hasWaited = this.#backlog.includes(incoming.wasQueued === true) || this.#replay.wasPerhapsCopy;
-    if (kept === "known") return null;
+    if (classification === "known") return null;
     const expiresAtMs = expirySeconds === 0 ? 0 : parts.clock.nowMs() + expirySeconds * 1_000;
     const message: OutgoingMessage = {
       payload,
       contentType,
       qos,
-      retain: kept === "retained",
+      retain: classification === "retained",
       expiresAtMs,
       properties: hasWaited ? withUserProperty(properties, BACKLOG_PROPERTY, "true") : properties,
     };
@@ -164,7 +164,7 @@ export class Inbound {
    * Handles the result of storing an incoming message. A message that could not be stored is left
    * unacknowledged, so that the remote broker redelivers it in order.
    */
-  #answered(waiting: Waiting, result: CommandResult): void {
+  #onResult(waiting: Waiting, result: CommandResult): void {
     if (this.#isStopped) return;
     if (result.kind === "failed") {
       const cause = result.detail ?? ERROR_CODES[result.code];
@@ -173,7 +173,7 @@ export class Inbound {
         return;
       }
       // Drop this QoS 0 message and continue: only the topics of one retention rule are out of space.
-      this.#report("refused", refusalOf(waiting.onceTo, cause));
+      this.#report("refused", describeRejectedMessage(waiting.onceTo, cause));
     }
     this.#done(waiting);
     this.#controlFlowSoon();
@@ -183,9 +183,9 @@ export class Inbound {
     const reason = `a message that came in cannot be stored now, and waits at the other broker: ${cause}`;
     const { parts, fail } = this.#parts;
     const end = (): void => fail({ reason, mayBeRefusal: false });
-    if (!NO_ROOM.has(code)) end();
-    else if (this.#cancelNoRoom === null) {
-      this.#cancelNoRoom = parts.clock.after(NO_ROOM_MS, end);
+    if (!NO_CAPACITY.has(code)) end();
+    else if (this.#cancelNoCapacity === null) {
+      this.#cancelNoCapacity = parts.clock.after(NO_CAPACITY_MS, end);
       this.#controlFlowSoon();
       this.#report("note", reason);
     }
@@ -193,7 +193,7 @@ export class Inbound {
 
   #report(endpoint: "note" | "refused", reason: string): void {
     const consumer = this.#parts.consumer();
-    if (consumer !== undefined) void submit(this.#parts.parts, reportOf(consumer, endpoint, reason));
+    if (consumer !== undefined) void submit(this.#parts.parts, pushReportOf(consumer, endpoint, reason));
   }
 
   /**

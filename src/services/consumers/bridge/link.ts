@@ -83,7 +83,7 @@ export interface BridgeLink {
    */
   send(message: LinkMessage, done: (refusal: string, isCertain?: boolean) => void): void;
   /** Sends a ping, and calls back once the remote broker has read everything sent before it. */
-  ping?(answered: () => void): void;
+  ping?(onResponse: () => void): void;
   /** Stops reading from the connection until `resume` is called. */
   pause(): void;
   resume(): void;

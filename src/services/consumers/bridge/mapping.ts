@@ -24,25 +24,25 @@ export function remoteFiltersOf(topics: Topics): string[] {
   return [...new Set(mappingsIn(topics).map(({ prefix, pattern }) => prefix + pattern))];
 }
 
-const SHARE = /^\$share\/[^/]+\//;
+const SHARE_PREFIX = /^\$share\/[^/]+\//;
 
 export function isShared(filter: string): boolean {
-  return SHARE.test(filter);
+  return SHARE_PREFIX.test(filter);
 }
 
 /**
  * Removes the shared subscription prefix `$share/GROUP/`, which is not part of the topics of delivered
  * messages (MQTT 5.0, 4.8.2).
  */
-export function withoutShare(text: string): string {
-  return text.replace(SHARE, "");
+export function withoutSharePrefix(text: string): string {
+  return text.replace(SHARE_PREFIX, "");
 }
 
 /**
  * Replaces the prefix `from` of `topic` with `to`. The filter `a/#` also matches the topic `a`, which is
  * shorter than the prefix `a/`. That topic maps to `to` without its trailing slash.
  */
-function moved(topic: string, from: string, to: string): string {
+function replacePrefix(topic: string, from: string, to: string): string {
   if (topic.startsWith(from)) return to + topic.slice(from.length);
   return to.endsWith("/") ? to.slice(0, -1) : to;
 }
@@ -58,8 +58,8 @@ export class TopicMap {
       .filter(({ direction }) => direction !== "in")
       .map((mapping) => [mapping.localPrefix + mapping.pattern, mapping]);
     this.#in = mappingsIn(topics).map((mapping) => [
-      withoutShare(mapping.prefix + mapping.pattern),
-      { ...mapping, prefix: withoutShare(mapping.prefix) },
+      withoutSharePrefix(mapping.prefix + mapping.pattern),
+      { ...mapping, prefix: withoutSharePrefix(mapping.prefix) },
     ]);
   }
 
@@ -70,7 +70,7 @@ export class TopicMap {
   remoteOf(topic: string): string {
     const { localPrefix, prefix } =
       this.#out.find(([filter]) => filterMatches(filter, topic))?.[1] ?? this.#topics;
-    return moved(topic, localPrefix, withoutShare(prefix));
+    return replacePrefix(topic, localPrefix, withoutSharePrefix(prefix));
   }
 
   /** Returns whether outgoing messages on the local `topic` are dropped while the bridge is disconnected. */
@@ -85,13 +85,13 @@ export class TopicMap {
    */
   dropsIncoming(remoteFilter: string): boolean {
     return this.#in.every(
-      ([filter, { outage }]) => filter !== withoutShare(remoteFilter) || outage === "drop",
+      ([filter, { outage }]) => filter !== withoutSharePrefix(remoteFilter) || outage === "drop",
     );
   }
 
   /** Returns the local topic for a remote topic, or `null` if no incoming mapping matches it. */
   localOf(topic: string): string | null {
     const mapping = this.#in.find(([filter]) => filterMatches(filter, topic))?.[1];
-    return mapping === undefined ? null : moved(topic, mapping.prefix, mapping.localPrefix);
+    return mapping === undefined ? null : replacePrefix(topic, mapping.prefix, mapping.localPrefix);
   }
 }

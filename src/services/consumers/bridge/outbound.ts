@@ -6,12 +6,12 @@ import { limits } from "../../../base/limits/limits.js";
 import { exponentialBackoffMs } from "../../../base/runtime/backoff.js";
 import type { Cancel } from "../../../base/runtime/clock.js";
 import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
-import type { Consumer, Job } from "../../../state-machine/consumers/consumer-view.js";
+import type { Consumer, ConsumerJob } from "../../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf, type StoredMessage } from "../../../state-machine/effects.js";
-import { judge, readJobs } from "../job-reader.js";
+import { evaluateLease, readJobs } from "../job-reader.js";
 import { ackOf, type ConsumerParts } from "../parts.js";
 import { Throttle } from "../throttle.js";
-import type { Answers } from "./answers.js";
+import type { AckBatcher } from "./answers.js";
 import { InFlight } from "./in-flight.js";
 import type { BridgeLink, LinkEnd, LinkMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
@@ -22,7 +22,7 @@ import type { Probing } from "./suspects.js";
 export interface OutboundParts {
   readonly parts: ConsumerParts;
   readonly consumer: () => Consumer | undefined;
-  readonly answers: Answers;
+  readonly acks: AckBatcher;
   readonly link: BridgeLink;
   readonly topics: TopicMap;
   readonly sendMax: number;
@@ -41,7 +41,7 @@ export interface OutboundParts {
 }
 
 /** A job whose message this connection is reading from the store, has queued for sending, or has sent. */
-interface Taken {
+interface ActiveJob {
   readonly lease: Lease;
   readonly lane: number;
   readonly bytes: number;
@@ -53,7 +53,7 @@ interface Taken {
  * in progress.
  */
 interface Refused {
-  readonly taken: Taken;
+  readonly taken: ActiveJob;
   readonly reason: string;
   /** The number of other jobs of the same topic that are still in progress. */
   left: number;
@@ -73,17 +73,17 @@ export function pauseMs(earlier: number): number {
 
 export class Outbound {
   /** The messages awaiting a PUBACK. The item is `null` for a resent retained message, which has no job. */
-  readonly inFlight: InFlight<Taken | null>;
+  readonly inFlight: InFlight<ActiveJob | null>;
   readonly #parts: OutboundParts;
   /** The numbers of the jobs in progress on this connection. `#bytes` is the total size of their messages. */
   readonly #taken = new Set<number>();
   #bytes = 0;
   /** The jobs whose messages are being read from the store, or `null` if no read is in progress. */
-  #reading: readonly Taken[] | null = null;
+  #reading: readonly ActiveJob[] | null = null;
   /**
    * The jobs that have been read but not sent, in reverse order so that the next job can be popped cheaply.
    */
-  #queue: Taken[] = [];
+  #queue: ActiveJob[] = [];
   /**
    * The maximum number of messages in flight. It starts at 1 and grows with each PUBACK, so a message that
    * makes the remote broker disconnect is soon sent alone and can be identified.
@@ -93,7 +93,7 @@ export class Outbound {
    * A job sent out of order to test whether the remote broker accepts any message, or "wanted" if it has yet
    * to be chosen. The job is not completed by the test, and is sent again in its normal order.
    */
-  #probe: Taken | "wanted" | null;
+  #probe: ActiveJob | "wanted" | null;
   readonly #throttle: Throttle;
   readonly #refusals: Refusals;
   /** The rejected jobs that are waiting for their topic's other jobs to finish, keyed by lane (topic id). */
@@ -111,13 +111,13 @@ export class Outbound {
     const { clock } = parts.parts;
     const { link, fail } = parts;
     const sendMore = (): void => this.#sendQueued();
-    this.inFlight = new InFlight({ clock, link, fail, sendMore, answered: this.#answered.bind(this) });
+    this.inFlight = new InFlight({ clock, link, fail, sendMore, onResult: this.#onResult.bind(this) });
     this.#throttle = new Throttle(clock, BURST_MS, sendMore);
     this.#refusals = new Refusals(clock);
   }
 
   /** The job awaiting a PUBACK, if it is the only message in flight. */
-  get alone(): Pick<Taken, "lease" | "lane"> | undefined {
+  get alone(): Pick<ActiveJob, "lease" | "lane"> | undefined {
     const isAlone = this.inFlight.sent.length === 1 && this.#probe === null && this.#refused.size === 0;
     return (isAlone && this.inFlight.sent[0]?.item) || undefined;
   }
@@ -150,7 +150,7 @@ export class Outbound {
     if (typeof this.#probe === "object" && this.#probe !== null) return;
     const idle = this.#idle(consumer);
     const probe = this.#probe === "wanted" ? this.#probeAmong(idle) : undefined;
-    const batch: Taken[] = [];
+    const batch: ActiveJob[] = [];
     for (const job of probe === undefined ? idle : [probe]) {
       this.#taken.add(job.number);
       this.#bytes += job.bytes;
@@ -166,10 +166,10 @@ export class Outbound {
    * Returns the leased jobs that may be sent now, oldest first. Jobs that the remote broker has already
    * accepted are acknowledged instead.
    */
-  #idle({ open }: Consumer): readonly Job[] {
-    const { answers } = this.#parts;
+  #idle({ open }: Consumer): readonly ConsumerJob[] {
+    const { acks } = this.#parts;
     const stopped = new Set(this.#refused.keys());
-    const idle: Job[] = [];
+    const idle: ConsumerJob[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
     // Filter out jobs in progress first, at one lookup each, because every call scans thousands of them.
     const jobs = [...open].filter(({ number }) => hasRefusals || !this.#taken.has(number));
@@ -178,10 +178,10 @@ export class Outbound {
     for (const job of jobs.sort((one, other) => one.number - other.number)) {
       const { number, lane } = job;
       if (stopped.size > 0 && stopped.has(lane)) continue;
-      if (answers.has(number)) {
-        if (answers.setsAside(number)) stopped.add(lane);
+      if (acks.has(number)) {
+        if (acks.setsAside(number)) stopped.add(lane);
       } else if (!hasRefusals) idle.push(job);
-      else if (this.#refusals.hasArrived(job)) answers.add(ackOf(job, "done"));
+      else if (this.#refusals.hasArrived(job)) acks.add(ackOf(job, "done"));
       else {
         if (this.#refusals.isOvertaken(lane)) stopped.add(lane);
         if (!this.#taken.has(number)) idle.push(job);
@@ -194,7 +194,7 @@ export class Outbound {
    * Chooses a job to send as a test ahead of the job suspected of causing disconnects. A job of another topic
    * is preferred, because overtaking a job of the same topic would break that topic's order.
    */
-  #probeAmong([first, ...later]: readonly Job[]): Job | undefined {
+  #probeAmong([first, ...later]: readonly ConsumerJob[]): ConsumerJob | undefined {
     const { suspect } = this.#parts;
     if (first === undefined || first.number !== suspect?.job) return undefined;
     const byTopic = new Map(later.toReversed().map((job) => [job.lane, job]));
@@ -203,13 +203,13 @@ export class Outbound {
     return choice[suspect.probes % choice.length];
   }
 
-  #endProbe(taken: Taken): void {
+  #endProbe(taken: ActiveJob): void {
     this.#finish(taken, null);
     this.#probe = null;
     this.#parts.parts.clock.soon(() => this.look());
   }
 
-  async #read(batch: readonly Taken[]): Promise<void> {
+  async #read(batch: readonly ActiveJob[]): Promise<void> {
     this.#reading = batch;
     try {
       const leases = batch.map(({ lease }) => lease);
@@ -245,7 +245,7 @@ export class Outbound {
    * Sends the next queued job, or finishes it if it must not be sent. The job stays queued if the rate limit
    * has been reached.
    */
-  #sendJob(consumer: Consumer, taken: Taken): void {
+  #sendJob(consumer: Consumer, taken: ActiveJob): void {
     const message = this.#toSend(consumer, taken);
     if (message !== null && !this.#throttle.take(this.#parts.rate())) return;
     this.#queue.pop();
@@ -264,9 +264,9 @@ export class Outbound {
   }
 
   /** Returns the message to send for a job. If it must not be sent, finishes the job and returns `null`. */
-  #toSend(consumer: Consumer, taken: Taken): StoredMessage | null {
+  #toSend(consumer: Consumer, taken: ActiveJob): StoredMessage | null {
     const { lease } = taken;
-    const verdict = judge(this.#parts.parts, consumer, lease, taken.message);
+    const verdict = evaluateLease(this.#parts.parts, consumer, lease, taken.message);
     if (verdict === null || typeof verdict === "string") {
       if (taken === this.#probe) this.#endProbe(taken);
       else this.#finish(taken, verdict);
@@ -299,7 +299,7 @@ export class Outbound {
     return present === undefined ? payload.length > 0 : present.position !== position;
   }
 
-  #answered(taken: Taken | null, refusal: string, isCertain: boolean): void {
+  #onResult(taken: ActiveJob | null, refusal: string, isCertain: boolean): void {
     if (taken !== null && taken === this.#probe) {
       this.#endProbe(taken);
       return;
@@ -320,7 +320,7 @@ export class Outbound {
     } else this.#onRefusal(taken, refusal, isCertain);
   }
 
-  #onRefusal(taken: Taken, reason: string, isCertain: boolean): void {
+  #onRefusal(taken: ActiveJob, reason: string, isCertain: boolean): void {
     const { lease, lane } = taken;
     const consumer = this.#parts.consumer();
     const canRetry = !isCertain && consumer?.setsAside === true;
@@ -342,7 +342,7 @@ export class Outbound {
     const { lease, lane } = taken;
     this.#refused.delete(lane);
     this.#finish(taken, null);
-    this.#parts.answers.add(
+    this.#parts.acks.add(
       this.#refusals.blame(lane)
         ? { ...ackOf(lease, "retry", reason), afterMs: pauseMs(lease.attempt - 1) }
         : ackOf(lease, "failed", reason),
@@ -359,7 +359,7 @@ export class Outbound {
     this.#reading &&= this.#reading.filter((taken) => taken.lane !== lane);
   }
 
-  #unsent(): readonly Taken[] {
+  #unsent(): readonly ActiveJob[] {
     return this.#queue.concat(this.#reading ?? []);
   }
 
@@ -388,13 +388,13 @@ export class Outbound {
   }
 
   #finish(
-    { lease, lane, bytes }: Taken,
+    { lease, lane, bytes }: ActiveJob,
     outcome: "done" | "dead" | "release" | "skip" | "lost" | null,
     reason = "",
   ): void {
     this.#taken.delete(lease.number);
     this.#bytes -= bytes;
-    if (outcome !== null) this.#parts.answers.add(ackOf(lease, outcome, reason));
+    if (outcome !== null) this.#parts.acks.add(ackOf(lease, outcome, reason));
     const refused = this.#refused.get(lane);
     if (refused === undefined) return;
     refused.left -= 1;

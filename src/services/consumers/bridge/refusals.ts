@@ -6,9 +6,9 @@
  * accepted, and whether the whole topic is being rejected.
  */
 import type { Clock } from "../../../base/runtime/clock.js";
-import type { Job } from "../../../state-machine/consumers/consumer-view.js";
+import type { ConsumerJob } from "../../../state-machine/consumers/consumer-view.js";
 
-type Which = Pick<Job, "number" | "lane">;
+type JobRef = Pick<ConsumerJob, "number" | "lane">;
 
 interface Refusal {
   /**
@@ -33,7 +33,7 @@ const PROOF_MS = 60_000;
  * The number of consecutive dead letters after which the whole topic is considered rejected. Its messages are
  * then no longer retried, because retrying each of them would let the backlog grow without bound.
  */
-const DEATHS_TO_BAR = 3;
+const CONSECUTIVE_DEAD_LETTERS_MAX = 3;
 /**
  * The maximum number of topics whose rejections are tracked. The oldest are evicted, and the state machine
  * alone then decides whether their failures count as attempts.
@@ -67,7 +67,7 @@ export class Refusals {
   }
 
   /** Records that a job was accepted although an earlier job of the same topic was rejected. */
-  overtook({ number, lane }: Which): void {
+  overtook({ number, lane }: JobRef): void {
     this.accepted();
     this.#topics.get(lane)?.arrived.add(number);
   }
@@ -81,7 +81,7 @@ export class Refusals {
    * Returns whether the remote broker has already accepted this job, which must be the oldest unfinished job
    * of its topic. The call removes the record, so it returns true only once per job.
    */
-  hasArrived({ number, lane }: Which): boolean {
+  hasArrived({ number, lane }: JobRef): boolean {
     const arrived = this.#topics.get(lane)?.arrived;
     if (arrived?.delete(number) !== true) return false;
     if (arrived.size === 0) this.#topics.delete(lane);
@@ -89,7 +89,7 @@ export class Refusals {
   }
 
   /** Records that a job was rejected, and returns whether it should become a dead letter without a retry. */
-  refused({ number, lane }: Which): boolean {
+  refused({ number, lane }: JobRef): boolean {
     const first = { job: number, acceptedBefore: this.#accepted, isBlamed: false };
     const refusal = this.#topics.get(lane) ?? { ...first, deaths: 0, arrived: new Set() };
     if (refusal.job !== number) {
@@ -103,7 +103,7 @@ export class Refusals {
       if (this.#topics.size <= TOPICS_MAX) break;
       this.#topics.delete(oldest);
     }
-    return refusal.deaths >= DEATHS_TO_BAR && this.#hasProof();
+    return refusal.deaths >= CONSECUTIVE_DEAD_LETTERS_MAX && this.#hasProof();
   }
 
   /**

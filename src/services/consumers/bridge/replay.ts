@@ -18,7 +18,7 @@ const REPLAY_MS_MAX = 60_000;
  * the SUBACK, more queued messages may be interleaved with the resent retained messages.
  */
 export const QUEUED_AT_ONCE = 10;
-const QUEUED_KEPT_MAX = 1_024;
+const QUEUED_CACHED_MAX = 1_024;
 
 function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
   return one?.length === other.length && one.every((byte, at) => byte === other[at]);
@@ -77,7 +77,7 @@ export class Replay {
     if (wasQueued) {
       this.#queuedCount += 1;
       this.#lastMs = clock.monotonicMs();
-      if (retain && (this.#queued.size < QUEUED_KEPT_MAX || this.#queued.has(topic)))
+      if (retain && (this.#queued.size < QUEUED_CACHED_MAX || this.#queued.has(topic)))
         this.#queued.set(topic, payload);
     }
     const mayBeCopy = !wasQueued && this.#mayBeCopy(topic, retain);

@@ -7,7 +7,7 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ConsumerParts } from "../parts.js";
 import type { TopicMap } from "./mapping.js";
 
-interface Place {
+interface RetainedRef {
   readonly topic: string;
   readonly position: number;
   /** Whether the message was originally received through this bridge. */
@@ -17,7 +17,7 @@ interface Place {
 export class Resend {
   readonly #parts: ConsumerParts;
   /** The retained messages still to be resent, newest first. */
-  #places: Place[];
+  #places: RetainedRef[];
 
   /**
    * Collects the retained messages to resend. Excludes messages that will still be sent as regular jobs, and
@@ -26,7 +26,7 @@ export class Resend {
    */
   constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
     const unsent = unsentFrom(consumer, Number.POSITIVE_INFINITY);
-    const isDue = ({ topic, position, isIncoming }: Place): boolean =>
+    const isDue = ({ topic, position, isIncoming }: RetainedRef): boolean =>
       isIncoming ? position <= head && topics.localOf(topics.remoteOf(topic)) === topic : position < unsent;
     this.#parts = parts;
     this.#places = parts

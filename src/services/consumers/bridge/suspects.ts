@@ -8,7 +8,7 @@
  */
 
 import { limits } from "../../../base/limits/limits.js";
-import type { Acknowledgement } from "../../../state-machine/command.js";
+import type { JobAcknowledgement } from "../../../state-machine/command.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import type { Lease } from "../../../state-machine/effects.js";
 import { ackOf } from "../parts.js";
@@ -40,7 +40,7 @@ function attemptsOf({ settings }: Consumer): number {
   return Math.max(ENDS_MIN, settings.maxAttempts);
 }
 
-export class Suspects {
+export class PoisonMessageDetector {
   /**
    * The job that was in flight when the most recent connections closed. `untilProbe` is the number of further
    * disconnects before another job is sent ahead of it as a test.
@@ -61,7 +61,7 @@ export class Suspects {
    * Records a disconnect with one job in flight. Returns the acknowledgement that fails the job or makes it a
    * dead letter, or `null` if the job stays leased.
    */
-  endedOn(consumer: Consumer, hangUp: HangUp): Acknowledgement | null {
+  endedOn(consumer: Consumer, hangUp: HangUp): JobAcknowledgement | null {
     const { lease, lane, hasDelivered } = hangUp;
     if (this.#suspect.job !== lease.number)
       this.#suspect = {

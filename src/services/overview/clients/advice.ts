@@ -1,7 +1,7 @@
 /** Pure functions that explain in plain language what happened to a client and how to fix it. */
 import { ERROR_CODES } from "../../../base/errors.js";
-import { hostOf } from "./events.js";
-import type { Advice, ClientEvent, ClientReport, ToldEvent } from "./shapes.js";
+import { withoutPort } from "./events.js";
+import type { ClientAdvice, ClientReport, ExplainedEvent, RecordedClientEvent } from "./shapes.js";
 
 /**
  * Maps the cause of a client event to an explanation, which follows the word "because", and a suggested fix.
@@ -125,7 +125,7 @@ const TOLD_BY_DETAIL: ReadonlySet<string> = new Set([
   "protocol_violation",
 ]);
 
-const OPENINGS: Readonly<Record<Exclude<ClientEvent["kind"], "connected">, string>> = {
+const OPENINGS: Readonly<Record<Exclude<RecordedClientEvent["kind"], "connected">, string>> = {
   disconnected: "It was disconnected",
   connect_refused: "It could not connect",
   publish_refused: "One of its messages was refused",
@@ -134,19 +134,19 @@ const OPENINGS: Readonly<Record<Exclude<ClientEvent["kind"], "connected">, strin
   will_refused: "Its will was dropped",
 };
 
-const SESSION_OR_RIGHT =
+const SESSION_OR_PERMISSION =
   "`jangada access why USER read|write TOPIC` explains a permission, and `jangada sessions ls` shows whose session has the id.";
 
 function sentence(text: string): string {
   return text === "" ? "" : `${text.charAt(0).toUpperCase()}${text.slice(1).replace(/\.$/, "")}.`;
 }
 
-export function adviceOn({ kind, code, cause, detail }: ClientEvent): Advice {
+export function adviceOn({ kind, code, cause, detail }: RecordedClientEvent): ClientAdvice {
   if (kind === "connected") return { reason: "It connected.", remedy: "" };
   if (cause === "disconnected") return { reason: "It ended the connection itself.", remedy: "" };
   const opening = OPENINGS[kind];
   if (code === "not_authorized" && (kind === "connect_refused" || kind === "disconnected") && detail !== "")
-    return { reason: `${opening}. ${sentence(detail)}`, remedy: SESSION_OR_RIGHT };
+    return { reason: `${opening}. ${sentence(detail)}`, remedy: SESSION_OR_PERMISSION };
   const known = CAUSES[cause === "session_displaced" ? "taken_over" : cause];
   if (known !== undefined) {
     const more = TOLD_BY_DETAIL.has(cause) ? sentence(detail) : "";
@@ -159,7 +159,7 @@ export function adviceOn({ kind, code, cause, detail }: ClientEvent): Advice {
   };
 }
 
-export function isRefusal(event: Pick<ClientEvent, "kind"> | null | undefined): boolean {
+export function isRefusalEvent(event: Pick<RecordedClientEvent, "kind"> | null | undefined): boolean {
   return event?.kind.endsWith("_refused") === true;
 }
 
@@ -168,13 +168,13 @@ export function isRefusal(event: Pick<ClientEvent, "kind"> | null | undefined): 
  * since `connectedAt`. Otherwise it is the reason why the client is not connected. `events` must be sorted
  * newest first.
  */
-export function tellingEvent<Event extends ClientEvent>(
+export function mostRelevantEvent<Event extends RecordedClientEvent>(
   events: readonly Event[],
   connectedAt: number | null,
 ): Event | null {
   const arrival = events.findIndex(({ kind }) => kind === "connected");
   const latest = arrival === -1 ? events : events.slice(0, arrival);
-  const refusal = latest.find((event) => isRefusal(event) && event.lastAt >= (connectedAt ?? 0)) ?? null;
+  const refusal = latest.find((event) => isRefusalEvent(event) && event.lastAt >= (connectedAt ?? 0)) ?? null;
   const [last = null] = latest;
   if (connectedAt !== null) return refusal;
   // Prefer the authentication failure: repeated wrong passwords are rate limited, but that is only a symptom.
@@ -192,13 +192,13 @@ export function tellingEvent<Event extends ClientEvent>(
 const LOOP_COUNT = 3;
 const LOOP_MS = 5 * 60_000;
 
-const NEVER_SEEN: Advice = {
+const NEVER_SEEN: ClientAdvice = {
   reason: "No node remembers a client with this id, so it has probably not reached the cluster.",
   remedy:
     "Check the spelling of the id, the host and the port on the device, and any firewall in between. A node listens only on its own machine unless it is started with `--host`. A client that fails at TLS or sends no id is listed by its address. A node forgets its events when it restarts.",
 };
 
-function loopOf(events: readonly ToldEvent[], nowMs: number): Advice | null {
+function loopOf(events: readonly ExplainedEvent[], nowMs: number): ClientAdvice | null {
   const last = events.find(({ kind }) => kind === "disconnected");
   if (last === undefined || last.remedy === "" || nowMs - last.lastAt > LOOP_MS) return null;
   const alike = events.filter(({ kind, cause }) => kind === "disconnected" && cause === last.cause);
@@ -207,7 +207,7 @@ function loopOf(events: readonly ToldEvent[], nowMs: number): Advice | null {
   if (count < LOOP_COUNT || spanMs / count > LOOP_MS) return null;
   if (last.cause !== "taken_over")
     return { reason: `It has lost its connection ${count} times. ${last.reason}`, remedy: last.remedy };
-  const hosts = [...new Set(alike.map(({ address }) => hostOf(address)))].join(" and ");
+  const hosts = [...new Set(alike.map(({ address }) => withoutPort(address)))].join(" and ");
   return {
     reason: `Connections with this client id have thrown each other out ${count} times. They came from ${hosts}.`,
     remedy: "Give each device, and each copy of a program, a client id of its own.",
@@ -223,7 +223,7 @@ export function diagnose(
 ): Pick<ClientReport, "state" | "diagnosis"> {
   const node = connection?.node ?? session?.node ?? null;
   if (node !== null) {
-    const refusal = tellingEvent(events, connection?.connectedAt ?? session?.since ?? 0);
+    const refusal = mostRelevantEvent(events, connection?.connectedAt ?? session?.since ?? 0);
     const problem = loopOf(events, nowMs) ?? refusal;
     const other = problem === refusal && refusal?.kind === "connect_refused";
     const also = other ? `Another client with this id tried from ${refusal.address}. ` : "";
@@ -233,10 +233,10 @@ export function diagnose(
       diagnosis: { reason, remedy: problem?.remedy ?? "", isProblem: problem !== null },
     };
   }
-  const event = tellingEvent(events, null);
+  const event = mostRelevantEvent(events, null);
   if (event === null && session === null && events.length === 0)
     return { state: "unknown", diagnosis: { ...NEVER_SEEN, isProblem: true } };
-  const state = isRefusal(event) ? "refused" : session === null ? "left" : "away";
+  const state = isRefusalEvent(event) ? "refused" : session === null ? "left" : "away";
   const { reason = "It is not connected, and no node remembers why it left.", remedy = "" } = event ?? {};
   const waiting = state === "away" ? " Its session waits for it." : "";
   return {

@@ -3,16 +3,16 @@
 import { systemScheduler } from "../../../../common/scheduler.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.js";
-import { nodeOf } from "../../../state-machine/effects.js";
+import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { Inquiry, type NodeLinks } from "../inquiry.js";
+import { type NodeLinks, NodeQuery } from "../inquiry.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
-import { Leaders } from "../leaders.js";
+import { TopN } from "../leaders.js";
 import { addedRates, type ClientName, clientKey } from "../report.js";
-import { inFlightOf, standingFilters } from "../sessions.js";
+import { activeFilters, inFlightOf } from "../sessions.js";
 import { throttled } from "../throttled.js";
 import { adviceOn, diagnose } from "./advice.js";
-import { hostOf } from "./events.js";
+import { withoutPort } from "./events.js";
 import {
   hasText,
   isInState,
@@ -23,14 +23,14 @@ import {
   ROW_FILTERS_MAX,
 } from "./own-clients.js";
 import {
-  type ClientEvent,
   type ClientList,
   type ClientReport,
+  type ClientSearch,
+  type ExplainedEvent,
   type NodeClient,
   type NodeRow,
   questions,
-  type Search,
-  type ToldEvent,
+  type RecordedClientEvent,
 } from "./shapes.js";
 
 export interface FinderSources extends Omit<OwnSources, "nodeId"> {
@@ -50,22 +50,22 @@ const WILL_BYTES_SHOWN = 256;
 
 export class ClientFinder {
   readonly #sources: FinderSources;
-  readonly #search: Inquiry<Search, NodeRow[]>;
-  readonly #rows: Inquiry<string[], NodeRow[]>;
-  readonly #client: Inquiry<Name, NodeClient>;
+  readonly #search: NodeQuery<ClientSearch, NodeRow[]>;
+  readonly #rows: NodeQuery<string[], NodeRow[]>;
+  readonly #client: NodeQuery<Name, NodeClient>;
   readonly #awayLags: () => Promise<LagTable>;
 
   constructor(sources: FinderSources) {
     const { clock, lags, links } = sources;
     const own = new OwnClients({ ...sources, nodeId: links.self });
     this.#sources = sources;
-    this.#search = new Inquiry(links, questions.search, (search) => own.search(search));
-    this.#rows = new Inquiry(links, questions.rows, (ids) => own.rows(ids));
-    this.#client = new Inquiry(links, questions.client, (name) => own.client(name));
+    this.#search = new NodeQuery(links, questions.search, (search) => own.search(search));
+    this.#rows = new NodeQuery(links, questions.rows, (ids) => own.rows(ids));
+    this.#client = new NodeQuery(links, questions.client, (name) => own.client(name));
     this.#awayLags = throttled(clock, () => lags.ofOfflineSessions());
   }
 
-  async search(asked: Omit<Search, "recentSince">, mayRead: MayRead): Promise<ClientList> {
+  async search(asked: Omit<ClientSearch, "recentSince">, mayRead: MayRead): Promise<ClientList> {
     const { clock, links, sessionOf } = this.#sources;
     const { limit } = asked;
     const recentSince = clock.nowMs() - RECENT_MS;
@@ -73,14 +73,14 @@ export class ClientFinder {
     const [first, lags] = await Promise.all([this.#search.atAll(search), this.#awayLags()]);
     const sessions = await this.#sessionRows(search, lags, first.unanswered);
     const found = new Map<string, NodeRow>();
-    for (const row of [...sessions, ...rowsByNode(first.answers)]) keepLatest(found, row);
+    for (const row of [...sessions, ...rowsByNode(first.responses)]) keepLatest(found, row);
     const candidates = [...found.values()].sort(orderOf(search));
     // Query all nodes again for the disconnected MQTT clients: another node may have more recent information
     // that did not match the search.
     const unsure = candidates.filter(({ edge, state }) => edge === "mqtt" && state !== "connected");
     const ids = unsure.slice(0, search.limit).map(({ id }) => id);
-    const second = await this.#rows.atAll(ids, ids.length === 0 ? [] : [...first.answers.keys()]);
-    for (const row of rowsByNode(second.answers)) keepLatest(found, row);
+    const second = await this.#rows.atAll(ids, ids.length === 0 ? [] : [...first.responses.keys()]);
+    for (const row of rowsByNode(second.responses)) keepLatest(found, row);
     const rows = [...found.values()]
       .map((row) => {
         const session = row.edge === "mqtt" && row.state !== "connected" ? sessionOf(row.id) : undefined;
@@ -93,7 +93,7 @@ export class ClientFinder {
       clients: rows.slice(0, limit).map((row) => ({
         ...row,
         subscriptions: row.subscriptions.filter(mayRead),
-        event: row.event && told(row.event, row.node ?? "", mayRead),
+        event: row.event && explainEvent(row.event, row.node ?? "", mayRead),
       })),
       more: rows.length > limit || candidates.length > limit,
       nodeId: links.self(),
@@ -107,12 +107,14 @@ export class ClientFinder {
    */
   async report(name: Name, node: string | undefined, mayRead: MayRead): Promise<ClientReport> {
     const { clock, lags, links, sessionOf } = this.#sources;
-    const asked = links.nodes().filter((process) => nodeOf(process) === (node ?? nodeOf(process)));
-    const { answers, unanswered } = await this.#client.atAll(name, asked.length > 0 ? asked : [node ?? ""]);
-    const events = eventsByNode(answers)
-      .map(({ node: at, event }) => told(event, at, mayRead))
+    const asked = links
+      .nodes()
+      .filter((process) => nodeOfProcess(process) === (node ?? nodeOfProcess(process)));
+    const { responses, unanswered } = await this.#client.atAll(name, asked.length > 0 ? asked : [node ?? ""]);
+    const events = eventsByNode(responses)
+      .map(({ node: at, event }) => explainEvent(event, at, mayRead))
       .sort((one, other) => other.lastAt - one.lastAt);
-    const [live, ...others] = [...answers.values()]
+    const [live, ...others] = [...responses.values()]
       .filter(({ connection }) => connection !== null)
       .sort((one, other) => (other.connection?.connectedAt ?? 0) - (one.connection?.connectedAt ?? 0));
     const connection = live?.connection ?? null;
@@ -126,18 +128,18 @@ export class ClientFinder {
     const owner = stored?.owner?.node ?? null;
     // Trust the owning node if it reports no connection: it sees a disconnect before the replicated session
     // does.
-    const isGone = connection === null && owner !== null && answers.has(owner);
+    const isGone = connection === null && owner !== null && responses.has(owner);
     const session =
-      stored === undefined || (isGone && !stored.isKept)
+      stored === undefined || (isGone && !stored.isPersistent)
         ? null
         : {
             ...sessionFacts(stored, this.#sources),
-            node: isGone || owner === null ? null : nodeOf(owner),
+            node: isGone || owner === null ? null : nodeOfProcess(owner),
             lag,
             lagExact,
             lagTrend,
           };
-    const subscriptions = live?.subscriptions ?? (stored === undefined ? [] : standingFilters(stored));
+    const subscriptions = live?.subscriptions ?? (stored === undefined ? [] : activeFilters(stored));
     const named = subscriptions.slice(0, PAGE_FILTERS_MAX).filter(({ filter }) => mayRead(filter));
     return {
       ...name,
@@ -154,22 +156,26 @@ export class ClientFinder {
   }
 
   /** Returns search result rows for offline sessions and for sessions on nodes that did not respond. */
-  async #sessionRows(search: Search, lags: LagTable, unanswered: readonly string[]): Promise<NodeRow[]> {
+  async #sessionRows(
+    search: ClientSearch,
+    lags: LagTable,
+    unanswered: readonly string[],
+  ): Promise<NodeRow[]> {
     const { meters, sessions, dateOf } = this.#sources;
     const rates = meters.rates(null);
-    const leaders = new Leaders<NodeRow>(search.limit, orderOf(search));
+    const top = new TopN<NodeRow>(search.limit, orderOf(search));
     const offer = (session: Session): void => {
-      const { clientId, login, owner, sinceMs } = session;
+      const { clientId, identity, owner, sinceMs } = session;
       if (owner !== null && !unanswered.includes(owner.node)) return;
-      if (!hasText(search.text, clientId, login.user)) return;
+      if (!hasText(search.text, clientId, identity.user)) return;
       const row: NodeRow = {
         id: clientId,
         edge: "mqtt",
-        user: login.user,
+        user: identity.user,
         address: "",
         named: true,
         state: owner === null ? "away" : "connected",
-        node: owner && nodeOf(owner.node),
+        node: owner && nodeOfProcess(owner.node),
         since: dateOf(sinceMs),
         subscriptions: owner === null ? [] : firstFilters(session),
         rates,
@@ -177,23 +183,23 @@ export class ClientFinder {
         hasSession: true,
         event: null,
       };
-      if (isInState(search, row)) leaders.offer(row);
+      if (isInState(search, row)) top.offer(row);
     };
     await systemScheduler.each(sessions(), offer);
-    return leaders.sorted();
+    return top.sorted();
   }
 }
 
 function nodesOf(processes: readonly string[]): string[] {
-  return [...new Set(processes.map(nodeOf))];
+  return [...new Set(processes.map(nodeOfProcess))];
 }
 
 /** Returns a key that is equal for events that a single process would merge as repeats. */
-function repeatKey({ kind, cause, topic, user, address }: ClientEvent): string {
-  return JSON.stringify([kind, cause, topic, user, hostOf(address) || address]);
+function repeatKey({ kind, cause, topic, user, address }: RecordedClientEvent): string {
+  return JSON.stringify([kind, cause, topic, user, withoutPort(address) || address]);
 }
 
-function repeated(one: ClientEvent, other: ClientEvent): ClientEvent {
+function repeated(one: RecordedClientEvent, other: RecordedClientEvent): RecordedClientEvent {
   const latest = one.lastAt > other.lastAt ? one : other;
   return { ...latest, count: one.count + other.count, firstAt: Math.min(one.firstAt, other.firstAt) };
 }
@@ -202,10 +208,12 @@ function repeated(one: ClientEvent, other: ClientEvent): ClientEvent {
  * Merges repeated events across the worker processes of each node. A client that keeps reconnecting reaches
  * all workers, and each counts only the attempts that it saw.
  */
-function eventsByNode(answers: ReadonlyMap<string, NodeClient>): { node: string; event: ClientEvent }[] {
-  const found = new Map<string, { node: string; event: ClientEvent }>();
-  for (const [process, { events }] of answers) {
-    const node = nodeOf(process);
+function eventsByNode(
+  responses: ReadonlyMap<string, NodeClient>,
+): { node: string; event: RecordedClientEvent }[] {
+  const found = new Map<string, { node: string; event: RecordedClientEvent }>();
+  for (const [process, { events }] of responses) {
+    const node = nodeOfProcess(process);
     for (const event of events) {
       const key = `${node} ${repeatKey(event)}`;
       const known = found.get(key);
@@ -216,9 +224,9 @@ function eventsByNode(answers: ReadonlyMap<string, NodeClient>): { node: string;
 }
 
 /** Merges the rows from each node's worker processes into one row per client and node. */
-function rowsByNode(answers: ReadonlyMap<string, readonly NodeRow[]>): Iterable<NodeRow> {
+function rowsByNode(responses: ReadonlyMap<string, readonly NodeRow[]>): Iterable<NodeRow> {
   const found = new Map<string, NodeRow>();
-  for (const row of [...answers.values()].flat()) {
+  for (const row of [...responses.values()].flat()) {
     const key = `${clientKey(row)}\n${row.node}`;
     const known = found.get(key);
     if (known === undefined) found.set(key, row);
@@ -256,23 +264,23 @@ function keepLatest(rows: Map<string, NodeRow>, row: NodeRow): void {
  * Prepares an event for display by adding its node and advice. If the viewer may not read the event's topic,
  * removes the topic and also the detail, which may quote it.
  */
-function told(event: ClientEvent, node: string, mayRead: MayRead): ToldEvent {
+function explainEvent(event: RecordedClientEvent, node: string, mayRead: MayRead): ExplainedEvent {
   const isOfTopic = OF_TOPIC.has(event.kind);
   const shown = !isOfTopic || mayRead(event.topic || "#") ? event : { ...event, topic: "", detail: "" };
   return { ...shown, node, ...adviceOn(shown) };
 }
 
 function firstFilters(session: Session): string[] {
-  return standingFilters(session)
+  return activeFilters(session)
     .slice(0, ROW_FILTERS_MAX)
     .map(({ filter }) => filter);
 }
 
 function sessionFacts(session: Session, { dateOf }: FinderSources) {
-  const { login, isKept, sinceMs, expirySeconds, endsAtMs } = session;
+  const { identity, isPersistent, sinceMs, expirySeconds, endsAtMs } = session;
   return {
-    user: login.user,
-    kept: isKept,
+    user: identity.user,
+    kept: isPersistent,
     since: dateOf(sinceMs),
     expirySeconds: expirySeconds === SESSION_NEVER_EXPIRES ? null : expirySeconds,
     endsAt: endsAtMs === 0 ? null : dateOf(endsAtMs),

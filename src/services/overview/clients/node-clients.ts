@@ -6,9 +6,9 @@
 import * as z from "zod";
 import { systemScheduler } from "../../../../common/scheduler.js";
 import { isEdge } from "../../../state-machine/effects.js";
-import { Inquiry, type NodeLinks, workersOf } from "../inquiry.js";
+import { type NodeLinks, NodeQuery, workersOf } from "../inquiry.js";
 import { type Lags, NO_LAG } from "../lags.js";
-import { Leaders } from "../leaders.js";
+import { TopN } from "../leaders.js";
 import type { Meters } from "../meters.js";
 import { addedRates, type ClientName, clientKey, clientName, lag, rates } from "../report.js";
 import type { OwnClient } from "./own-clients.js";
@@ -68,18 +68,18 @@ export function streamPrefixOf(process: string): string {
  */
 export class NodeClients {
   readonly #sources: NodeClientsSources;
-  readonly #keys: Inquiry<KeysAfter, string[]>;
-  readonly #figures: Inquiry<Figure, Columns>;
-  readonly #rows: Inquiry<string[], Connection[]>;
-  readonly #kick: Inquiry<Name, boolean>;
+  readonly #keys: NodeQuery<KeysAfter, string[]>;
+  readonly #figures: NodeQuery<Figure, Columns>;
+  readonly #rows: NodeQuery<string[], Connection[]>;
+  readonly #kick: NodeQuery<Name, boolean>;
 
   constructor(sources: NodeClientsSources) {
     const { links, kick } = sources;
     this.#sources = sources;
-    this.#keys = new Inquiry(links, questions.keys, (asked) => this.#ownKeys(asked));
-    this.#figures = new Inquiry(links, questions.figures, (asked) => this.#ownFigures(asked));
-    this.#rows = new Inquiry(links, questions.rows, (asked) => this.#ownRows(asked));
-    this.#kick = new Inquiry(links, questions.kick, async (name) => kick(name));
+    this.#keys = new NodeQuery(links, questions.keys, (asked) => this.#ownKeys(asked));
+    this.#figures = new NodeQuery(links, questions.figures, (asked) => this.#ownFigures(asked));
+    this.#rows = new NodeQuery(links, questions.rows, (asked) => this.#ownRows(asked));
+    this.#kick = new NodeQuery(links, questions.kick, async (name) => kick(name));
   }
 
   /**
@@ -96,7 +96,7 @@ export class NodeClients {
    * them.
    */
   async keys(asked: KeysAfter, processes: Set<string>): Promise<string[]> {
-    return [...new Set((await answersOf(this.#keys, asked, processes)).flat())].sort();
+    return [...new Set((await responsesOf(this.#keys, asked, processes)).flat())].sort();
   }
 
   /** Calls `visit` for every client with a value by which it can be sorted on the requested statistic. */
@@ -106,7 +106,7 @@ export class NodeClients {
     processes: Set<string>,
   ): Promise<void> {
     const sums = new Map<string, number>();
-    for (const { keys: all, values } of await answersOf(this.#figures, asked, processes))
+    for (const { keys: all, values } of await responsesOf(this.#figures, asked, processes))
       await systemScheduler.each(all.entries(), ([at, key]) =>
         sums.set(key, (sums.get(key) ?? 0) + (values[at] ?? 0)),
       );
@@ -119,7 +119,7 @@ export class NodeClients {
    */
   async rows(asked: readonly string[], processes: Set<string>): Promise<Connection[]> {
     const found = new Map<string, Connection>();
-    const rows = (await answersOf(this.#rows, [...asked], processes)).flat();
+    const rows = (await responsesOf(this.#rows, [...asked], processes)).flat();
     for (const row of rows.sort((one, other) => one.connectedAt - other.connectedAt)) {
       const older = found.get(clientKey(row));
       // Merge duplicates: sum the rates of an HTTP publisher that reaches several workers, and keep the
@@ -149,7 +149,7 @@ export class NodeClients {
   }
 
   async #ownKeys({ after, limit, withPublishers }: KeysAfter): Promise<string[]> {
-    const first = new Leaders<string>(limit, (one, other) => Number(one > other) - Number(one < other));
+    const first = new TopN<string>(limit, (one, other) => Number(one > other) - Number(one < other));
     await systemScheduler.each(this.#own(withPublishers), (client) => {
       const key = clientKey(client);
       if (key > after) first.offer(key);
@@ -190,12 +190,12 @@ export class NodeClients {
   }
 }
 
-async function answersOf<Question, Answer>(
-  inquiry: Inquiry<Question, Answer>,
+async function responsesOf<Question, Result>(
+  inquiry: NodeQuery<Question, Result>,
   question: Question,
   processes: Set<string>,
-): Promise<Answer[]> {
-  const { answers, unanswered } = await inquiry.atAll(question, [...processes]);
+): Promise<Result[]> {
+  const { responses, unanswered } = await inquiry.atAll(question, [...processes]);
   for (const process of unanswered) processes.delete(process);
-  return [...answers.values()];
+  return [...responses.values()];
 }

@@ -1,15 +1,15 @@
 /** Responds to queries about clients, using this process's own connections and recorded events. */
 
 import { systemScheduler } from "../../../../common/scheduler.js";
-import { nodeOf } from "../../../state-machine/effects.js";
+import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
-import { Leaders } from "../leaders.js";
+import { TopN } from "../leaders.js";
 import type { Metered, Meters } from "../meters.js";
 import { type ClientName, clientKey } from "../report.js";
-import { isRefusal, tellingEvent } from "./advice.js";
-import type { ClientEvents, Trail } from "./events.js";
-import type { NodeClient, NodeRow, Search } from "./shapes.js";
+import { isRefusalEvent, mostRelevantEvent } from "./advice.js";
+import type { ClientEvents, ClientHistory } from "./events.js";
+import type { ClientSearch, NodeClient, NodeRow } from "./shapes.js";
 
 /** Connection details that only MQTT clients have. */
 export interface MqttFacts {
@@ -54,20 +54,20 @@ export function hasText(text: string, ...fields: readonly string[]): boolean {
  * Returns whether a row matches the search's state filter. The `refused` filter also matches connected
  * clients that had a publish or subscription rejected.
  */
-export function isInState({ state }: Search, row: Ranked): boolean {
-  return state === undefined || (state === "refused" ? isRefusal(row.event) : state === row.state);
+export function isInState({ state }: ClientSearch, row: Ranked): boolean {
+  return state === undefined || (state === "refused" ? isRefusalEvent(row.event) : state === row.state);
 }
 
 /**
  * Returns the comparator for a search's sort order. Ties are ordered as follows: recently rejected clients,
  * connected clients and offline sessions, each by id, and then all others, newest first.
  */
-export function orderOf({ sort, recentSince }: Search): (one: Ranked, other: Ranked) => number {
+export function orderOf({ sort, recentSince }: ClientSearch): (one: Ranked, other: Ranked) => number {
   const byId = (one: Ranked, other: Ranked): number => Number(one.id > other.id) - Number(one.id < other.id);
   if (sort === "id") return byId;
   const figure = (row: Ranked): number => (sort === "lag" ? row.lag : row.rates[sort]);
   const group = ({ state, event }: Ranked): number => {
-    if (isRefusal(event) && (event?.lastAt ?? 0) >= recentSince) return 0;
+    if (isRefusalEvent(event) && (event?.lastAt ?? 0) >= recentSince) return 0;
     return state === "connected" ? 1 : state === "away" ? 2 : 3;
   };
   return (one, other) =>
@@ -85,43 +85,43 @@ export class OwnClients {
   }
 
   /** Returns the first `search.limit` clients that match the search. */
-  async search(search: Search): Promise<NodeRow[]> {
+  async search(search: ClientSearch): Promise<NodeRow[]> {
     const { events, lags, meters } = this.#sources;
     const { text } = search;
     const table = await lags.ofConnections();
     const { seconds } = meters;
-    const leaders = new Leaders<Ranked & { readonly row: () => NodeRow }>(search.limit, orderOf(search));
-    const connected = new Set<Trail | undefined>();
+    const top = new TopN<Ranked & { readonly row: () => NodeRow }>(search.limit, orderOf(search));
+    const connected = new Set<ClientHistory | undefined>();
     const offerClient = (client: OwnClient): void => {
       const { id } = client;
-      const trail = events.of(client);
-      connected.add(trail);
-      if (!hasText(text, id) && !isInTrail(text, trail) && !isInView(text, client)) return;
+      const history = events.of(client);
+      connected.add(history);
+      if (!hasText(text, id) && !isInHistory(text, history) && !isInView(text, client)) return;
       // Build full rows lazily, only for the selected clients, because each requires sorting the client's
       // subscriptions.
-      const event = trail?.events.some(isRefusal)
-        ? tellingEvent(trail.events, client.view().connectedAtMs)
+      const event = history?.events.some(isRefusalEvent)
+        ? mostRelevantEvent(history.events, client.view().connectedAtMs)
         : null;
       const lag = table.get(clientKey(client))?.lag ?? 0;
       const rates = meters.rates(client.meter, seconds);
       const row = (): NodeRow => this.#connectedRow(client, table);
       const ranked = { id, state: "connected", since: 0, rates, lag, event, row } as const;
-      if (isInState(search, ranked)) leaders.offer(ranked);
+      if (isInState(search, ranked)) top.offer(ranked);
     };
-    const offerTrail = (trail: Trail): void => {
-      if (connected.has(trail) || !(hasText(text, trail.id) || isInTrail(text, trail))) return;
-      const row = this.#absentRow(trail);
+    const offerHistory = (history: ClientHistory): void => {
+      if (connected.has(history) || !(hasText(text, history.id) || isInHistory(text, history))) return;
+      const row = this.#absentRow(history);
       if (row === null || !isInState(search, row)) return;
       const { id, state, since, rates, lag, event } = row;
-      leaders.offer({ id, state, since, rates, lag, event, row: () => row });
+      top.offer({ id, state, since, rates, lag, event, row: () => row });
     };
     // Read both lists before yielding. Otherwise a client that connects in between would be shown as
     // disconnected.
     const clients = this.#connected();
-    const trails = events.all();
+    const histories = events.all();
     await systemScheduler.each(clients, offerClient);
-    await systemScheduler.each(trails, offerTrail);
-    return leaders.sorted().map(({ row }) => row());
+    await systemScheduler.each(histories, offerHistory);
+    return top.sorted().map(({ row }) => row());
   }
 
   /** Returns the rows for the given MQTT client ids, omitting clients that this process does not know. */
@@ -130,10 +130,10 @@ export class OwnClients {
     const table = await lags.ofConnections();
     const absent = new Set(ids);
     const connected = clients().filter(({ id, edge }) => edge === "mqtt" && absent.delete(id));
-    const trails = [...absent].flatMap((id) => events.of({ id, edge: "mqtt" }) ?? []);
+    const histories = [...absent].flatMap((id) => events.of({ id, edge: "mqtt" }) ?? []);
     return [
       ...connected.map((client) => this.#connectedRow(client, table)),
-      ...trails.flatMap((trail) => this.#absentRow(trail) ?? []),
+      ...histories.flatMap((history) => this.#absentRow(history) ?? []),
     ];
   }
 
@@ -148,7 +148,7 @@ export class OwnClients {
     const subscriptions = facts?.subscriptions ?? filters.map((filter) => ({ filter, qos: null }));
     return {
       connection: {
-        node: nodeOf(nodeId()),
+        node: nodeOfProcess(nodeId()),
         protocol,
         encrypted: facts?.encrypted ?? null,
         keepAliveSeconds: facts?.keepAliveSeconds ?? null,
@@ -179,13 +179,13 @@ export class OwnClients {
       address,
       named: edge !== "http",
       state: "connected",
-      node: nodeOf(nodeId()),
+      node: nodeOfProcess(nodeId()),
       since: connectedAtMs,
       subscriptions: subscriptions.slice(0, ROW_FILTERS_MAX),
       rates: meters.rates(client.meter),
       ...(table.get(clientKey(client)) ?? NO_LAG),
       hasSession: edge === "mqtt",
-      event: tellingEvent(events.of(client)?.events ?? [], connectedAtMs),
+      event: mostRelevantEvent(events.of(client)?.events ?? [], connectedAtMs),
     };
   }
 
@@ -193,13 +193,13 @@ export class OwnClients {
    * Builds the row for a client that is not connected to this process. Returns `null` if the client has since
    * connected to another node or worker.
    */
-  #absentRow({ id, edge, named, events }: Trail): NodeRow | null {
+  #absentRow({ id, edge, named, events }: ClientHistory): NodeRow | null {
     const { meters, nodeId, sessionOf, dateOf } = this.#sources;
     const session = edge === "mqtt" ? sessionOf(id) : undefined;
     // The session may still name this process as its owner, because that changes only when the disconnect is
     // committed.
     const isElsewhere = session?.owner != null && session.owner.node !== nodeId();
-    const event = tellingEvent(events, isElsewhere ? dateOf(session.sinceMs) : null);
+    const event = mostRelevantEvent(events, isElsewhere ? dateOf(session.sinceMs) : null);
     if (event === null) return null;
     return {
       id,
@@ -207,8 +207,8 @@ export class OwnClients {
       user: event.user,
       address: event.address,
       named,
-      state: isRefusal(event) ? "refused" : session?.isKept ? "away" : "left",
-      node: nodeOf(nodeId()),
+      state: isRefusalEvent(event) ? "refused" : session?.isPersistent ? "away" : "left",
+      node: nodeOfProcess(nodeId()),
       since: events[0]?.lastAt ?? event.lastAt,
       subscriptions: [],
       rates: meters.rates(null),
@@ -219,8 +219,8 @@ export class OwnClients {
   }
 }
 
-function isInTrail(text: string, trail: Trail | undefined): boolean {
-  return trail?.events.some(({ user, address }) => hasText(text, user, address)) === true;
+function isInHistory(text: string, history: ClientHistory | undefined): boolean {
+  return history?.events.some(({ user, address }) => hasText(text, user, address)) === true;
 }
 
 function isInView(text: string, client: OwnClient): boolean {

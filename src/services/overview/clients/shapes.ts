@@ -51,7 +51,7 @@ const advice = z.object({
   remedy: z.string().describe("How to fix the problem. Empty if no action is needed."),
 });
 
-const toldEvent = z.object({ ...event.shape, node: z.string(), ...advice.shape });
+const explainedEvent = z.object({ ...event.shape, node: z.string(), ...advice.shape });
 
 const subscription = z.object({
   filter: z.string(),
@@ -131,7 +131,7 @@ export const clientList = z.object({
   clients: z.array(
     z.object({
       ...row.shape,
-      event: toldEvent
+      event: explainedEvent
         .nullable()
         .describe(
           "The event that explains why the client is not connected, or its latest rejection since it connected.",
@@ -189,14 +189,14 @@ export const clientReport = z.object({
     .number()
     .describe("The total number of subscriptions if the caller may read `#`, otherwise the number listed."),
   will: will.nullable(),
-  events: z.array(toldEvent).describe("The client's recent events from all nodes, newest first."),
+  events: z.array(explainedEvent).describe("The client's recent events from all nodes, newest first."),
   ...asked,
 });
 
-export type ClientEvent = z.infer<typeof event>;
-export type ToldEvent = z.infer<typeof toldEvent>;
-export type Advice = z.infer<typeof advice>;
-export type Search = z.infer<typeof search>;
+export type RecordedClientEvent = z.infer<typeof event>;
+export type ExplainedEvent = z.infer<typeof explainedEvent>;
+export type ClientAdvice = z.infer<typeof advice>;
+export type ClientSearch = z.infer<typeof search>;
 export type NodeRow = z.infer<typeof nodeRow>;
 export type NodeClient = z.infer<typeof nodeClient>;
 export type ClientList = z.infer<typeof clientList>;

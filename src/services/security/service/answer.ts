@@ -5,34 +5,36 @@
 import * as z from "zod";
 import { isUserName } from "../../../base/access/check.js";
 import { placeholderWarnings } from "../../../base/access/filters.js";
-import type { Login, OwnGrants, Right } from "../../../base/access/model.js";
-import { loginLimits } from "../../../base/limits/limits.js";
+import type { Identity, OwnGrants, Permission } from "../../../base/access/model.js";
+import { authenticationLimits } from "../../../base/limits/limits.js";
 import { isTopicFilter, utf8Bytes } from "../../../base/topic-names/topic-name.js";
 import { conferredGroups } from "../token-claims.js";
 
 /** The fields of a client's identity that the login service determines. */
-export type Accepted = Pick<Login, "user" | "groups" | "expiresAtMs"> & { readonly grants: OwnGrants };
+export type ServiceIdentity = Pick<Identity, "user" | "groups" | "expiresAtMs"> & {
+  readonly grants: OwnGrants;
+};
 
 /** Thrown when the login service's response is malformed. */
-export class InvalidAnswer extends Error {}
+export class InvalidResponse extends Error {}
 
-const { answerEntriesMax, answerBytesMax } = loginLimits;
+const { responseEntriesMax, responseBytesMax } = authenticationLimits;
 /**
  * The maximum `expiresIn`, which is ten years. A larger value must be a timestamp or in milliseconds by
  * mistake.
  */
 const SECONDS_MAX = 3_650 * 86_400;
 const NAME = "must be a name of 1 to 256 bytes without control characters";
-const RIGHT = 'must be "read" or "write"; for both, give two grants';
+const PERMISSION = 'must be "read" or "write"; for both, give two grants';
 const FILTER = "must be a topic filter, with # only as the last level and + only as a whole level";
 const SECONDS = "must be a number of seconds, at most ten years";
 const TIME = "must be a Date, or a time with a zone such as 2030-01-31T12:00:00Z; for seconds, use expiresIn";
-const TOO_MANY = `has more than ${answerEntriesMax} entries; use wildcards, or grant the permissions to a group`;
+const TOO_MANY = `has more than ${responseEntriesMax} entries; use wildcards, or grant the permissions to a group`;
 
 /** The schema for a user or group name. Integers are accepted because database ids are often numeric. */
 const name = z.union([z.string(), z.int().transform(String)], NAME);
 const grant = z.strictObject(
-  { right: z.enum(["read", "write"], RIGHT), filter: z.string(FILTER).refine(isTopicFilter, FILTER) },
+  { right: z.enum(["read", "write"], PERMISSION), filter: z.string(FILTER).refine(isTopicFilter, FILTER) },
   "must have only right and filter",
 );
 
@@ -41,11 +43,11 @@ const grant = z.strictObject(
  * `{user, allowed: false}` would authenticate the client and a misspelled expiry would never expire. Optional
  * fields accept `null`, which many languages use for missing values.
  */
-const answerSchema = z.strictObject(
+const responseSchema = z.strictObject(
   {
     user: name.refine(isUserName, `${NAME}, not beginning with @`),
-    groups: z.array(name, "must be a list of names").max(answerEntriesMax, TOO_MANY).nullish(),
-    grants: z.array(grant, "must be a list of {right, filter}").max(answerEntriesMax, TOO_MANY).nullish(),
+    groups: z.array(name, "must be a list of names").max(responseEntriesMax, TOO_MANY).nullish(),
+    grants: z.array(grant, "must be a list of {right, filter}").max(responseEntriesMax, TOO_MANY).nullish(),
     expiresIn: z.number(SECONDS).max(SECONDS_MAX, SECONDS).nullish(),
     expiresAt: z.union([z.date(), z.iso.datetime({ offset: true, error: TIME })], TIME).nullish(),
   },
@@ -53,25 +55,29 @@ const answerSchema = z.strictObject(
 );
 
 /**
- * Validates a login service's response and returns the identity in it, or throws `InvalidAnswer`. Calls
+ * Validates a login service's response and returns the identity in it, or throws `InvalidResponse`. Calls
  * `warn` for values that are valid but probably unintended.
  */
-export function acceptedOf(answer: unknown, nowMs: number, warn: (warning: string) => void): Accepted {
-  const checked = answerSchema.safeParse(answer);
+export function parseServiceIdentity(
+  response: unknown,
+  nowMs: number,
+  warn: (warning: string) => void,
+): ServiceIdentity {
+  const checked = responseSchema.safeParse(response);
   if (!checked.success) {
     const { path = [], message = "" } = checked.error.issues[0] ?? {};
-    throw new InvalidAnswer(`${path.length === 0 ? "the response" : path.join(".")} ${message}`);
+    throw new InvalidResponse(`${path.length === 0 ? "the response" : path.join(".")} ${message}`);
   }
   const { user, expiresIn, expiresAt } = checked.data;
   const named = checked.data.groups ?? [];
   const given = checked.data.grants ?? [];
   const filters = given.map(({ filter }) => filter);
-  if (utf8Bytes([...named, ...filters].join("")) > answerBytesMax)
-    throw new InvalidAnswer(`the groups and filters have more than ${answerBytesMax} bytes together`);
+  if (utf8Bytes([...named, ...filters].join("")) > responseBytesMax)
+    throw new InvalidResponse(`the groups and filters have more than ${responseBytesMax} bytes together`);
   for (const warning of placeholderWarnings(filters)) warn(warning);
   if (named.some((group) => conferredGroups([group]).length === 0))
     warn("a group was left out: it has no valid name, or is built in, as @admins is");
-  const filtersOf = (wanted: Right): string[] => [
+  const filtersOf = (wanted: Permission): string[] => [
     ...new Set(given.flatMap(({ right, filter }) => (right === wanted ? [filter] : []))),
   ];
   const endMs = Math.min(

@@ -8,10 +8,10 @@ import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import type { LoginQuestion } from "../login-question.js";
 import { quotesSecret } from "../questioning.js";
-import { type Accepted, acceptedOf, InvalidAnswer } from "./answer.js";
-import { NoAnswer } from "./login-url.js";
+import { InvalidResponse, parseServiceIdentity, type ServiceIdentity } from "./answer.js";
+import { NoResponse } from "./login-url.js";
 
-export interface AskerOptions {
+export interface LoginServiceClientOptions {
   /** Calls the login service: either the embedding program's `authenticate` function or `LoginUrl.ask`. */
   readonly ask: (question: LoginQuestion, options: { readonly signal: AbortSignal }) => unknown;
   readonly timeoutMs: number;
@@ -21,7 +21,7 @@ export interface AskerOptions {
 }
 
 /** The most recent failure of the login service. */
-export interface ServiceTrouble {
+export interface ServiceFailure {
   /** A description of the failure. It contains no secrets and no text from the service. */
   readonly reason: string;
   readonly ageMs: number;
@@ -35,17 +35,17 @@ type Outcome = (typeof OUTCOMES)[number];
 const TIMED_OUT = Symbol("timed out");
 const ERROR_LENGTH_MAX = 300;
 
-export class Asker {
+export class LoginServiceClient {
   readonly counts = new Map<Outcome, number>(OUTCOMES.map((outcome) => [outcome, 0]));
   readonly seconds = new Map(this.counts);
-  readonly #options: AskerOptions;
+  readonly #options: LoginServiceClientOptions;
   readonly #log: RateLimitedLog;
   readonly #open = new Set<AbortController>();
   #failure: { readonly reason: string; readonly atMs: number } | null = null;
   #failuresInRow = 0;
   #isClosed = false;
 
-  constructor(options: AskerOptions) {
+  constructor(options: LoginServiceClientOptions) {
     this.#options = options;
     this.#log = new RateLimitedLog(options.logger, options.clock);
   }
@@ -54,7 +54,7 @@ export class Asker {
     return this.#open.size;
   }
 
-  get trouble(): ServiceTrouble | null {
+  get trouble(): ServiceFailure | null {
     if (this.#failure === null) return null;
     const { reason, atMs } = this.#failure;
     return { reason, ageMs: this.#options.clock.monotonicMs() - atMs, inRow: this.#failuresInRow };
@@ -64,7 +64,7 @@ export class Asker {
    * Asks the login service to check credentials, and returns `null` if it rejects them. Rejects with
    * `not_ready` if the service fails, or with `shutting_down`.
    */
-  async ask(question: LoginQuestion): Promise<Accepted | null> {
+  async ask(question: LoginQuestion): Promise<ServiceIdentity | null> {
     const { clock } = this.#options;
     const startMs = clock.monotonicMs();
     let outcome: Outcome = "refused";
@@ -74,7 +74,7 @@ export class Asker {
       this.#failuresInRow = 0;
       return accepted;
     } catch (error) {
-      outcome = error === TIMED_OUT ? "timeout" : error instanceof InvalidAnswer ? "invalid" : "failed";
+      outcome = error === TIMED_OUT ? "timeout" : error instanceof InvalidResponse ? "invalid" : "failed";
       throw this.#isClosed ? new JangadaError("shutting_down") : this.#failed(outcome, error, question);
     } finally {
       this.counts.set(outcome, (this.counts.get(outcome) ?? 0) + 1);
@@ -113,8 +113,8 @@ export class Asker {
     });
   }
 
-  #checked(answer: unknown, question: LoginQuestion): Accepted | null {
-    if (answer === null || answer === undefined || answer === false) return null;
+  #checked(response: unknown, question: LoginQuestion): ServiceIdentity | null {
+    if (response === null || response === undefined || response === false) return null;
     const nowMs = this.#options.clock.nowMs();
     const warn = (warning: string): void => {
       // Redact the filter quoted in the warning if it contains the password or token. The user name is not
@@ -128,7 +128,7 @@ export class Asker {
         "the login service's answer looks wrong",
       );
     };
-    const accepted = acceptedOf(answer, nowMs, warn);
+    const accepted = parseServiceIdentity(response, nowMs, warn);
     if (accepted.expiresAtMs === 0 || accepted.expiresAtMs > nowMs) return accepted;
     warn("the login has expired already, and is refused; if it should not have, compare the clocks");
     return null;
@@ -155,8 +155,8 @@ export class Asker {
  */
 function ownReason(error: unknown, timeoutMs: number): string | null {
   if (error === TIMED_OUT) return `it did not respond within ${timeoutMs} ms`;
-  if (error instanceof InvalidAnswer) return `its response is not valid: ${error.message}`;
-  return error instanceof NoAnswer ? error.message : null;
+  if (error instanceof InvalidResponse) return `its response is not valid: ${error.message}`;
+  return error instanceof NoResponse ? error.message : null;
 }
 
 function thrownText(error: unknown, question: LoginQuestion): string {

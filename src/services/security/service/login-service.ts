@@ -4,25 +4,25 @@
  */
 import { createHmac, randomBytes } from "node:crypto";
 import { LRUCache } from "lru-cache";
-import { loginLimits } from "../../../base/limits/limits.js";
+import { authenticationLimits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Metrics } from "../../../base/runtime/metrics.js";
 import { createAuthCache } from "../auth-cache.js";
-import { Guesses, sourceOf } from "../guesses.js";
+import { GuessLimiter, sourceOf } from "../guesses.js";
 import type { LoginQuestion } from "../login-question.js";
-import { LoginQueue, tooManyLogins } from "../login-queue.js";
-import type { Accepted } from "./answer.js";
-import { Asker, type AskerOptions, type ServiceTrouble } from "./asker.js";
+import { AuthenticationQueue, tooManyAuthentications } from "../login-queue.js";
+import type { ServiceIdentity } from "./answer.js";
+import { LoginServiceClient, type LoginServiceClientOptions, type ServiceFailure } from "./asker.js";
 
 export interface Verdicts {
   /**
    * Checks credentials with the login service, and returns `null` if they are rejected. Throws or rejects
    * with `rate_limited`, `overloaded` or `not_ready` if a later attempt may succeed.
    */
-  verdictOn(question: LoginQuestion): Accepted | null | Promise<Accepted | null>;
+  verdictOn(question: LoginQuestion): ServiceIdentity | null | Promise<ServiceIdentity | null>;
 }
 
-export interface LoginServiceOptions extends AskerOptions {
+export interface LoginServiceOptions extends LoginServiceClientOptions {
   readonly cacheMs: number;
   readonly openMax: number;
   /** The memory limit for cached login service responses. */
@@ -30,7 +30,7 @@ export interface LoginServiceOptions extends AskerOptions {
 }
 
 interface Cached {
-  readonly verdict: Accepted | null;
+  readonly verdict: ServiceIdentity | null;
   /** The monotonic time at which this cache entry expires. */
   readonly untilMs: number;
 }
@@ -50,11 +50,11 @@ interface Attempt {
   /** The rate limiting key in `guesses`: a hash of the source address and user name. */
   readonly guesser: string;
   /** The rate limiter for this kind of secret, or `null` if it is not rate limited. */
-  readonly guesses: Guesses | null;
+  readonly guesses: GuessLimiter | null;
 }
 
 /** The fraction of the concurrent login service requests that one source address may use. */
-const SOURCE_SHARE = 0.75;
+const SOURCE_RATIO = 0.75;
 /**
  * The maximum fraction by which a cached response's lifetime is shortened, so that the entries from one
  * connection storm do not all expire at the same time.
@@ -66,37 +66,37 @@ const TEXT_BYTES = 40;
 export class LoginService implements Verdicts {
   readonly #options: LoginServiceOptions;
   readonly #clock: Clock;
-  readonly #asker: Asker;
-  readonly #queue: LoginQueue;
+  readonly #client: LoginServiceClient;
+  readonly #queue: AuthenticationQueue;
   readonly #cache: LRUCache<string, Cached>;
-  readonly #pending = new Map<string, Promise<Accepted | null>>();
+  readonly #pending = new Map<string, Promise<ServiceIdentity | null>>();
   readonly #pepper = randomBytes(32);
   /**
    * Whether each secret was accepted when it was last checked. A device that repeats an outdated secret is
    * not counted as guessing.
    */
-  readonly #wasRight = createAuthCache<boolean>();
-  readonly #passwords: Guesses;
-  readonly #tokens: Guesses;
+  readonly #wasAccepted = createAuthCache<boolean>();
+  readonly #passwords: GuessLimiter;
+  readonly #tokens: GuessLimiter;
   readonly #spared = new Map(["cached", "throttled", "overloaded"].map((reason) => [reason, 0]));
 
   constructor(options: LoginServiceOptions) {
     const { clock, openMax, cacheBytesMax } = options;
     this.#options = options;
     this.#clock = clock;
-    this.#asker = new Asker(options);
-    this.#queue = new LoginQueue(openMax, Math.max(1, Math.floor(SOURCE_SHARE * openMax)));
+    this.#client = new LoginServiceClient(options);
+    this.#queue = new AuthenticationQueue(openMax, Math.max(1, Math.floor(SOURCE_RATIO * openMax)));
     this.#cache = new LRUCache({ maxSize: Math.floor(cacheBytesMax), sizeCalculation: bytesOf });
-    this.#passwords = new Guesses(clock);
-    const { tokenGuessesMax: max, tokenGuessPeriodMs: periodMs } = loginLimits;
-    this.#tokens = new Guesses(clock, { max, periodMs, what: "wrong tokens" });
+    this.#passwords = new GuessLimiter(clock);
+    const { tokenGuessesMax: max, tokenGuessPeriodMs: periodMs } = authenticationLimits;
+    this.#tokens = new GuessLimiter(clock, { max, periodMs, what: "wrong tokens" });
   }
 
-  get trouble(): ServiceTrouble | null {
-    return this.#asker.trouble;
+  get trouble(): ServiceFailure | null {
+    return this.#client.trouble;
   }
 
-  verdictOn(question: LoginQuestion): Accepted | null | Promise<Accepted | null> {
+  verdictOn(question: LoginQuestion): ServiceIdentity | null | Promise<ServiceIdentity | null> {
     const attempt = this.#attemptOf(question);
     // Check the rate limit before the cache, or a throttled client could still tell when a guess is correct.
     this.#throttle(attempt);
@@ -108,13 +108,13 @@ export class LoginService implements Verdicts {
   }
 
   register(metrics: Pick<Metrics, "gauge" | "totals">): void {
-    const asker = this.#asker;
-    metrics.totals("login_questions", "Requests sent to the login service", "outcome", () => asker.counts);
+    const client = this.#client;
+    metrics.totals("login_questions", "Requests sent to the login service", "outcome", () => client.counts);
     metrics.totals(
       "login_question_seconds",
       "Seconds spent waiting for the login service",
       "outcome",
-      () => asker.seconds,
+      () => client.seconds,
     );
     metrics.totals(
       "logins_unasked",
@@ -125,15 +125,15 @@ export class LoginService implements Verdicts {
     metrics.gauge(
       "login_questions_open",
       "Requests to the login service that are in flight",
-      () => asker.open,
+      () => client.open,
     );
     metrics.gauge("login_questions_waiting", "Requests to the login service that are queued", () =>
-      Math.max(0, this.#pending.size - asker.open),
+      Math.max(0, this.#pending.size - client.open),
     );
   }
 
   close(): void {
-    this.#asker.close();
+    this.#client.close();
   }
 
   #attemptOf({ protocol, user, password, passwordBase64, token, clientId, address }: LoginQuestion): Attempt {
@@ -147,11 +147,11 @@ export class LoginService implements Verdicts {
     };
   }
 
-  #guessesOf(user: string, password: string, token: string): Guesses | null {
+  #guessesOf(user: string, password: string, token: string): GuessLimiter | null {
     // Exclude padding from the secret's length: databases ignore trailing spaces, and some hashes stop at a
     // NUL.
     const [counted = ""] = (password || token).split("\0", 1);
-    if (counted.trim().length < loginLimits.unguessableLength)
+    if (counted.trim().length < authenticationLimits.unguessableLength)
       return token === "" ? this.#passwords : this.#tokens;
     // Do not rate limit long secrets without a user name, or one attacker could use up the attempts of all
     // clients behind the same proxy.
@@ -170,7 +170,7 @@ export class LoginService implements Verdicts {
    * many clients share the limit for tokens and their failures must not lock it out.
    */
   #throttle({ secret, guesser, guesses }: Attempt): void {
-    if (guesses === this.#tokens && this.#wasRight.get(secret) === true) return;
+    if (guesses === this.#tokens && this.#wasAccepted.get(secret) === true) return;
     try {
       guesses?.check(guesser);
     } catch (error) {
@@ -187,19 +187,19 @@ export class LoginService implements Verdicts {
    * Queues a request to the login service. Identical requests share its result. A request that waits too long
    * is dropped, because its client will have disconnected.
    */
-  #enqueue(question: LoginQuestion, attempt: Attempt): Promise<Accepted | null> {
+  #enqueue(question: LoginQuestion, attempt: Attempt): Promise<ServiceIdentity | null> {
     const { user, password, passwordBase64 = "", token, clientId, address } = question;
     const bytes =
       2 * (user.length + password.length + passwordBase64.length + token.length + clientId.length);
-    const answer = new Promise<Accepted | null>((resolve, reject) => {
+    const result = new Promise<ServiceIdentity | null>((resolve, reject) => {
       let isGivenUp = false;
       const giveUp = (): void => {
         isGivenUp = true;
         this.#count("overloaded");
-        this.#asker.noteTrouble("it received more requests than it could handle in time");
-        reject(tooManyLogins());
+        this.#client.noteTrouble("it received more requests than it could handle in time");
+        reject(tooManyAuthentications());
       };
-      const cancel = this.#clock.after(loginLimits.questionWaitMs, giveUp);
+      const cancel = this.#clock.after(authenticationLimits.questionWaitMs, giveUp);
       const ask = async (): Promise<void> => {
         cancel();
         if (!isGivenUp) await this.#ask(question, attempt).then(resolve, reject);
@@ -211,19 +211,20 @@ export class LoginService implements Verdicts {
         giveUp();
       }
     }).finally(() => this.#pending.delete(attempt.key));
-    this.#pending.set(attempt.key, answer);
-    return answer;
+    this.#pending.set(attempt.key, result);
+    return result;
   }
 
-  async #ask(question: LoginQuestion, attempt: Attempt): Promise<Accepted | null> {
+  async #ask(question: LoginQuestion, attempt: Attempt): Promise<ServiceIdentity | null> {
     const { key, secret, guesser, guesses } = attempt;
     // Check the rate limit again after queuing, so that concurrent guesses cannot bypass it.
     this.#throttle(attempt);
-    const verdict = await this.#asker.ask(question);
-    if (verdict === null && this.#wasRight.get(secret) !== false) guesses?.add(guesser, 1);
-    this.#wasRight.set(secret, verdict !== null);
+    const verdict = await this.#client.ask(question);
+    if (verdict === null && this.#wasAccepted.get(secret) !== false) guesses?.add(guesser, 1);
+    this.#wasAccepted.set(secret, verdict !== null);
     const jitter = (JITTER * Buffer.from(key, "base64").readUInt8(0)) / 255;
-    const forMs = verdict === null ? loginLimits.refusalCacheMs : this.#options.cacheMs * (1 - jitter);
+    const forMs =
+      verdict === null ? authenticationLimits.refusalCacheMs : this.#options.cacheMs * (1 - jitter);
     this.#cache.set(key, { verdict, untilMs: this.#clock.monotonicMs() + forMs });
     return verdict;
   }

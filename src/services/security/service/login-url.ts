@@ -5,7 +5,7 @@ import http, { type IncomingMessage } from "node:http";
 import https from "node:https";
 import { systemCode } from "../../../../common/errors.js";
 import { ConfigError } from "../../../base/errors.js";
-import { loginLimits } from "../../../base/limits/limits.js";
+import { authenticationLimits } from "../../../base/limits/limits.js";
 import { readBody, roundTrip } from "../../../base/runtime/http-request.js";
 import { urgentLookup } from "../../../base/runtime/resolver.js";
 import { isLoopback } from "../../../config/hosts.js";
@@ -13,7 +13,7 @@ import { readLoginSecret } from "../../../config/secret-file.js";
 import type { ServeConfig } from "../../../config/serve-config.js";
 import { trustedPems } from "../authorities.js";
 import type { LoginQuestion } from "../login-question.js";
-import { InvalidAnswer } from "./answer.js";
+import { InvalidResponse } from "./answer.js";
 
 /**
  * The idle timeout for keep-alive connections to the login service. Servers close idle connections after 5 s
@@ -25,7 +25,7 @@ const IDLE_MS = 4_000;
  * Thrown when the login service is unreachable or returns an unexpected status. The message is written by the
  * node and contains no secrets.
  */
-export class NoAnswer extends Error {}
+export class NoResponse extends Error {}
 
 export class LoginUrl {
   /** Warnings about settings that are allowed but insecure. */
@@ -52,19 +52,19 @@ export class LoginUrl {
 
   /**
    * Posts the credentials to the login service. Resolves with the parsed body, or with `null` if the service
-   * rejects them. Rejects with `NoAnswer` or `InvalidAnswer`.
+   * rejects them. Rejects with `NoResponse` or `InvalidResponse`.
    */
   readonly ask = async (question: LoginQuestion, { signal }: { signal: AbortSignal }): Promise<unknown> => {
     try {
       const response = await this.#post(JSON.stringify(question), signal);
       // Read the body regardless of the status, so that the connection can be reused.
-      const body = await readBody(response, loginLimits.answerBodyBytesMax);
-      return this.#answerOf(response.statusCode ?? 0, body);
+      const body = await readBody(response, authenticationLimits.responseBodyBytesMax);
+      return this.#parseResponse(response.statusCode ?? 0, body);
     } catch (error) {
-      if (error instanceof NoAnswer || error instanceof InvalidAnswer) throw error;
+      if (error instanceof NoResponse || error instanceof InvalidResponse) throw error;
       const code = systemCode(error) || "no code";
       const remedy = /CERT|SIGNATURE/.test(code) ? "; check its certificate, and --login-ca" : "";
-      throw new NoAnswer(`the connection to it failed (${code})${remedy}`);
+      throw new NoResponse(`the connection to it failed (${code})${remedy}`);
     }
   };
 
@@ -90,25 +90,25 @@ export class LoginUrl {
     });
   }
 
-  #answerOf(status: number, body: Buffer | null): unknown {
+  #parseResponse(status: number, body: Buffer | null): unknown {
     // Treat 401 as a rejection of the node's own secret. Otherwise a misconfigured secret would be reported
     // to every client as a wrong password.
     if (status === 401 && this.#secret !== null)
-      throw new NoAnswer(
+      throw new NoResponse(
         "it refuses the secret of --login-secret-file (status 401); a client is refused with 403",
       );
     if (status === 401 || status === 403) return null;
     // Do not follow redirects, which could send the password over plain HTTP or to a host that was not
     // configured.
     if (status >= 300 && status < 400)
-      throw new NoAnswer(`it redirects (status ${status}); give the final address in --login-url`);
-    if (status < 200 || status >= 300) throw new NoAnswer(`it responds with status ${status}`);
+      throw new NoResponse(`it redirects (status ${status}); give the final address in --login-url`);
+    if (status < 200 || status >= 300) throw new NoResponse(`it responds with status ${status}`);
     if (body === null)
-      throw new InvalidAnswer(`the body has more than ${loginLimits.answerBodyBytesMax} bytes`);
+      throw new InvalidResponse(`the body has more than ${authenticationLimits.responseBodyBytesMax} bytes`);
     try {
       return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(body));
     } catch {
-      throw new InvalidAnswer(`the body (status ${status}) is not JSON in UTF-8, such as {"user": "NAME"}`);
+      throw new InvalidResponse(`the body (status ${status}) is not JSON in UTF-8, such as {"user": "NAME"}`);
     }
   }
 }

@@ -4,22 +4,25 @@
  */
 
 import { ConfigError } from "../../../base/errors.js";
-import { loginLimits } from "../../../base/limits/limits.js";
+import { authenticationLimits } from "../../../base/limits/limits.js";
 import { systemClock } from "../../../base/runtime/clock.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
 import type { ServeConfig } from "../../../config/serve-config.js";
 import type { Authenticate } from "../login-question.js";
-import type { AskerOptions } from "./asker.js";
+import type { LoginServiceClientOptions } from "./asker.js";
 import { LoginService } from "./login-service.js";
 import { LoginUrl } from "./login-url.js";
 
-export type ServiceSource = Pick<LoginUrl, "warnings" | "close"> & Pick<AskerOptions, "ask">;
+export type ServiceSource = Pick<LoginUrl, "warnings" | "close"> & Pick<LoginServiceClientOptions, "ask">;
 
 /**
  * Returns the configured login service without connecting to it, or `null` if there is none. Throws
  * `ConfigError` if the settings are invalid.
  */
-export function sourceOfLogins(config: ServeConfig, authenticate?: Authenticate): ServiceSource | null {
+export function configuredLoginService(
+  config: ServeConfig,
+  authenticate?: Authenticate,
+): ServiceSource | null {
   const { loginUrl, edgeOf, clusterSecretFile } = config;
   if (loginUrl !== null && authenticate !== undefined)
     throw new ConfigError("a node has one login service: give either authenticate or --login-url");
@@ -35,7 +38,7 @@ export function sourceOfLogins(config: ServeConfig, authenticate?: Authenticate)
 export function serviceOf(
   { ask }: ServiceSource,
   { loginTimeoutMs, loginCacheMs, loginConcurrency }: ServeConfig,
-  { clock, logger }: Pick<AskerOptions, "clock" | "logger">,
+  { clock, logger }: Pick<LoginServiceClientOptions, "clock" | "logger">,
 ): LoginService {
   return new LoginService({
     ask,
@@ -44,6 +47,6 @@ export function serviceOf(
     timeoutMs: loginTimeoutMs,
     cacheMs: loginCacheMs,
     openMax: loginConcurrency,
-    cacheBytesMax: Math.min(loginLimits.answerCacheBytesMax, givenMemory().heapBytes / 32),
+    cacheBytesMax: Math.min(authenticationLimits.responseCacheBytesMax, givenMemory().heapBytes / 32),
   });
 }

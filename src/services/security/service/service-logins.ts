@@ -3,28 +3,33 @@
  * rules record that the cluster uses a login service.
  */
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { JangadaError } from "../../../base/errors.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
-import type { Broker } from "../../../replica/broker.js";
+import type { NodeBroker } from "../../../replica/broker.js";
 import { newSigningKey } from "../cookies.js";
 import type { LoginQuestion } from "../login-question.js";
-import type { Accepted } from "./answer.js";
+import type { ServiceIdentity } from "./answer.js";
 import type { Verdicts } from "./login-service.js";
 
 const RETRY_MS = 1_000;
 const OLD_MEMBER =
   "the login service is not asked until every member of the cluster runs a release that knows login services; finish the upgrade";
 
-export class ServiceLogins {
+export class ServiceAuthenticator {
   readonly #verdicts: Verdicts;
-  readonly #broker: Pick<Broker, "state" | "submit">;
+  readonly #broker: Pick<NodeBroker, "state" | "submit">;
   readonly #log: RateLimitedLog;
   readonly #stopTrying: Cancel;
   #announcing: Promise<JangadaError | null> | null = null;
 
-  constructor(verdicts: Verdicts, broker: Pick<Broker, "state" | "submit">, clock: Clock, logger: Logger) {
+  constructor(
+    verdicts: Verdicts,
+    broker: Pick<NodeBroker, "state" | "submit">,
+    clock: Clock,
+    logger: Logger,
+  ) {
     this.#verdicts = verdicts;
     this.#broker = broker;
     this.#log = new RateLimitedLog(logger, clock);
@@ -57,21 +62,21 @@ export class ServiceLogins {
    * Authenticates a client through the login service, and returns `null` if it is rejected. Throws or rejects
    * like `Verdicts.verdictOn`.
    */
-  logIn(question: LoginQuestion): Login | null | Promise<Login | null> {
+  logIn(question: LoginQuestion): Identity | null | Promise<Identity | null> {
     const { revision, usesLoginService } = this.#broker.state.access;
     if (!usesLoginService)
       return this.announce().then((obstacle) => (obstacle ? Promise.reject(obstacle) : this.logIn(question)));
     const verdict = this.#verdicts.verdictOn(question);
-    const loginOf = (accepted: Accepted | null): Login | null =>
-      accepted && this.#loginOf(accepted, revision);
-    return verdict instanceof Promise ? verdict.then(loginOf) : loginOf(verdict);
+    const identityOf = (accepted: ServiceIdentity | null): Identity | null =>
+      accepted && this.#identityOf(accepted, revision);
+    return verdict instanceof Promise ? verdict.then(identityOf) : identityOf(verdict);
   }
 
   close(): void {
     this.#stopTrying();
   }
 
-  #loginOf(accepted: Accepted, revision: number): Login | null {
+  #identityOf(accepted: ServiceIdentity, revision: number): Identity | null {
     const { user } = accepted;
     if (!this.#broker.state.access.user(user)?.password)
       return { by: "service", ...accepted, issuer: "", revision };

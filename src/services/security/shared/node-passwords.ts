@@ -4,9 +4,9 @@
  * a cache hit would tell a throttled client that its guess was correct.
  */
 import { isGeneratedPassword, type Passwords } from "../password-checker.js";
-import { type Answered, answered, NodeQuestions } from "./node-questions.js";
+import { type AuthenticationResponse, NodeRequests, toAuthenticationResponse } from "./node-questions.js";
 
-export interface PasswordQuestion {
+export interface PasswordCheckRequest {
   readonly user: string;
   readonly hash: string;
   /** The submitted password, encoded in base64. */
@@ -14,13 +14,13 @@ export interface PasswordQuestion {
   readonly address: string;
 }
 
-export type PasswordAnswer = Answered<boolean>;
+export type PasswordCheckResponse = AuthenticationResponse<boolean>;
 
 export class NodePasswords implements Pick<Passwords, "fits"> {
-  readonly #questions: NodeQuestions<PasswordQuestion, boolean>;
+  readonly #questions: NodeRequests<PasswordCheckRequest, boolean>;
 
-  constructor(ask: (question: PasswordQuestion) => Promise<PasswordAnswer>) {
-    this.#questions = new NodeQuestions(ask);
+  constructor(ask: (question: PasswordCheckRequest) => Promise<PasswordCheckResponse>) {
+    this.#questions = new NodeRequests(ask);
   }
 
   fits(user: string, hash: string, given: Uint8Array, address: string): boolean | Promise<boolean> {
@@ -32,9 +32,9 @@ export class NodePasswords implements Pick<Passwords, "fits"> {
 }
 
 /** Handles a worker's password check in the node's main process. */
-export function answerPassword(
+export function handlePasswordCheck(
   passwords: Pick<Passwords, "fits">,
-  { user, hash, password, address }: PasswordQuestion,
-): Promise<PasswordAnswer> {
-  return answered(() => passwords.fits(user, hash, Buffer.from(password, "base64"), address));
+  { user, hash, password, address }: PasswordCheckRequest,
+): Promise<PasswordCheckResponse> {
+  return toAuthenticationResponse(() => passwords.fits(user, hash, Buffer.from(password, "base64"), address));
 }

@@ -4,9 +4,9 @@
  */
 import { type ErrorCode, JangadaError } from "../../../base/errors.js";
 import { sourceOf } from "../guesses.js";
-import { LoginQueue } from "../login-queue.js";
+import { AuthenticationQueue } from "../login-queue.js";
 
-export type Answered<Verdict> =
+export type AuthenticationResponse<Verdict> =
   | { readonly verdict: Verdict }
   | { readonly code: ErrorCode; readonly detail: string; readonly retryAfterSeconds: number | undefined };
 
@@ -14,17 +14,17 @@ export type Answered<Verdict> =
  * The maximum number of concurrent requests of one kind (password or login service) from a worker. Its
  * connection to the main process allows 10,000 open calls, and the remainder is left for store reads.
  */
-const QUESTIONS_MAX = 4_096;
+const REQUESTS_MAX = 4_096;
 
-export class NodeQuestions<Question extends { readonly address: string }, Verdict> {
-  readonly #ask: (question: Question) => Promise<Answered<Verdict>>;
+export class NodeRequests<Question extends { readonly address: string }, Verdict> {
+  readonly #ask: (question: Question) => Promise<AuthenticationResponse<Verdict>>;
   /**
    * The queue of requests to the main process. One source address may use at most 75% of the concurrent
    * requests.
    */
-  readonly #queue = new LoginQueue(QUESTIONS_MAX, 0.75 * QUESTIONS_MAX);
+  readonly #queue = new AuthenticationQueue(REQUESTS_MAX, 0.75 * REQUESTS_MAX);
 
-  constructor(ask: (question: Question) => Promise<Answered<Verdict>>) {
+  constructor(ask: (question: Question) => Promise<AuthenticationResponse<Verdict>>) {
     this.#ask = ask;
   }
 
@@ -34,17 +34,17 @@ export class NodeQuestions<Question extends { readonly address: string }, Verdic
   ask(question: Question, bytes: number): Promise<Verdict> {
     return this.#queue
       .run(sourceOf(question.address), 1, bytes, () => this.#ask(question))
-      .then(verdictOf, unanswered);
+      .then(verdictOf, throwNoResponse);
   }
 }
 
-function verdictOf<Verdict>(answer: Answered<Verdict>): Verdict {
-  if ("verdict" in answer) return answer.verdict;
-  const { code, detail, retryAfterSeconds } = answer;
+function verdictOf<Verdict>(response: AuthenticationResponse<Verdict>): Verdict {
+  if ("verdict" in response) return response.verdict;
+  const { code, detail, retryAfterSeconds } = response;
   throw new JangadaError(code, detail, retryAfterSeconds === undefined ? {} : { retryAfterSeconds });
 }
 
-function unanswered(cause: unknown): never {
+function throwNoResponse(cause: unknown): never {
   const options = { cause, retryAfterSeconds: 1 };
   throw new JangadaError("not_ready", "the node cannot check passwords now; try again", options);
 }
@@ -53,9 +53,9 @@ function unanswered(cause: unknown): never {
  * Runs an authentication check in the main process, and converts its result or error into a response for the
  * worker.
  */
-export async function answered<Verdict>(
+export async function toAuthenticationResponse<Verdict>(
   decide: () => Verdict | Promise<Verdict>,
-): Promise<Answered<Verdict>> {
+): Promise<AuthenticationResponse<Verdict>> {
   try {
     return { verdict: await decide() };
   } catch (error) {

@@ -3,11 +3,13 @@
  * `authenticate` function, and the cache, rate limits and concurrency limit then apply to the whole node.
  */
 import type { LoginQuestion } from "../login-question.js";
-import type { Accepted } from "../service/answer.js";
+import type { ServiceIdentity } from "../service/answer.js";
 import type { Verdicts } from "../service/login-service.js";
-import { type Answered, NodeQuestions } from "./node-questions.js";
+import { type AuthenticationResponse, NodeRequests } from "./node-questions.js";
 
-export function nodeVerdicts(ask: (question: LoginQuestion) => Promise<Answered<Accepted | null>>): Verdicts {
-  const questions = new NodeQuestions(ask);
+export function nodeVerdicts(
+  ask: (question: LoginQuestion) => Promise<AuthenticationResponse<ServiceIdentity | null>>,
+): Verdicts {
+  const questions = new NodeRequests(ask);
   return { verdictOn: (question) => questions.ask(question, JSON.stringify(question).length) };
 }

@@ -5,7 +5,7 @@
 import type { UserLimits } from "../../../base/access/model.js";
 import { limits as ceilings } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
-import { ACCOUNTS_KEPT, COUNTED, type Counts, fits, hasSameRates, NONE, type UserUse } from "../usage.js";
+import { ACCOUNTS_CACHED, COUNTED, type Counts, fits, hasSameRates, NONE, type UserUsage } from "../usage.js";
 
 /** One process's report of one user's resource usage. */
 export interface UsageReport {
@@ -22,7 +22,7 @@ export interface UsageReport {
   readonly spentMs: number;
 }
 
-export interface UsageAnswer {
+export interface UsageResponse {
   /** The connections and subscriptions that the user holds or has reserved on the node's other processes. */
   readonly elsewhere: Counts;
   /** The time until the user's rate limit has caught up with its publishes on all processes. */
@@ -51,7 +51,7 @@ export class UsageLedger {
   readonly #clock: Clock;
   readonly #isAlive: (process: string) => boolean;
   readonly #entries = new Map<string, Entry>();
-  #sweepAt = ACCOUNTS_KEPT;
+  #sweepAt = ACCOUNTS_CACHED;
 
   /** The usage reported by a process is counted until `isAlive` returns false for that process. */
   constructor(clock: Clock, isAlive: (process: string) => boolean) {
@@ -63,7 +63,7 @@ export class UsageLedger {
    * Records a process's report and returns the user's usage on the other processes. Requested capacity stays
    * reserved until the process reports again, so two processes cannot both take the last slot.
    */
-  take(process: string, report: UsageReport): UsageAnswer {
+  take(process: string, report: UsageReport): UsageResponse {
     const entry = this.#entryOf(report);
     const debtMs = this.#charge(entry, process, report);
     entry.held.delete(process);
@@ -74,15 +74,15 @@ export class UsageLedger {
       const used = sum(held, elsewhere);
       if (!fits(limits, used, { ...wanted, subscriptions: 0 })) continue;
       // Reserve as many of a SUBSCRIBE's filters as fit within the limit.
-      const room =
+      const capacity =
         limits.subscriptions === 0 ? wanted.subscriptions : limits.subscriptions - used.subscriptions;
-      held = sum(held, { ...wanted, subscriptions: Math.max(0, Math.min(wanted.subscriptions, room)) });
+      held = sum(held, { ...wanted, subscriptions: Math.max(0, Math.min(wanted.subscriptions, capacity)) });
     }
     if (COUNTED.some((kind) => held[kind] > 0)) entry.held.set(process, held);
     return { elsewhere, debtMs, spenders: entry.spenders.size };
   }
 
-  *all(): Iterable<UserUse> {
+  *all(): Iterable<UserUsage> {
     for (const [user, entry] of this.#entries) {
       const waitMs = Math.max(0, this.#debtMs(entry) - ceilings.userBurstMs);
       yield { user, limits: entry.limits, waitMs, ...this.#heldOf(entry) };
@@ -134,6 +134,6 @@ export class UsageLedger {
   #sweep(): void {
     for (const [user, entry] of this.#entries)
       if (this.#heldOf(entry) === NONE && this.#debtMs(entry) === 0) this.#entries.delete(user);
-    this.#sweepAt = Math.max(ACCOUNTS_KEPT, 2 * this.#entries.size);
+    this.#sweepAt = Math.max(ACCOUNTS_CACHED, 2 * this.#entries.size);
   }
 }

@@ -6,12 +6,12 @@
  * afterwards, and learns from the response what the other processes have used.
  */
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
-import { type Account, type Counts, fits, NONE, type Sharing } from "../usage.js";
-import type { UsageAnswer, UsageReport } from "./usage-ledger.js";
+import { type Counts, fits, NONE, type UsageSharing, type UserAccount } from "../usage.js";
+import type { UsageReport, UsageResponse } from "./usage-ledger.js";
 
-export interface UsageReporterOptions extends Pick<Sharing, "limited" | "rowsElsewhere"> {
+export interface UsageReporterOptions extends Pick<UsageSharing, "limited" | "rowsElsewhere"> {
   /** Sends usage reports to the ledger and resolves with one response per report. */
-  readonly send: (reports: readonly UsageReport[]) => Promise<readonly UsageAnswer[]>;
+  readonly send: (reports: readonly UsageReport[]) => Promise<readonly UsageResponse[]>;
   readonly clock: Clock;
 }
 
@@ -22,7 +22,7 @@ interface Claim {
   readonly isRepeated: boolean;
 }
 
-type Round = readonly (readonly [Account, readonly Claim[]])[];
+type Round = readonly (readonly [UserAccount, readonly Claim[]])[];
 
 /** The delay during which publishes are batched before they are reported to the ledger. */
 const SPENT_REPORT_MS = 20;
@@ -35,18 +35,18 @@ const RETRY_MS = 250;
 /** The maximum number of user reports per batch. The main process needs about a millisecond for this many. */
 const REPORTS_MAX = 500;
 
-export class UsageReporter implements Sharing {
-  readonly limited: Sharing["limited"];
-  readonly rowsElsewhere: Sharing["rowsElsewhere"];
+export class UsageReporter implements UsageSharing {
+  readonly limited: UsageSharing["limited"];
+  readonly rowsElsewhere: UsageSharing["rowsElsewhere"];
   readonly #options: UsageReporterOptions;
   /** The accounts to include in the next report, oldest first, each with its waiting capacity requests. */
-  readonly #due = new Map<Account, Claim[]>();
+  readonly #due = new Map<UserAccount, Claim[]>();
   /**
    * The accounts that must not be evicted, each with the number of pending reports and requests that refer to
    * it.
    */
-  readonly #awaited = new Map<Account, number>();
-  readonly #lastElsewhere = new WeakMap<Account, Counts>();
+  readonly #awaited = new Map<UserAccount, number>();
+  readonly #lastElsewhere = new WeakMap<UserAccount, Counts>();
   /**
    * Whether a batch of reports is in flight. Only one is allowed at a time, so that each report reflects the
    * decisions on the capacity that the previous report requested.
@@ -62,19 +62,19 @@ export class UsageReporter implements Sharing {
     this.rowsElsewhere = options.rowsElsewhere;
   }
 
-  counted(account: Account): void {
+  counted(account: UserAccount): void {
     this.#add(account, true);
   }
 
-  spent(account: Account): void {
+  spent(account: UserAccount): void {
     this.#add(account, false);
   }
 
-  claim(account: Account, wanted: Counts, decide: Claim["decide"]): void {
+  claim(account: UserAccount, wanted: Counts, decide: Claim["decide"]): void {
     this.#add(account, true).push({ wanted, decide, isRepeated: false });
   }
 
-  needs(account: Account): boolean {
+  needs(account: UserAccount): boolean {
     return this.#due.has(account) || this.#awaited.has(account);
   }
 
@@ -83,7 +83,7 @@ export class UsageReporter implements Sharing {
     this.#cancelRound?.();
   }
 
-  #add(account: Account, isUrgent: boolean): Claim[] {
+  #add(account: UserAccount, isUrgent: boolean): Claim[] {
     const claims = this.#due.get(account) ?? [];
     this.#due.set(account, claims);
     if (isUrgent && !this.#isUrgent) {
@@ -102,7 +102,7 @@ export class UsageReporter implements Sharing {
   }
 
   readonly #send = (): void => {
-    const round: [Account, Claim[]][] = [];
+    const round: [UserAccount, Claim[]][] = [];
     for (const [account, claims] of this.#due) {
       if (round.length === REPORTS_MAX) break;
       round.push([account, claims]);
@@ -113,8 +113,8 @@ export class UsageReporter implements Sharing {
     this.#isUrgent = this.#due.size > 0;
     this.#isSending = true;
     this.#options.send(round.map(([account, claims]) => reportOf(account, claims))).then(
-      (answers) => this.#answered(round, answers),
-      () => this.#answered(round, []),
+      (responses) => this.#onResponses(round, responses),
+      () => this.#onResponses(round, []),
     );
   };
 
@@ -122,13 +122,13 @@ export class UsageReporter implements Sharing {
    * Applies the ledger's responses and decides the waiting requests. If a response is missing, the previous
    * response is used and the counts are reported again.
    */
-  #answered(round: Round, answers: readonly UsageAnswer[]): void {
+  #onResponses(round: Round, responses: readonly UsageResponse[]): void {
     for (const [at, [account, claims]] of round.entries()) {
-      const answer = answers[at];
-      if (answer === undefined) this.#add(account, false);
+      const response = responses[at];
+      if (response === undefined) this.#add(account, false);
       else {
-        this.#lastElsewhere.set(account, answer.elsewhere);
-        account.takeDebt(answer.debtMs, answer.spenders);
+        this.#lastElsewhere.set(account, response.elsewhere);
+        account.applyNodeUsage(response.debtMs, response.spenders);
       }
       for (const claim of claims) this.#decide(account, claim);
       // Report again immediately: the ledger keeps the requested capacity reserved until it learns how much
@@ -137,10 +137,10 @@ export class UsageReporter implements Sharing {
       this.#await(account, -1);
     }
     this.#isSending = false;
-    this.#schedule(answers.length === 0 ? RETRY_MS : SPENT_REPORT_MS);
+    this.#schedule(responses.length === 0 ? RETRY_MS : SPENT_REPORT_MS);
   }
 
-  #decide(account: Account, claim: Claim): void {
+  #decide(account: UserAccount, claim: Claim): void {
     const elsewhere = this.#lastElsewhere.get(account) ?? NONE;
     const { wanted, isRepeated } = claim;
     const mayFitSoon = elsewhere.connections > 0 && !fits(account.limits, account, wanted, elsewhere);
@@ -155,14 +155,14 @@ export class UsageReporter implements Sharing {
     });
   }
 
-  #await(account: Account, more: 1 | -1): void {
+  #await(account: UserAccount, more: 1 | -1): void {
     const count = (this.#awaited.get(account) ?? 0) + more;
     if (count === 0) this.#awaited.delete(account);
     else this.#awaited.set(account, count);
   }
 }
 
-function reportOf(account: Account, claims: readonly Claim[]): UsageReport {
+function reportOf(account: UserAccount, claims: readonly Claim[]): UsageReport {
   const { user, limits, revision, connections, subscriptions } = account;
   const wanted = claims.map((claim) => claim.wanted);
   const held = account.isCountShared ? { connections, subscriptions } : NONE;

@@ -14,11 +14,11 @@ import {
   LATEST_PINS_SINCE,
   LOGIN_SERVICES_SINCE,
 } from "../../behaviour.js";
-import { fitConsumers } from "../../consumers/rules/consumer-changes.js";
+import { refreshConsumerPermissions } from "../../consumers/rules/consumer-changes.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { displace, endSession, loseConnections } from "../../sessions/rules/session-lifecycle.js";
-import { fitToRights } from "../../sessions/rules/subscription-commands.js";
+import { restrictToPermissions } from "../../sessions/rules/subscription-commands.js";
 import type { SessionState } from "../../sessions/session-state.js";
 import type { State } from "../../state.js";
 import { applyDelete } from "../../topics/rules/topic-commands.js";
@@ -29,16 +29,16 @@ export function applyChangeAccess(
   { changes }: ChangeAccessCommand,
   effects: EffectList,
 ): CommandResult {
-  const refusal = refusalOf(state, changes);
+  const refusal = validateAccessChanges(state, changes);
   if (refusal !== null || changes.length === 0) return refusal ?? DONE;
   state.access.advance(changes);
   for (const change of changes) state.accessRecords.touch(change);
   const removed = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));
   dropDelaysOf(state, removed);
-  if (state.behaviour >= LATEST_PINS_SINCE) deletePinsOf(state, removed, effects);
-  fitConsumers(state, removed);
-  const sessions = [...state.sessions.all()].filter(({ login }) =>
-    state.access.touchedSince(state.access.revision - 1, login),
+  if (state.clusterVersion >= LATEST_PINS_SINCE) deletePinsOf(state, removed, effects);
+  refreshConsumerPermissions(state, removed);
+  const sessions = [...state.sessions.all()].filter(({ identity }) =>
+    state.access.touchedSince(state.access.revision - 1, identity),
   );
   // Restrict every session to its new permissions before disconnecting any, because a disconnect may publish
   // a will message.
@@ -46,7 +46,7 @@ export function applyChangeAccess(
   for (const session of revoked) displace(state, session, "revoked", effects);
   loseConnections(state, revoked, effects);
   for (const session of sessions) {
-    const { by, user } = session.login;
+    const { by, user } = session.identity;
     // End the sessions of removed users, so that a new user with the same name cannot inherit them.
     if (by === "password" && !session.isOver && state.access.user(user) === undefined)
       endSession(state, session, effects);
@@ -73,8 +73,8 @@ function deletePinsOf(state: State, users: ReadonlySet<string>, effects: EffectL
 function mayStayConnected(state: State, session: SessionState): boolean {
   // Do not restrict a session that was created before access control was turned on. It keeps its backlog
   // until a user resumes it.
-  const hasLost = session.login.by !== "open" && fitToRights(state, session);
-  return !hasLost && state.access.admits(session.login);
+  const hasLost = session.identity.by !== "open" && restrictToPermissions(state, session);
+  return !hasLost && state.access.admits(session.identity);
 }
 
 export function sinceOfChanges(changes: readonly AccessChange[]): number {
@@ -83,8 +83,11 @@ export function sinceOfChanges(changes: readonly AccessChange[]): number {
   return changes.some(({ op }) => op === "use-login-service") ? LOGIN_SERVICES_SINCE : ACCESS_SINCE;
 }
 
-function refusalOf({ access, behaviour }: State, changes: readonly AccessChange[]): CommandResult | null {
-  if (behaviour < sinceOfChanges(changes)) return UPGRADE_PENDING;
+function validateAccessChanges(
+  { access, clusterVersion }: State,
+  changes: readonly AccessChange[],
+): CommandResult | null {
+  if (clusterVersion < sinceOfChanges(changes)) return UPGRADE_PENDING;
   let added = 0;
   for (const change of changes) {
     const detail = problemOfChange(change);

@@ -21,7 +21,7 @@ export const ACCESS = {
     "change-access": {
       since: ({ changes }) => sinceOfChanges(changes),
       codec: CHANGE_ACCESS_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: {
         disk: ({ changes }) => (changes.some(addsRule) ? "takes" : "none"),
         // Count new rules as temporary growth, which is accepted for longer when memory is low. An operator
@@ -35,7 +35,7 @@ export const ACCESS = {
     "log-out": {
       since: () => REVOCATIONS_SINCE,
       codec: LOG_OUT_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => true,
       apply: applyLogOut,

@@ -9,7 +9,7 @@ import { applyPublish } from "../../topics/rules/publish.js";
 import { createTopic } from "../../topics/rules/topic-commands.js";
 import { NO_RETENTION } from "../../topics/topic-records.js";
 import { isRaising } from "../alarm-message.js";
-import type { Unsent } from "../alarm-records.js";
+import type { UnsentAlarms } from "../alarm-records.js";
 import type { AlarmRule } from "../alarm-rule.js";
 import type {
   ForgetTopicCommand,
@@ -27,8 +27,11 @@ import { isSameSettings, problemOfAlarm } from "../criteria.js";
 const SENT_PER_ENVELOPE_MAX = 256;
 const ENCODER = new TextEncoder();
 
-export function applySet({ behaviour, alarms }: State, { name, settings }: SetAlarmCommand): CommandResult {
-  if (behaviour < ALARMS_SINCE) return UPGRADE_PENDING;
+export function applySet(
+  { clusterVersion, alarms }: State,
+  { name, settings }: SetAlarmCommand,
+): CommandResult {
+  if (clusterVersion < ALARMS_SINCE) return UPGRADE_PENDING;
   const detail = problemOfAlarm(name, settings);
   if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
   alarms.endFlapping();
@@ -43,7 +46,7 @@ export function withRule<Command extends { readonly name: string }>(
   apply: (state: State, rule: AlarmRule, command: Command) => CommandResult,
 ): (state: State, command: Command) => CommandResult {
   return (state, command) => {
-    if (state.behaviour < ALARMS_SINCE) return UPGRADE_PENDING;
+    if (state.clusterVersion < ALARMS_SINCE) return UPGRADE_PENDING;
     state.alarms.endFlapping();
     const rule = state.alarms.get(command.name);
     return rule === undefined ? { kind: "failed", code: "alarm_not_found" } : apply(state, rule, command);
@@ -110,10 +113,10 @@ export function applyForget(
  */
 export function sendAlarms(state: State, effects: EffectList): void {
   const { alarms } = state;
-  if (effects.lacksRoom) alarms.noteOutage();
+  if (effects.lacksCapacity) alarms.noteOutage();
   if (!alarms.isInUse) return;
   alarms.endFlapping();
-  if (!effects.lacksRoom) {
+  if (!effects.lacksCapacity) {
     alarms.raiseDue(SENT_PER_ENVELOPE_MAX);
     for (const unsent of alarms.takeUnsent(SENT_PER_ENVELOPE_MAX))
       for (const payload of unsent.payloads) send(state, unsent, payload, effects);
@@ -121,7 +124,7 @@ export function sendAlarms(state: State, effects: EffectList): void {
   alarms.schedule();
 }
 
-function send(state: State, { topic: name, user }: Unsent, text: string, effects: EffectList): void {
+function send(state: State, { topic: name, user }: UnsentAlarms, text: string, effects: EffectList): void {
   const { topics } = state;
   // Create the alarm topic directly, because no command may create topics under `$alarms/`. Ignore the topic
   // limit, since an alarm must not be lost.
@@ -133,7 +136,7 @@ function send(state: State, { topic: name, user }: Unsent, text: string, effects
     applyPublish(
       state,
       {
-        ...{ kind: "publish", topic: name, autoCreate: false, isOwed: true, onBehalfOf: user },
+        ...{ kind: "publish", topic: name, autoCreate: false, isBrokerInitiated: true, onBehalfOf: user },
         ...{ idempotency: null, publisher: 0, receipt: null },
         messages: [
           {

@@ -14,7 +14,7 @@ import {
   WATCH_TOPICS_CODEC,
 } from "../codec.js";
 import type { AlarmCommand, AlarmSettings, SetAlarmCommand } from "../commands.js";
-import { ruleCost } from "../costs.js";
+import { alarmRuleCost } from "../costs.js";
 import { silencesOf } from "../silences.js";
 import {
   applyForget,
@@ -29,7 +29,8 @@ import {
 const SET_GROWTH: GrowthRules<SetAlarmCommand> = {
   disk: () => "takes",
   check({ alarms }, { name, settings }, needs) {
-    const bytesOf = (of: AlarmSettings): number => ruleCost(name, of) + alarms.costOfRule(name, of.filter);
+    const bytesOf = (of: AlarmSettings): number =>
+      alarmRuleCost(name, of) + alarms.costOfRule(name, of.filter);
     const present = alarms.get(name)?.settings;
     needs.grow("lasting", bytesOf(settings) - (present === undefined ? 0 : bytesOf(present)));
   },
@@ -37,7 +38,7 @@ const SET_GROWTH: GrowthRules<SetAlarmCommand> = {
 
 const MANAGED = {
   since: () => ALARMS_SINCE,
-  right: isAdmin,
+  isAuthorized: isAdmin,
   growth: NO_GROWTH,
   outlivesDeadline: () => false,
 } as const;
@@ -63,8 +64,8 @@ export const ALARMS = {
       ...MANAGED,
       since: () => RESTARTED_SILENCES_SINCE,
       codec: RESTART_SILENCES_CODEC,
-      apply({ alarms, behaviour }, { users }) {
-        if (behaviour < RESTARTED_SILENCES_SINCE) return UPGRADE_PENDING;
+      apply({ alarms, clusterVersion }, { users }) {
+        if (clusterVersion < RESTARTED_SILENCES_SINCE) return UPGRADE_PENDING;
         for (const watch of silencesOf(alarms, users)) alarms.restartWait(watch);
         return DONE;
       },
@@ -77,7 +78,7 @@ export const ALARMS = {
   }),
   memoryBytes: ({ alarms }) => alarms.memoryBytes,
   nextDueMs: ({ alarms }) => alarms.nextDueMs,
-  dueNeedsRoom: true,
+  dueNeedsCapacity: true,
   expire: ({ alarms }) => alarms.advance(),
   settle: sendAlarms,
   leaderChanged: ({ alarms }) => alarms.noteOutage(),

@@ -16,7 +16,7 @@ const REMOVED = "@removed";
  * Updates the permissions of all consumers directly after the access rules change. `removed` holds the users
  * that the change deleted.
  */
-export function fitConsumers(state: State, removed: ReadonlySet<string>): void {
+export function refreshConsumerPermissions(state: State, removed: ReadonlySet<string>): void {
   const { consumers, access, timeMs } = state;
   for (const consumer of consumers.all()) {
     dropWorkers(state, consumer, removed);
@@ -28,7 +28,7 @@ export function fitConsumers(state: State, removed: ReadonlySet<string>): void {
       consumer.revision = state.takeSource();
       consumer.note(`its user ${JSON.stringify(settings.user)} was removed: give it another`, timeMs);
     }
-    consumer.fitToRights(access);
+    consumer.refreshPermissions(access);
     if (consumer.isUnauthorized !== isUnauthorized) consumers.touch(consumer);
   }
 }

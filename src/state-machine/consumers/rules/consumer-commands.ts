@@ -32,7 +32,7 @@ import type {
   ReportPushCommand,
 } from "../commands.js";
 import type { ConsumerState } from "../consumer-state.js";
-import { problemOfName, problemOfSettings, publisherOf, refusalOf } from "../consumer-view.js";
+import { describeRejectedMessage, problemOfName, problemOfSettings, publisherOf } from "../consumer-view.js";
 import { acknowledge, finish, tryNow } from "../job-outcomes.js";
 import { redriveLetters } from "./steer-job.js";
 
@@ -66,7 +66,7 @@ export function withConsumer<Kind extends Exclude<ConsumerCommand, PutConsumerCo
   return {
     ...rules,
     apply(state, command, effects, envelope) {
-      if (state.behaviour < rules.since(command)) return UPGRADE_PENDING;
+      if (state.clusterVersion < rules.since(command)) return UPGRADE_PENDING;
       const consumer = state.consumers.byNumber(command.consumer);
       if (consumer === undefined) return NOT_FOUND;
       state.consumers.touch(consumer);
@@ -88,7 +88,7 @@ export function sinceOfPut({
 }
 
 export function applyPut(state: State, command: PutConsumerCommand): CommandResult {
-  if (state.behaviour < sinceOfPut(command)) return UPGRADE_PENDING;
+  if (state.clusterVersion < sinceOfPut(command)) return UPGRADE_PENDING;
   const { name, settings, revision, seek, isPaused, redrives } = command;
   const { consumers, head } = state;
   const detail = problemOfName(name) ?? problemOfSettings(settings);
@@ -112,7 +112,7 @@ export function applyPut(state: State, command: PutConsumerCommand): CommandResu
   // Extend the backlog to the newest message, because new filters may match later messages.
   if (consumer.backlog !== null) consumer.newest = head;
   consumers.configure(consumer, settings);
-  consumer.fitToRights(state.access);
+  consumer.refreshPermissions(state.access);
   consumer.revision = state.takeSource();
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
   if (isPaused !== null) consumer.isPaused = isPaused;
@@ -180,7 +180,7 @@ export function applyFill(
 ): CommandResult {
   const { revision, isRedrive, after, through } = command;
   const range = isRedrive ? consumer.redrive : consumer.backlog;
-  if (revision !== consumer.revision || range?.after !== after || consumer.room === 0) return CHANGED;
+  if (revision !== consumer.revision || range?.after !== after || consumer.capacity === 0) return CHANGED;
   if (through <= after || through > head || (command.asOf ?? consumer.nextNumber) !== consumer.nextNumber)
     return CHANGED;
   // Skip the jobs of topics that were deleted after the leader read them.
@@ -241,7 +241,7 @@ export function applyBury(
       idempotency: null,
       publisher: 0,
       receipt: null,
-      isOwed: true,
+      isBrokerInitiated: true,
     },
     effects,
   );
@@ -270,19 +270,19 @@ export function applyReceive(
   if (!isSameOwner(consumer.owner, origin)) return CHANGED;
   const refuse = (problem: string): CommandResult => {
     consumer.counts.refused += 1;
-    consumer.note(refusalOf(command.topic, problem).toWellFormed(), state.timeMs);
+    consumer.note(describeRejectedMessage(command.topic, problem).toWellFormed(), state.timeMs);
     return DONE;
   };
   // Deliberately do not check `isPaused`. If a pause rejected this message and then ended, the next message
   // would be stored before it.
   if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
-  let result = applyPublish(state, publishOf(command), effects);
+  let result = applyPublish(state, bridgePublishOf(command), effects);
   if (result.kind === "failed" && result.code === "retained_full") {
     consumer.note(NOT_RETAINED, state.timeMs);
     result = applyPublish(
       state,
-      publishOf({ ...command, message: { ...command.message, retain: false } }),
+      bridgePublishOf({ ...command, message: { ...command.message, retain: false } }),
       effects,
     );
   }
@@ -293,7 +293,7 @@ export function applyReceive(
   return result;
 }
 
-export function publishOf({ consumer, topic, message, autoCreate }: ReceiveCommand): PublishCommand {
+export function bridgePublishOf({ consumer, topic, message, autoCreate }: ReceiveCommand): PublishCommand {
   const publisher = publisherOf({ number: consumer });
   return {
     kind: "publish",

@@ -3,9 +3,9 @@
  * letters.
  */
 
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
-import { CONSUMERS_SINCE, FAIR_SHARES_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
+import { CONSUMERS_SINCE, FAIR_QUOTAS_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
 import {
@@ -63,7 +63,7 @@ export const CONSUMERS = {
     "put-consumer": {
       since: sinceOfPut,
       codec: PUT_CONSUMER_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: PUT_CONSUMER_GROWTH,
       outlivesDeadline: () => false,
       apply: applyPut,
@@ -71,7 +71,7 @@ export const CONSUMERS = {
     "delete-consumer": withConsumer<DeleteConsumerCommand>({
       since: () => CONSUMERS_SINCE,
       codec: DELETE_CONSUMER_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: FREES_DISK,
       outlivesDeadline: () => false,
       apply: applyDeleteConsumer,
@@ -79,7 +79,7 @@ export const CONSUMERS = {
     pull: withConsumer<PullCommand>({
       since: () => CONSUMERS_SINCE,
       codec: PULL_CODEC,
-      right: isWorker,
+      isAuthorized: mayWorkOnConsumer,
       growth: NO_GROWTH,
       outlivesDeadline: ({ max }) => max === 0,
       apply: applyPull,
@@ -88,7 +88,7 @@ export const CONSUMERS = {
       since: ({ acks }) =>
         acks.some(({ outcome }) => outcome === "failed") ? SET_ASIDE_SINCE : CONSUMERS_SINCE,
       codec: ACK_CODEC,
-      right: isWorker,
+      isAuthorized: mayWorkOnConsumer,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyAck,
@@ -96,7 +96,7 @@ export const CONSUMERS = {
     fill: withConsumer<FillCommand>({
       since: ({ asOf }) => (asOf === undefined ? CONSUMERS_SINCE : SET_ASIDE_SINCE),
       codec: FILL_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyFill,
@@ -104,7 +104,7 @@ export const CONSUMERS = {
     "fill-lanes": withConsumer<FillLanesCommand>({
       since: () => SET_ASIDE_SINCE,
       codec: FILL_LANES_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyFillLanes,
@@ -112,7 +112,7 @@ export const CONSUMERS = {
     "steer-job": withConsumer<SteerJobCommand>({
       since: () => SET_ASIDE_SINCE,
       codec: STEER_JOB_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applySteerJob,
@@ -120,7 +120,7 @@ export const CONSUMERS = {
     bury: withConsumer<BuryCommand>({
       since: () => CONSUMERS_SINCE,
       codec: BURY_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: BURY_GROWTH,
       outlivesDeadline: () => false,
       apply: applyBury,
@@ -128,7 +128,7 @@ export const CONSUMERS = {
     receive: withConsumer<ReceiveCommand>({
       since: () => CONSUMERS_SINCE,
       codec: RECEIVE_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: RECEIVE_GROWTH,
       outlivesDeadline: () => false,
       apply: applyReceive,
@@ -136,7 +136,7 @@ export const CONSUMERS = {
     "claim-push": withConsumer<ClaimPushCommand>({
       since: () => CONSUMERS_SINCE,
       codec: CLAIM_PUSH_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyClaim,
@@ -144,7 +144,7 @@ export const CONSUMERS = {
     "report-push": withConsumer<ReportPushCommand>({
       since: () => CONSUMERS_SINCE,
       codec: REPORT_PUSH_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyReport,
@@ -168,12 +168,12 @@ export const CONSUMERS = {
   ],
 } satisfies Feature<ConsumerCommand, ConsumerQueries>;
 
-export function isWorker(
-  { access, consumers, behaviour }: State,
-  login: Login,
+export function mayWorkOnConsumer(
+  { access, consumers, clusterVersion }: State,
+  identity: Identity,
   command: OfConsumer,
 ): boolean {
   const consumer = consumers.byNumber(command.consumer);
-  const rule = behaviour < FAIR_SHARES_SINCE ? mayPullByAnyGrant : mayPull;
-  return consumer === undefined || rule(access, login, consumer.settings);
+  const rule = clusterVersion < FAIR_QUOTAS_SINCE ? mayPullByAnyGrant : mayPull;
+  return consumer === undefined || rule(access, identity, consumer.settings);
 }

@@ -8,7 +8,7 @@ import { JITTER_BYTES } from "../../needs.js";
 import { checkPublish } from "../../topics/rules/growth.js";
 import type { BuryCommand, PutConsumerCommand, ReceiveCommand } from "../commands.js";
 import { consumerCost } from "../costs.js";
-import { publishOf } from "./consumer-commands.js";
+import { bridgePublishOf } from "./consumer-commands.js";
 
 export const PUT_CONSUMER_GROWTH: GrowthRules<PutConsumerCommand> = {
   disk: ({ revision }) => (revision === 0 ? "takes" : "none"),
@@ -30,7 +30,7 @@ export const BURY_GROWTH: GrowthRules<BuryCommand> = {
     const messages = [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 } as const];
     // Do not count the dead-letter topic against a node's own topic limit, which must not prevent a dead
     // letter.
-    needs.writes.push({ topic, autoCreate: false, messages, isOwed: true });
+    needs.writes.push({ topic, autoCreate: false, messages, isBrokerInitiated: true });
     if (topics.byName(topic) === undefined) needs.grow("passing", newTopicCost(topic));
   },
 };
@@ -39,6 +39,6 @@ export const RECEIVE_GROWTH: GrowthRules<ReceiveCommand> = {
   disk: () => "takes",
   check(state, command, needs) {
     needs.user = state.consumers.byNumber(command.consumer)?.settings.user ?? "";
-    checkPublish(state, publishOf(command), needs);
+    checkPublish(state, bridgePublishOf(command), needs);
   },
 };

@@ -4,9 +4,9 @@
  */
 import type { Loader, Loading } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
-import { corrupt } from "../../records/records.js";
+import { corruptStateError } from "../../records/records.js";
 import type { State } from "../../state.js";
-import { decodeConsumer, decodePage, JOB_PAGE_PREFIX, loadJobs } from "../consumer-records.js";
+import { decodeConsumer, decodeJobPage, JOB_PAGE_PREFIX, loadJobs } from "../consumer-records.js";
 import type { ConsumerState } from "../consumer-state.js";
 import type { JobState } from "../job-table.js";
 
@@ -20,7 +20,7 @@ export function consumerLoader(state: State, loading: Loading): Loader {
         consumers.push(consumer);
         loading.waits(COSTS.consumer + COSTS.job * consumer.size);
       } else if (record.key.startsWith(JOB_PAGE_PREFIX)) {
-        const { consumer, jobs } = decodePage(record);
+        const { consumer, jobs } = decodeJobPage(record);
         const known = jobsByConsumer.get(consumer);
         if (known === undefined) jobsByConsumer.set(consumer, jobs);
         else known.push(...jobs);
@@ -35,15 +35,15 @@ export function consumerLoader(state: State, loading: Loading): Loader {
 function loadConsumers(state: State, consumers: ConsumerState[], jobs: Map<number, JobState[]>): void {
   for (const consumer of consumers.sort((a, b) => a.number - b.number)) {
     if (consumer.revision >= state.nextSource || consumer.newest > state.head)
-      throw corrupt(`consumer ${consumer.number} is newer than the state`);
+      throw corruptStateError(`consumer ${consumer.number} is newer than the state`);
     if (state.consumers.byName(consumer.name) !== undefined)
-      throw corrupt(`two consumers of one name, ${consumer.number} among them`);
+      throw corruptStateError(`two consumers of one name, ${consumer.number} among them`);
     if (consumer.table.changedPages !== null) {
       loadJobs(consumer, jobs.get(consumer.number)?.sort((a, b) => a.number - b.number) ?? []);
       jobs.delete(consumer.number);
     }
-    consumer.fitToRights(state.access);
+    consumer.refreshPermissions(state.access);
     state.consumers.load(consumer);
   }
-  if (jobs.size > 0) throw corrupt("jobs without a consumer");
+  if (jobs.size > 0) throw corruptStateError("jobs without a consumer");
 }

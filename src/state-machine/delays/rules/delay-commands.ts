@@ -15,13 +15,13 @@ import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
-import { applyPublish, type Publishing, takesTurn, withReceipt } from "../../topics/rules/publish.js";
-import { refusalOfRoom } from "../../topics/rules/room.js";
+import { acceptInOrder, applyPublish, type Publishing, withReceipt } from "../../topics/rules/publish.js";
+import { checkCapacity } from "../../topics/rules/room.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
-import { decodeBody, encodeBody, loginIn } from "../delay-records.js";
-import { Repeating, type Waiting } from "../delays.js";
+import { decodeBody, encodeBody, identityIn } from "../delay-records.js";
+import { type PendingPublish, RepeatingPublish } from "../delays.js";
 import { continues, isLate, isSameRule, nextOnGrid, UNTIMED } from "../schedule-times.js";
-import { type ActedDelay, bodyOf, checkDelay, firstAnswerTo } from "./growth.js";
+import { checkDelay, type DelayWithActor, delayBodyOf, originalDelayResult } from "./growth.js";
 
 /**
  * The maximum number of due messages published per log entry, which bounds how long the entry blocks the
@@ -31,26 +31,26 @@ const DUE_MESSAGES_PER_ENVELOPE_MAX = 2_048;
 
 type Delayed = Extract<CommandResult, { kind: "delayed" }>;
 
-export function behaviourOfDelay({ schedule }: DelayCommand): number {
+export function clusterVersionOfDelay({ schedule }: DelayCommand): number {
   return schedule === undefined ? DELAYS_SINCE : SCHEDULES_SINCE;
 }
 
-export function applyDelay(state: State, command: ActedDelay, effects: EffectList): CommandResult {
-  if (state.behaviour < behaviourOfDelay(command)) return UPGRADE_PENDING;
-  if (!takesTurn(state, command)) return DISPLACED;
+export function applyDelay(state: State, command: DelayWithActor, effects: EffectList): CommandResult {
+  if (state.clusterVersion < clusterVersionOfDelay(command)) return UPGRADE_PENDING;
+  if (!acceptInOrder(state, command)) return DISPLACED;
   return withReceipt(state, command, effects, delay);
 }
 
-function delay(state: State, command: ActedDelay): CommandResult {
+function delay(state: State, command: DelayWithActor): CommandResult {
   const { topic, key, idempotency } = command;
-  const first = firstAnswerTo(state, command);
+  const first = originalDelayResult(state, command);
   if (first !== undefined) {
     if (first.digest !== idempotency?.digest) return { kind: "failed", code: "idempotency_conflict" };
     return { kind: "delayed", topic, key, dueMs: first.firstPosition, count: first.count, replayed: true };
   }
   const needs = new Needs();
   checkDelay(state, command, needs);
-  const refusal = refusalOfRoom(state, needs);
+  const refusal = checkCapacity(state, needs);
   if (refusal !== null) return refusal;
   const result = storeDelay(state, command);
   if (idempotency !== null)
@@ -64,18 +64,19 @@ function delay(state: State, command: ActedDelay): CommandResult {
   return result;
 }
 
-/** Stores a delayed publish. The caller must already have checked the limits with `refusalOfRoom`. */
-export function storeDelay(state: State, command: ActedDelay): Delayed {
-  const body = bodyOf(command);
+/** Stores a delayed publish. The caller must already have checked the limits with `checkCapacity`. */
+export function storeDelay(state: State, command: DelayWithActor): Delayed {
+  const body = delayBodyOf(command);
   const { topic, key, messages, schedule } = command;
   const firstMs = dueMsOf(state, command);
   const old = state.delays.find(topic, key);
-  const keepsRule = schedule !== undefined && old instanceof Repeating && isSameRule(old.schedule, schedule);
+  const keepsRule =
+    schedule !== undefined && old instanceof RepeatingPublish && isSameRule(old.schedule, schedule);
   const isContinued = keepsRule && continues(old, { schedule, dueMs: firstMs }, state.timeMs, state.dateMs);
   const dueMs = isContinued ? old.dueMs : firstMs;
   const record = {
     dueMs,
-    isDated: state.behaviour >= CORRECTIONS_SINCE && command.delayMs === 0 && command.atMs > 0,
+    isDated: state.clusterVersion >= CORRECTIONS_SINCE && command.delayMs === 0 && command.atMs > 0,
     topic,
     key,
     body: encodeBody(body),
@@ -93,12 +94,12 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
     if ("everyMs" in schedule) return nextOnGrid(atMs, schedule.everyMs, state.dateMs) - offsetMs;
     // Keep the first due time even if it passed before the commit, because the commit time does not match the
     // cron expression.
-    if (state.behaviour >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
+    if (state.clusterVersion >= LATE_OCCURRENCES_SINCE) return Math.max(UNTIMED + 1, atMs - offsetMs);
   }
   const endsMs = state.timeMs + state.stretched(delayMs);
   // With a delay, treat `atMs` only as a small correction. The node's clock may be far ahead of a cluster
   // that restarted with an earlier time.
-  const isCorrection = delayMs > 0 && state.behaviour >= DEADLINES_SINCE;
+  const isCorrection = delayMs > 0 && state.clusterVersion >= DEADLINES_SINCE;
   // Return at least 1, because a due time of 0 means "never".
   return Math.max(
     1,
@@ -108,7 +109,7 @@ function dueMsOf(state: State, { delayMs, atMs, schedule }: DelayCommand): numbe
 }
 
 export function applyCancelDelay(state: State, { topic, key }: CancelDelayCommand): CommandResult {
-  if (state.behaviour < DELAYS_SINCE) return UPGRADE_PENDING;
+  if (state.clusterVersion < DELAYS_SINCE) return UPGRADE_PENDING;
   const waiting = state.delays.find(topic, key);
   if (waiting === undefined) return { kind: "failed", code: "delayed_not_found" };
   state.delays.remove(waiting);
@@ -129,7 +130,7 @@ export function publishDue(state: State, effects: EffectList, throughMs = state.
   }
 }
 
-export function publishOnce(state: State, waiting: Waiting, effects: EffectList): void {
+export function publishOnce(state: State, waiting: PendingPublish, effects: EffectList): void {
   const { delays, wills } = state;
   const outcome = publishWaiting(state, waiting, effects);
   if (delays.wills.has(waiting.key)) wills[outcome === "published" ? "published" : "dropped"] += 1;
@@ -144,14 +145,14 @@ export function publishOnce(state: State, waiting: Waiting, effects: EffectList)
  */
 export function publishWaiting(
   state: State,
-  waiting: Waiting,
+  waiting: PendingPublish,
   effects: EffectList,
   dueMs = waiting.dueMs,
 ): keyof State["delays"]["tally"] {
   const { topic, body } = waiting;
-  const { login, clientId, publisher, autoCreate, messages } = decodeBody(body, state.timeMs);
-  if (!state.access.rightsOf(login, clientId).mayWrite(topic, clientId)) return "unauthorized";
-  const saysWhen = state.behaviour >= LATE_OCCURRENCES_SINCE && isLate(dueMs, state.timeMs);
+  const { identity, clientId, publisher, autoCreate, messages } = decodeBody(body, state.timeMs);
+  if (!state.access.permissionsOf(identity, clientId).mayWrite(topic, clientId)) return "unauthorized";
+  const saysWhen = state.clusterVersion >= LATE_OCCURRENCES_SINCE && isLate(dueMs, state.timeMs);
   const command: Publishing = {
     kind: "publish",
     topic,
@@ -169,8 +170,8 @@ export function publishWaiting(
     idempotency: null,
     publisher,
     receipt: null,
-    onBehalfOf: login.user,
-    isOwed: true,
+    onBehalfOf: identity.user,
+    isBrokerInitiated: true,
     isWill: state.delays.wills.has(waiting.key),
   };
   return applyPublish(state, command, effects).kind === "published" ? "published" : "refused";
@@ -183,7 +184,7 @@ export function publishWaiting(
 export function dropDelaysOf({ delays }: State, users: ReadonlySet<string>): void {
   if (users.size === 0) return;
   for (const waiting of delays.all()) {
-    if (!users.has(waiting.user) || loginIn(waiting.body).by !== "password") continue;
+    if (!users.has(waiting.user) || identityIn(waiting.body).by !== "password") continue;
     delays.tally.unauthorized += waiting.count;
     delays.remove(waiting);
   }

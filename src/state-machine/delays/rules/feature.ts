@@ -6,14 +6,14 @@ import { isOfSession } from "../../topics/rules/publish.js";
 import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.js";
 import type { DelayingCommand } from "../commands.js";
 import type { DelayedView } from "../delay-view.js";
-import type { Delays } from "../delays.js";
-import { applyCancelDelay, applyDelay, behaviourOfDelay, publishDue } from "./delay-commands.js";
+import type { DelayedPublishes } from "../delays.js";
+import { applyCancelDelay, applyDelay, clusterVersionOfDelay, publishDue } from "./delay-commands.js";
 import { DELAY_GROWTH, RECUR_GROWTH } from "./growth.js";
-import { applyRecur, behaviourOfRecur, holdsDelays, type SchedulesView, schedulesOf } from "./recur.js";
+import { applyRecur, clusterVersionOfRecur, holdsDelays, type SchedulesView, schedulesOf } from "./recur.js";
 
 interface DelayQueries {
   readonly delays: Pick<
-    Delays,
+    DelayedPublishes,
     "messages" | "bytes" | "reservedBytes" | "topics" | "hasTopic" | "nextNumber" | "tally"
   >;
   /**
@@ -29,10 +29,10 @@ const CANCEL_DELAYED = "Cancel delayed messages (`jangada delayed clear FILTER`,
 export const DELAYS = {
   commands: {
     delay: {
-      since: behaviourOfDelay,
+      since: clusterVersionOfDelay,
       codec: DELAY_CODEC,
-      right: ({ access }, login, { topic, clientId }) =>
-        access.rightsOf(login, clientId).mayWrite(topic, clientId),
+      isAuthorized: ({ access }, identity, { topic, clientId }) =>
+        access.permissionsOf(identity, clientId).mayWrite(topic, clientId),
       growth: DELAY_GROWTH,
       outlivesStall: isOfSession,
       withDelays: (command, changed) => changed(command),
@@ -42,19 +42,19 @@ export const DELAYS = {
     "cancel-delay": {
       since: () => DELAYS_SINCE,
       codec: CANCEL_DELAY_CODEC,
-      right: ({ access }, login, { topic }) => access.rightsOf(login, "").mayWrite(topic),
+      isAuthorized: ({ access }, identity, { topic }) => access.permissionsOf(identity, "").mayWrite(topic),
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyCancelDelay,
     },
     recur: {
-      since: behaviourOfRecur,
+      since: clusterVersionOfRecur,
       codec: RECUR_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: RECUR_GROWTH,
       outlivesDeadline: () => false,
       apply: (state, command, effects) =>
-        effects.lacksRoom ? { kind: "failed", code: "disk_full" } : applyRecur(state, command, effects),
+        effects.lacksCapacity ? { kind: "failed", code: "disk_full" } : applyRecur(state, command, effects),
     },
   },
   stored: ["delays"],
@@ -62,7 +62,7 @@ export const DELAYS = {
   memoryBytes: ({ delays }) => delays.memoryBytes,
   outsideBytes: ({ delays }) => delays.outsideBytes,
   nextDueMs: (state) => (holdsDelays(state) ? 0 : state.delays.nextDueMs()),
-  dueNeedsRoom: true,
+  dueNeedsCapacity: true,
   runDue(state, effects) {
     if (!holdsDelays(state)) publishDue(state, effects);
   },

@@ -3,7 +3,7 @@
  * corrected clock, and one that is due after a duration is unaffected.
  */
 import type { State } from "../../state.js";
-import { Repeating, type Waiting } from "../delays.js";
+import { type PendingPublish, RepeatingPublish } from "../delays.js";
 import { nextOnGrid, UNTIMED } from "../schedule-times.js";
 
 /** The smallest backward clock correction after which a schedule's next date is recomputed. */
@@ -23,17 +23,17 @@ export function followDates(state: State, stepMs: number): void {
  * Returns whether a publish is due at a date, rather than after a duration. `stepMs` is a clock correction
  * that was just made and that the due time does not reflect yet.
  */
-export function waitsForDate({ calendar }: State, waiting: Waiting, stepMs = 0): boolean {
-  if (!(waiting instanceof Repeating)) return waiting.isDated;
+export function waitsForDate({ calendar }: State, waiting: PendingPublish, stepMs = 0): boolean {
+  if (!(waiting instanceof RepeatingPublish)) return waiting.isDated;
   const { schedule, dueMs } = waiting;
   if ("cron" in schedule) return dueMs !== UNTIMED;
   // An interval schedule was started at a date if its due date is a whole number of intervals from `startMs`.
   return (dueMs + calendar.offsetMs - stepMs - schedule.startMs) % schedule.everyMs === 0;
 }
 
-function dueMsAfter({ timeMs, dateMs }: State, waiting: Waiting, stepMs: number): number {
+function dueMsAfter({ timeMs, dateMs }: State, waiting: PendingPublish, stepMs: number): number {
   const dueMs = Math.max(UNTIMED + 1, waiting.dueMs - stepMs);
-  if (!(waiting instanceof Repeating) || stepMs > -RETIMED_FROM_MS || dueMs <= timeMs) return dueMs;
+  if (!(waiting instanceof RepeatingPublish) || stepMs > -RETIMED_FROM_MS || dueMs <= timeMs) return dueMs;
   // Recompute the schedule's next time, which was computed with the wrong clock and could be a year away.
   const { schedule } = waiting;
   const { startMs } = schedule;

@@ -2,23 +2,29 @@
  * Estimates, for admission control, the resources that a delayed publish needs: its stored body now, and its
  * messages later.
  */
-import { OPEN_LOGIN } from "../../../base/access/model.js";
+import { OPEN_IDENTITY } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
-import type { Actor } from "../../access/commands.js";
+import type { CommandActor } from "../../access/commands.js";
 import type { Failed } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
 import { INLINE_BYTES_MAX } from "../../footprint.js";
 import { JITTER_BYTES, type Needs } from "../../needs.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
-import { checkKey, checkShares, demandTopic, isReceived, lastRetained } from "../../topics/rules/growth.js";
+import {
+  checkIdempotencyKey,
+  checkSharedSubscriptions,
+  demandTopic,
+  isReceived,
+  lastRetained,
+} from "../../topics/rules/growth.js";
 import type { IdempotencyRecord } from "../../topics/topic-records.js";
 import type { DelayCommand, RecurCommand } from "../commands.js";
 import { delayCost, delayedTopicCost } from "../costs.js";
-import { bodyLengthOf, type DelayBody, loginLengthOf } from "../delay-records.js";
-import { Repeating, type Waiting } from "../delays.js";
+import { bodyLengthOf, type DelayBody, identityLengthOf } from "../delay-records.js";
+import { type PendingPublish, RepeatingPublish } from "../delays.js";
 
-export type ActedDelay = DelayCommand & { readonly actor?: Actor };
+export type DelayWithActor = DelayCommand & { readonly actor?: CommandActor };
 
 const TOO_FAR: Failed = Object.freeze({
   kind: "failed",
@@ -40,15 +46,22 @@ export const RECUR_GROWTH: GrowthRules<RecurCommand> = {
   },
 };
 
-export function bodyOf(command: ActedDelay): DelayBody {
+export function delayBodyOf(command: DelayWithActor): DelayBody {
   const { clientId, publisher, autoCreate, expirySeconds, messages, actor } = command;
-  return { login: actor?.login ?? OPEN_LOGIN, clientId, publisher, autoCreate, expirySeconds, messages };
+  return {
+    identity: actor?.identity ?? OPEN_IDENTITY,
+    clientId,
+    publisher,
+    autoCreate,
+    expirySeconds,
+    messages,
+  };
 }
 
 /**
  * Returns the stored result for the command's idempotency key, or `undefined` if the key is absent or new.
  */
-export function firstAnswerTo(
+export function originalDelayResult(
   state: State,
   { topic, idempotency }: DelayCommand,
 ): IdempotencyRecord | undefined {
@@ -56,11 +69,11 @@ export function firstAnswerTo(
   return state.idempotency.find(NO_TOPIC_ID, `${topic}\n${idempotency.key}`, state.timeMs);
 }
 
-export function checkDelay(state: State, command: ActedDelay, needs: Needs): void {
-  if (isReceived(state, command, needs) || firstAnswerTo(state, command) !== undefined) return;
+export function checkDelay(state: State, command: DelayWithActor, needs: Needs): void {
+  if (isReceived(state, command, needs) || originalDelayResult(state, command) !== undefined) return;
   const { topic, key, messages, autoCreate, idempotency } = command;
   const { delays } = state;
-  const body = bodyOf(command);
+  const body = delayBodyOf(command);
   const bodyBytes = bodyLengthOf(body);
   const write = {
     topic,
@@ -69,9 +82,10 @@ export function checkDelay(state: State, command: ActedDelay, needs: Needs): voi
     delay: { key, bodyBytes, refusal: refusalOfTime(state, command) },
   };
   needs.writes.push(write);
-  needs.causedBytes += loginLengthOf(body.login);
-  if (idempotency !== null) checkKey(state, { ...idempotency, key: `${topic}\n${idempotency.key}` }, needs);
-  checkShares(state, write, state.topics.byName(topic), needs);
+  needs.causedBytes += identityLengthOf(body.identity);
+  if (idempotency !== null)
+    checkIdempotencyKey(state, { ...idempotency, key: `${topic}\n${idempotency.key}` }, needs);
+  checkSharedSubscriptions(state, write, state.topics.byName(topic), needs);
   const replaced = delays.find(topic, key);
   const count = messages.length - (replaced?.count ?? 0);
   const more = bodyBytes - (replaced?.bodyBytes ?? 0);
@@ -95,7 +109,7 @@ function refusalOfTime({ timeMs, dateMs }: State, { delayMs, atMs }: DelayComman
   return Math.floor(Math.max(delayMs, atMs - nowMs) / DAY_MS) > limits.delayDaysMax ? TOO_FAR : null;
 }
 
-function memoryOf(command: DelayCommand, bodyBytes: number, replaced: Waiting | undefined): number {
+function memoryOf(command: DelayCommand, bodyBytes: number, replaced: PendingPublish | undefined): number {
   const retains = lastRetained(command.messages) !== undefined;
   const bytes =
     delayCost(command, bodyBytes, retains) + copiesOf(bodyBytes, retains && command.schedule !== undefined);
@@ -103,7 +117,7 @@ function memoryOf(command: DelayCommand, bodyBytes: number, replaced: Waiting | 
   return (
     bytes -
     replaced.memoryBytes -
-    copiesOf(replaced.bodyBytes, replaced.retains && replaced instanceof Repeating)
+    copiesOf(replaced.bodyBytes, replaced.retains && replaced instanceof RepeatingPublish)
   );
 }
 
@@ -111,6 +125,6 @@ function memoryOf(command: DelayCommand, bodyBytes: number, replaced: Waiting | 
  * Returns the extra bytes charged for copies of a body. A large body is counted twice, and so is the retained
  * message that exists alongside a schedule's own body. See `chargedBytesOf`.
  */
-function copiesOf(bodyBytes: number, isKeptBeside: boolean): number {
-  return bodyBytes * (Number(bodyBytes > INLINE_BYTES_MAX) + 2 * Number(isKeptBeside));
+function copiesOf(bodyBytes: number, hasRetainedCopy: boolean): number {
+  return bodyBytes * (Number(bodyBytes > INLINE_BYTES_MAX) + 2 * Number(hasRetainedCopy));
 }

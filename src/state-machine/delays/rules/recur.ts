@@ -4,7 +4,7 @@ import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../.
 import type { State } from "../../state.js";
 import type { Occurrence, RecurCommand } from "../commands.js";
 import { decodeBody } from "../delay-records.js";
-import type { Repeating } from "../delays.js";
+import type { RepeatingPublish } from "../delays.js";
 import { isLate, isRepeat, lastOnGrid, nextOnGrid, UNTIMED } from "../schedule-times.js";
 import { publishDue, publishWaiting } from "./delay-commands.js";
 import { waitsForDate } from "./follow-dates.js";
@@ -15,14 +15,14 @@ import { waitsForDate } from "./follow-dates.js";
  */
 const DELAYS_PER_COMMAND = { messages: 1_024, bytes: 1024 * 1024 } as const;
 
-interface Owed {
-  readonly waiting: Repeating;
+interface PendingOccurrence {
+  readonly waiting: RepeatingPublish;
   /** The most recent scheduled time that has already passed. */
   readonly lastMs: number;
   readonly followingMs: number;
 }
 
-export function behaviourOfRecur({ delaysThroughMs }: RecurCommand): number {
+export function clusterVersionOfRecur({ delaysThroughMs }: RecurCommand): number {
   return delaysThroughMs === undefined ? SCHEDULES_SINCE : LATE_OCCURRENCES_SINCE;
 }
 
@@ -31,10 +31,10 @@ export function behaviourOfRecur({ delaysThroughMs }: RecurCommand): number {
  * opens a valve and another closes it, the valve thus ends in the same state as without an outage.
  */
 export function applyRecur(state: State, command: RecurCommand, effects: EffectList): CommandResult {
-  if (state.behaviour < behaviourOfRecur(command)) return UPGRADE_PENDING;
+  if (state.clusterVersion < clusterVersionOfRecur(command)) return UPGRADE_PENDING;
   const { delays } = state;
-  const all = command.occurrences.flatMap((occurrence) => owed(state, occurrence) ?? []);
-  const isOrdered = state.behaviour >= LATE_OCCURRENCES_SINCE;
+  const all = command.occurrences.flatMap((occurrence) => pendingOccurrenceOf(state, occurrence) ?? []);
+  const isOrdered = state.clusterVersion >= LATE_OCCURRENCES_SINCE;
   if (isOrdered)
     all.sort((one, other) => one.lastMs - other.lastMs || one.waiting.number - other.waiting.number);
   const { messages, bytes } = delays;
@@ -62,22 +62,25 @@ export function applyRecur(state: State, command: RecurCommand, effects: EffectL
  * Publishes one occurrence of a schedule, unless it has expired or is a duplicate caused by setting the
  * clocks back.
  */
-function occur(state: State, waiting: Repeating, dueMs: number, effects: EffectList): void {
-  const { behaviour, calendar, delays } = state;
+function occur(state: State, waiting: RepeatingPublish, dueMs: number, effects: EffectList): void {
+  const { clusterVersion, calendar, delays } = state;
   const { schedule } = waiting;
   // Exclude interval schedules without an explicit start, for which `waitsForDate` is true only by
   // coincidence.
   const isPlainPeriod = "everyMs" in schedule && schedule.startMs === schedule.everyMs;
-  if (behaviour >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
+  if (clusterVersion >= LAST_OCCURRENCE_SINCE && !isPlainPeriod && waitsForDate(state, waiting)) {
     const dateMs = Math.max(1, dueMs + calendar.offsetMs);
     if (isRepeat(dateMs, waiting.lastDateMs)) return;
     waiting.lastDateMs = dateMs;
   }
-  const isExpired = behaviour >= LATE_OCCURRENCES_SINCE && hasExpired(waiting, dueMs, state.timeMs);
+  const isExpired = clusterVersion >= LATE_OCCURRENCES_SINCE && hasExpired(waiting, dueMs, state.timeMs);
   delays.tally[isExpired ? "expired" : publishWaiting(state, waiting, effects, dueMs)] += waiting.count;
 }
 
-function owed({ delays, timeMs }: State, { number, dueMs, nextMs, lastMs = dueMs }: Occurrence): Owed | null {
+function pendingOccurrenceOf(
+  { delays, timeMs }: State,
+  { number, dueMs, nextMs, lastMs = dueMs }: Occurrence,
+): PendingOccurrence | null {
   const waiting = delays.schedules.get(number);
   if (waiting === undefined || waiting.dueMs !== dueMs || dueMs > timeMs) return null;
   const { schedule } = waiting;
@@ -93,7 +96,7 @@ function owed({ delays, timeMs }: State, { number, dueMs, nextMs, lastMs = dueMs
   };
 }
 
-function hasExpired(waiting: Repeating, dueMs: number, nowMs: number): boolean {
+function hasExpired(waiting: RepeatingPublish, dueMs: number, nowMs: number): boolean {
   if (!isLate(dueMs, nowMs)) return false;
   const { expirySeconds } = decodeBody(waiting.body, nowMs);
   return expirySeconds !== null && nowMs - dueMs > 1_000 * expirySeconds;
@@ -104,8 +107,8 @@ function hasExpired(waiting: Repeating, dueMs: number, nowMs: number): boolean {
  * outage, they would otherwise be published before earlier occurrences of schedules, whose times only the
  * leader can compute.
  */
-export function holdsDelays({ behaviour, delays, timeMs }: State): boolean {
-  if (behaviour < LATE_OCCURRENCES_SINCE || delays.schedules.size === 0) return false;
+export function holdsDelays({ clusterVersion, delays, timeMs }: State): boolean {
+  if (clusterVersion < LATE_OCCURRENCES_SINCE || delays.schedules.size === 0) return false;
   const dueMs = delays.nextDueMs();
   return dueMs !== 0 && isLate(dueMs, timeMs);
 }
@@ -114,7 +117,7 @@ export function holdsDelays({ behaviour, delays, timeMs }: State): boolean {
  * Returns whether a full retention budget blocks a schedule. One-time delayed publishes may exceed a budget,
  * but a schedule would exceed it without limit.
  */
-function exceedsBudget({ retention }: State, { topic }: Repeating): boolean {
+function exceedsBudget({ retention }: State, { topic }: RepeatingPublish): boolean {
   const rule = retention.mayRefuse ? retention.current.matching(topic)[0] : undefined;
   return rule !== undefined && retention.isRefusing(rule);
 }
@@ -124,15 +127,15 @@ function exceedsBudget({ retention }: State, { topic }: Repeating): boolean {
  * it does not change the state.
  */
 export interface SchedulesView {
-  byNumber(number: number): Repeating | undefined;
+  byNumber(number: number): RepeatingPublish | undefined;
   /**
    * Returns the earliest due time among the schedules that `takeDue` has not returned, or 0 if there is none.
    */
   nextDueMs(): number;
   /** Removes and returns a schedule that is due. Each occurrence is returned at least once. */
-  takeDue(nowMs: number): Repeating | undefined;
-  putBack(schedule: Repeating): void;
-  exceedsBudget(schedule: Repeating): boolean;
+  takeDue(nowMs: number): RepeatingPublish | undefined;
+  putBack(schedule: RepeatingPublish): void;
+  exceedsBudget(schedule: RepeatingPublish): boolean;
   holdsDelays(): boolean;
 }
 

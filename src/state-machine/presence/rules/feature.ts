@@ -4,7 +4,7 @@ import { PRESENCE_SINCE } from "../../behaviour.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { ANNOUNCE_CLIENTS_CODEC, HOLD_PRESENCE_CODEC, RELEASE_PRESENCE_CODEC } from "../codec.js";
 import type { PresenceCommand } from "../commands.js";
-import type { Presences } from "../presences.js";
+import type { PresenceTable } from "../presences.js";
 import { ANNOUNCE_GROWTH, HOLD_GROWTH } from "./growth.js";
 import {
   applyAnnounceClients,
@@ -14,7 +14,7 @@ import {
 } from "./presence-commands.js";
 
 interface PresenceQueries {
-  readonly presences: Pick<Presences, "size" | "holders" | "announcesClients" | "byTopic" | "all">;
+  readonly presences: Pick<PresenceTable, "size" | "holders" | "announcesClients" | "byTopic" | "all">;
 }
 
 export const PRESENCE = {
@@ -22,8 +22,8 @@ export const PRESENCE = {
     "hold-presence": {
       since: () => PRESENCE_SINCE,
       codec: HOLD_PRESENCE_CODEC,
-      right: ({ access }, login, { topic, clientId }) =>
-        access.rightsOf(login, clientId).mayWrite(topic, clientId),
+      isAuthorized: ({ access }, identity, { topic, clientId }) =>
+        access.permissionsOf(identity, clientId).mayWrite(topic, clientId),
       growth: HOLD_GROWTH,
       outlivesDeadline: () => false,
       apply: applyHold,
@@ -31,7 +31,7 @@ export const PRESENCE = {
     "release-presence": {
       since: () => PRESENCE_SINCE,
       codec: RELEASE_PRESENCE_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => true,
       apply: applyReleasePresence,
@@ -39,7 +39,7 @@ export const PRESENCE = {
     "announce-clients": {
       since: () => PRESENCE_SINCE,
       codec: ANNOUNCE_CLIENTS_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: ANNOUNCE_GROWTH,
       outlivesDeadline: () => false,
       apply: applyAnnounceClients,
@@ -52,7 +52,7 @@ export const PRESENCE = {
   }),
   memoryBytes: ({ presences }) => presences.memoryBytes,
   nextDueMs: ({ presences }) => presences.nextDueMs(),
-  dueNeedsRoom: true,
+  dueNeedsCapacity: true,
   runDue: endDuePresences,
   queries: ({ presences }): PresenceQueries => ({ presences }),
   metrics(metrics, view) {

@@ -16,8 +16,8 @@ export const HOLD_GROWTH: GrowthRules<HoldPresenceCommand> = {
     const isPresent = presences.byTopic(name) !== undefined;
     needs.grow("session", COSTS.holder + (isPresent ? 0 : COSTS.presence + textCost(name)));
     if (isPresent && retained.has(topic?.id ?? 0, timeMs)) return;
-    needs.writes.push({ topic: name, autoCreate, messages: [], isOwed: true });
-    const quotedBytes = Buffer.byteLength(JSON.stringify([actor?.login?.user, info]));
+    needs.writes.push({ topic: name, autoCreate, messages: [], isBrokerInitiated: true });
+    const quotedBytes = Buffer.byteLength(JSON.stringify([actor?.identity?.user, info]));
     needs.causedBytes += quotedBytes;
     // Count the payload twice, as for any large message body. See `chargedBytesOf`.
     needs.grow("session", MESSAGE_COST + 2 * quotedBytes);
@@ -33,10 +33,10 @@ export const ANNOUNCE_GROWTH: GrowthRules<AnnounceClientsCommand> = {
   disk: ({ isOn }) => (isOn ? "takes" : "none"),
   check(state, { isOn }, needs) {
     if (!isOn || state.presences.announcesClients) return;
-    for (const { clientId, login, owner } of state.sessions.all()) {
+    for (const { clientId, identity, owner } of state.sessions.all()) {
       if (owner === null) continue;
-      needs.grow("lasting", announcementCost(state, clientId, login.user));
-      needs.causedBytes += announcedBytes(clientId, login.user);
+      needs.grow("lasting", announcementCost(state, clientId, identity.user));
+      needs.causedBytes += announcedBytes(clientId, identity.user);
     }
   },
 };

@@ -5,11 +5,11 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import { CLIENTS_PREFIX, clientTopicOf } from "../../../base/topic-names/topic-name.js";
-import type { Actor } from "../../access/commands.js";
+import type { CommandActor } from "../../access/commands.js";
 import { PRESENCE_SINCE } from "../../behaviour.js";
 import type { Envelope } from "../../command.js";
 import { type CommandResult, DONE, type EffectList, ownerOf, UPGRADE_PENDING } from "../../effects.js";
-import { nodeOf } from "../../sessions/rules/node-commands.js";
+import { ensureNode } from "../../sessions/rules/node-commands.js";
 import type { State } from "../../state.js";
 import { NO_PROPERTIES } from "../../topics/commands.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
@@ -32,20 +32,20 @@ const ENCODER = new TextEncoder();
  */
 export function applyHold(
   state: State,
-  command: HoldPresenceCommand & { readonly actor?: Actor },
+  command: HoldPresenceCommand & { readonly actor?: CommandActor },
   effects: EffectList,
   envelope: Envelope,
 ): CommandResult {
   // Register the process, so that its failure is detected even if its `node-up` command has not been applied.
-  const { owner } = nodeOf(state, envelope.origin, envelope.incarnation, effects);
+  const { owner } = ensureNode(state, envelope.origin, envelope.incarnation, effects);
   const { presences, timeMs } = state;
   const { topic, hold, graceMs, info, autoCreate } = command;
-  if (state.behaviour < PRESENCE_SINCE) return UPGRADE_PENDING;
+  if (state.clusterVersion < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (presences.has(owner, hold)) return DONE;
   const present = presences.byTopic(topic);
   // Publish the retained message for a new presence, or again if someone has deleted it in the meantime.
   if (present === undefined || !state.retained.has(state.topics.byName(topic)?.id ?? 0, timeMs)) {
-    const user = command.actor?.login?.user ?? "";
+    const user = command.actor?.identity?.user ?? "";
     const result = retain(state, topic, { user, since: state.dateMs, info }, effects, { autoCreate, user });
     if (result.kind !== "published") return result;
   }
@@ -82,7 +82,7 @@ export function endDuePresences(state: State, effects: EffectList): void {
  */
 export function applyAnnounceClients(state: State, { isOn }: AnnounceClientsCommand): CommandResult {
   const { presences, sessions, retained } = state;
-  if (state.behaviour < PRESENCE_SINCE) return UPGRADE_PENDING;
+  if (state.clusterVersion < PRESENCE_SINCE) return UPGRADE_PENDING;
   if (isOn === presences.announcesClients) return DONE;
   presences.announcesClients = isOn;
   if (isOn) for (const session of sessions.page(0, sessions.size)) presences.noteClient(session, null, true);
@@ -142,7 +142,7 @@ function retain(
       publisher: 0,
       receipt: null,
       onBehalfOf: user,
-      isOwed: true,
+      isBrokerInitiated: true,
     },
     effects,
   );

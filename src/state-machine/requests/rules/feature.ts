@@ -19,9 +19,9 @@ export function applyReply(
   command: ReplyCommand & Charged,
   effects: EffectList,
 ): CommandResult {
-  if (state.behaviour < REQUESTS_SINCE) return UPGRADE_PENDING;
+  if (state.clusterVersion < REQUESTS_SINCE) return UPGRADE_PENDING;
   const { topic, message, onBehalfOf, actor } = command;
-  effects.replied(topic, message, onBehalfOf ?? actor?.login?.user ?? "");
+  effects.replied(topic, message, onBehalfOf ?? actor?.identity?.user ?? "");
   const head = state.nextPosition - 1;
   return {
     kind: "published",
@@ -42,7 +42,7 @@ export const REQUESTS = {
       since: () => REQUESTS_SINCE,
       codec: REPLY_CODEC,
       // A reply needs no permission, because only a client that could read the request knows the reply topic.
-      right: () => true,
+      isAuthorized: () => true,
       growth: { ...NO_GROWTH, disk: () => "takes" },
       // Submit a reply even after a stall. A late reply is harmless, and a client would not resend one with
       // QoS 0.

@@ -25,7 +25,7 @@ export function chargeBudget({ retention }: State, topic: Topic, messages: reado
 
 export function exceedsBudget(state: State, write: TopicWrite): boolean {
   const { retention, topics, retained, timeMs } = state;
-  if (!retention.mayRefuse || write.isOwed === true) return false;
+  if (!retention.mayRefuse || write.isBrokerInitiated === true) return false;
   const [first, second] = write.messages;
   const topic = topics.byName(write.topic);
   const rule = topic === undefined ? retention.current.matching(write.topic)[0] : retention.current.of(topic);

@@ -4,7 +4,7 @@ import { RETENTION_RULES_SINCE } from "../../behaviour.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.js";
 import type { RetentionCommand } from "../commands.js";
-import { type RetentionRules, ruleCost } from "../retention-rules.js";
+import { type RetentionRules, retentionRuleCost } from "../retention-rules.js";
 import { applyChange, applyMeasure, sinceOfSet } from "./rule-commands.js";
 
 interface RetentionQueries {
@@ -16,13 +16,13 @@ export const RETENTION = {
     "set-retention": {
       since: sinceOfSet,
       codec: SET_RETENTION_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: {
         ...FREES_DISK,
         // Count a new rule as temporary growth, which is accepted for longer when memory is low. A rule that
         // empties topics is a way to free memory.
         check({ retention }, { rule: { filter } }, needs) {
-          if (retention.get(filter) === undefined) needs.grow("passing", ruleCost(filter));
+          if (retention.get(filter) === undefined) needs.grow("passing", retentionRuleCost(filter));
         },
       },
       outlivesDeadline: () => false,
@@ -31,7 +31,7 @@ export const RETENTION = {
     "remove-retention": {
       since: () => RETENTION_RULES_SINCE,
       codec: REMOVE_RETENTION_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: FREES_DISK,
       outlivesDeadline: () => false,
       apply: applyChange,
@@ -39,7 +39,7 @@ export const RETENTION = {
     "measure-budgets": {
       since: () => RETENTION_RULES_SINCE,
       codec: MEASURE_BUDGETS_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyMeasure,

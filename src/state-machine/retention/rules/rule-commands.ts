@@ -24,14 +24,14 @@ export function sinceOfSet({ rule }: SetRetentionCommand): number {
 }
 
 /** Validates a change to the retention rules, and returns the result that applying it would have. */
-export function checkChange(
+export function checkRetentionChange(
   {
-    behaviour,
+    clusterVersion,
     retention,
-  }: { readonly behaviour: number; readonly retention: Pick<RetentionRules, "get" | "size"> },
+  }: { readonly clusterVersion: number; readonly retention: Pick<RetentionRules, "get" | "size"> },
   change: RetentionChange,
 ): CommandResult {
-  if (behaviour < (change.kind === "set-retention" ? sinceOfSet(change) : RETENTION_RULES_SINCE))
+  if (clusterVersion < (change.kind === "set-retention" ? sinceOfSet(change) : RETENTION_RULES_SINCE))
     return UPGRADE_PENDING;
   const { filter } = change.kind === "set-retention" ? change.rule : change;
   if (!isTopicFilter(filter)) return { kind: "failed", code: "invalid_filter" };
@@ -59,7 +59,7 @@ function faultOf({ filter, ageMs, bytes, last, whenFull }: RetentionRule): strin
 }
 
 export function applyChange(state: State, change: RetentionChange): CommandResult {
-  const result = checkChange(state, change);
+  const result = checkRetentionChange(state, change);
   if (result.kind === "failed") return result;
   if (change.kind === "set-retention") state.retention.set(change.rule, () => state.takeSource());
   else state.retention.remove(change.filter);

@@ -7,12 +7,12 @@ import {
   ACCESS_SINCE,
   DEADLINES_SINCE,
   EDGES_SINCE,
-  FIRST_BEHAVIOUR,
+  FIRST_CLUSTER_VERSION,
+  HISTORY_SINCE,
   INFLIGHT_TABLE_SINCE,
   LOGIN_SERVICES_SINCE,
-  PAST_SINCE,
   PRESENCE_SINCE,
-  SHARE_WINDOWS_SINCE,
+  SHARED_WINDOWS_SINCE,
 } from "../../behaviour.js";
 import type { SessionOwner } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
@@ -63,47 +63,47 @@ export const SESSIONS = {
     "open-session": {
       since: sinceOfOpen,
       codec: OPEN_SESSION_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: OPEN_SESSION_GROWTH,
       outlivesDeadline: () => false,
       apply: applyOpen,
     },
     "close-session": {
-      since: ({ reason }) => (reason === undefined ? FIRST_BEHAVIOUR : PRESENCE_SINCE),
+      since: ({ reason }) => (reason === undefined ? FIRST_CLUSTER_VERSION : PRESENCE_SINCE),
       codec: CLOSE_SESSION_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => true,
       apply: applyClose,
     },
     "displace-session": {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: DISPLACE_SESSION_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyDisplace,
     },
     subscribe: {
-      since: ({ pastAfter }) => (pastAfter === undefined ? FIRST_BEHAVIOUR : PAST_SINCE),
+      since: ({ historyAfter }) => (historyAfter === undefined ? FIRST_CLUSTER_VERSION : HISTORY_SINCE),
       codec: SUBSCRIBE_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: SUBSCRIBE_GROWTH,
       outlivesDeadline: () => false,
       apply: applySubscribe,
     },
     unsubscribe: {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: UNSUBSCRIBE_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyUnsubscribe,
     },
     release: {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: RELEASE_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyRelease,
@@ -111,23 +111,23 @@ export const SESSIONS = {
     progress: {
       since: sinceOfProgress,
       codec: PROGRESS_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => true,
       apply: applyProgress,
     },
     "node-up": {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: NODE_UP_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => true,
       apply: applyNodeUp,
     },
     "node-down": {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: NODE_DOWN_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyNodeDown,
@@ -135,7 +135,7 @@ export const SESSIONS = {
     "admit-edge": {
       since: () => EDGES_SINCE,
       codec: ADMIT_EDGE_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyAdmitEdge,
@@ -179,15 +179,17 @@ export const SESSIONS = {
   ],
 } satisfies Feature<SessionCommand, SessionQueries>;
 
-function sinceOfOpen({ arrivedMs, withoutTopic, login }: OpenSessionCommand): number {
-  if (login?.by === "service") return LOGIN_SERVICES_SINCE;
+function sinceOfOpen({ arrivedMs, withoutTopic, identity }: OpenSessionCommand): number {
+  if (identity?.by === "service") return LOGIN_SERVICES_SINCE;
   if (arrivedMs !== undefined) return DEADLINES_SINCE;
   if (withoutTopic) return PRESENCE_SINCE;
-  return login === undefined ? FIRST_BEHAVIOUR : ACCESS_SINCE;
+  return identity === undefined ? FIRST_CLUSTER_VERSION : ACCESS_SINCE;
 }
 
 function sinceOfProgress({ entries }: ProgressCommand): number {
   if (entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
-    return SHARE_WINDOWS_SINCE;
-  return entries.some(({ inflight }) => inflight !== undefined) ? INFLIGHT_TABLE_SINCE : FIRST_BEHAVIOUR;
+    return SHARED_WINDOWS_SINCE;
+  return entries.some(({ inflight }) => inflight !== undefined)
+    ? INFLIGHT_TABLE_SINCE
+    : FIRST_CLUSTER_VERSION;
 }

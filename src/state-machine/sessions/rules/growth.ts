@@ -1,5 +1,5 @@
 /** Estimates, for admission control, the resources that connections and subscriptions need. */
-import { OPEN_LOGIN } from "../../../base/access/model.js";
+import { OPEN_IDENTITY } from "../../../base/access/model.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
@@ -9,12 +9,12 @@ import { announcementCost } from "../../presence/costs.js";
 import type { State } from "../../state.js";
 import { checkWrite, demandTopic } from "../../topics/rules/growth.js";
 import type { OpenSessionCommand, SubscribeCommand, Will } from "../commands.js";
-import { loginCost, passCost, sessionCost, subscriptionsCost, willCost } from "../costs.js";
+import { identityCost, passCost, sessionCost, subscriptionsCost, willCost } from "../costs.js";
 import type { SessionState } from "../session-state.js";
 import { willBytesOf } from "../sessions.js";
 import { areSameTerms } from "../subscription.js";
-import { publishOf } from "./session-lifecycle.js";
-import { keyOf } from "./subscription-commands.js";
+import { willPublishOf } from "./session-lifecycle.js";
+import { subscriptionKeyOf } from "./subscription-commands.js";
 
 /**
  * The memory that a session's unfinished deliveries of retained messages may use before admission control
@@ -31,10 +31,10 @@ export const SUBSCRIBE_GROWTH: GrowthRules<SubscribeCommand> = { disk: () => "ta
  * not created yet, and a client may connect even when the node is at its topic limit.
  */
 function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): void {
-  const { clientId, will, login } = command;
+  const { clientId, will, identity } = command;
   const { sessions, sessionsMax, willBytesMax } = state;
   const known = sessions.byClientId(clientId);
-  needs.user = login?.user ?? "";
+  needs.user = identity?.user ?? "";
   needs.memory = memoryOfOpen(state, command, known);
   needs.causedBytes +=
     state.delays.wills.get(willKeyOf(clientId))?.bodyBytes ?? willBytesOf(known?.will ?? null);
@@ -47,7 +47,7 @@ function checkOpen(state: State, command: OpenSessionCommand, needs: Needs): voi
   );
   // Give a resumed persistent session the higher quota, so that a device that reconnects with its will
   // message can still reach its backlog.
-  for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isKept === true });
+  for (const demand of own.demands) needs.demands.push({ ...demand, isWork: known?.isPersistent === true });
 }
 
 function memoryOfOpen(
@@ -55,22 +55,22 @@ function memoryOfOpen(
   command: OpenSessionCommand,
   known: SessionState | undefined,
 ): Growth | null {
-  const { clientId, expirySeconds, will, login = OPEN_LOGIN } = command;
-  const moreGrants = Math.max(0, loginCost(login) - loginCost(known?.login ?? OPEN_LOGIN));
+  const { clientId, expirySeconds, will, identity = OPEN_IDENTITY } = command;
+  const moreGrants = Math.max(0, identityCost(identity) - identityCost(known?.identity ?? OPEN_IDENTITY));
   const isAnnounced = state.presences.announcesClients && command.withoutTopic !== true;
   const bytes =
     (known === undefined ? sessionCost(clientId) : 0) +
     moreGrants +
     chargedWillBytes(will) +
     (will !== null && state.topics.isNew(will.topic) ? state.alarms.costOfName(will.topic) : 0) +
-    (isAnnounced ? announcementCost(state, clientId, login.user) : 0);
-  const isNewlyKept = expirySeconds > 0 && known?.isKept !== true;
-  if (isNewlyKept) return { kind: "lasting", bytes };
+    (isAnnounced ? announcementCost(state, clientId, identity.user) : 0);
+  const isNewlyPersistent = expirySeconds > 0 && known?.isPersistent !== true;
+  if (isNewlyPersistent) return { kind: "lasting", bytes };
   if (will === null || isHarmless(state, will))
     return bytes === 0 ? null : { kind: "session", bytes, leavesNothing: true };
   // Count a will message for a new topic as permanent growth. A client that kept reconnecting with new will
   // topics could otherwise fill the memory reserved for connections with topics.
-  const leavesTopic = !known?.isKept && state.topics.byName(will.topic) === undefined;
+  const leavesTopic = !known?.isPersistent && state.topics.byName(will.topic) === undefined;
   const more = bytes - freedBytes(state, known?.will ?? null);
   return more > 0 ? { kind: leavesTopic ? "lasting" : "session", bytes: more } : null;
 }
@@ -90,7 +90,7 @@ function chargedWillBytes(will: Will | null): number {
 function freedBytes(state: State, will: Will | null): number {
   if (will === null) return 0;
   const left = new Needs();
-  checkWrite(state, publishOf(will, 0, state.timeMs), left);
+  checkWrite(state, willPublishOf(will, 0, state.timeMs), left);
   return Math.max(0, chargedWillBytes(will) - (left.memory?.bytes ?? 0));
 }
 
@@ -107,24 +107,27 @@ function isHarmless({ topics, retained, timeMs }: State, will: Will): boolean {
 function checkSubscribe(state: State, command: SubscribeCommand, needs: Needs): void {
   const session = state.sessions.byNumber(command.session);
   if (session === undefined) return;
-  needs.user = session.login.user;
-  const rights = state.access.rightsOf(session.login, session.clientId);
+  needs.user = session.identity.user;
+  const permissions = state.access.permissionsOf(session.identity, session.clientId);
   // Measure the filters after restricting them to the user's permissions, because even a one-character filter
   // is stored with each grant that it covers.
-  const asked = command.subscriptions.map((options) => rights.narrow(options));
+  const asked = command.subscriptions.map((options) => permissions.narrow(options));
   const standing = new Map(
-    session.subscriptions.filter((it) => it.stands).map((it) => [keyOf(it.filter, it.share), it]),
+    session.subscriptions.filter((it) => it.stands).map((it) => [subscriptionKeyOf(it.filter, it.share), it]),
   );
   // Count only new and changed subscriptions, because many clients resubscribe on every connection. A
   // subscription with changed options is stored alongside the old one for a while.
-  const added = asked.filter(({ filter, share }) => !standing.has(keyOf(filter, share)));
+  const added = asked.filter(({ filter, share }) => !standing.has(subscriptionKeyOf(filter, share)));
   const changed = asked.filter((options) => {
-    const present = standing.get(keyOf(options.filter, options.share));
+    const present = standing.get(subscriptionKeyOf(options.filter, options.share));
     return present !== undefined && !areSameTerms(present, options);
   });
   const shares = added.filter(({ filter, share }) => share !== "" && !state.shares.has(share, filter));
-  needs.grow(session.isKept ? "lasting" : "session", subscriptionsCost(added) + COSTS.share * shares.length);
-  const passBytes = session.isKept ? passCost({ subscriptions: asked }) : 0;
+  needs.grow(
+    session.isPersistent ? "lasting" : "session",
+    subscriptionsCost(added) + COSTS.share * shares.length,
+  );
+  const passBytes = session.isPersistent ? passCost({ subscriptions: asked }) : 0;
   const bytes = passBytes + subscriptionsCost(changed);
   if (added.length > 0 || bytes + session.passes.length * passBytes >= FEW_PASSES_BYTES)
     needs.grow("session", bytes);

@@ -1,5 +1,5 @@
 import type { Loader, Loading } from "../../feature.js";
-import { corrupt, type Meta, numberOf, type StateRecord } from "../../records/records.js";
+import { corruptStateError, type Meta, recordNumberOf, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
 import { sessionCost, subscriptionsCost, willCost } from "../costs.js";
 import { ENDED_CONNECTIONS_PREFIX } from "../ended-connections.js";
@@ -32,8 +32,8 @@ export class SessionLoader implements Loader {
   take(record: StateRecord): boolean {
     const { key, value } = record;
     const { endedConnections, nodes, origins } = this.#state;
-    if (key.startsWith("s/")) this.#takeSession(decodeSession(numberOf("s", key), value));
-    else if (key.startsWith("p/")) this.#progress.set(numberOf("p", key), decodeProgress(value));
+    if (key.startsWith("s/")) this.#takeSession(decodeSession(recordNumberOf("s", key), value));
+    else if (key.startsWith("p/")) this.#progress.set(recordNumberOf("p", key), decodeProgress(value));
     else if (key.startsWith(ENDED_CONNECTIONS_PREFIX)) endedConnections.load(record);
     else if (key.startsWith(NODE_PREFIX)) nodes.load(key.slice(NODE_PREFIX.length), decodeNode(value));
     else if (key.startsWith(ORIGIN_PREFIX))
@@ -47,9 +47,9 @@ export class SessionLoader implements Loader {
     this.#sessions.sort((a, b) => a.session.number - b.session.number);
     for (const loaded of this.#sessions) this.#add(loaded);
     this.#state.passes.loaded();
-    if (this.#progress.size > 0) throw corrupt("a session is missing whose progress is there");
+    if (this.#progress.size > 0) throw corruptStateError("a session is missing whose progress is there");
     if ((this.#sessions.at(-1)?.session.number ?? 0) >= meta.nextSessionNumber) {
-      throw corrupt("a session is newer than the state");
+      throw corruptStateError("a session is newer than the state");
     }
     sessions.nextNumber = meta.nextSessionNumber;
   }
@@ -68,8 +68,8 @@ export class SessionLoader implements Loader {
     const { number } = session;
     const progress = this.#progress.get(number);
     this.#progress.delete(number);
-    if ((progress !== undefined) !== session.isKept)
-      throw corrupt(`session ${number} and its progress differ`);
+    if ((progress !== undefined) !== session.isPersistent)
+      throw corruptStateError(`session ${number} and its progress differ`);
     if (progress !== undefined) {
       session.sentThrough = progress.sentThrough;
       session.live = progress.live;
@@ -80,7 +80,7 @@ export class SessionLoader implements Loader {
     if (node !== null) {
       const owner = nodes.get(node);
       if (owner === undefined)
-        throw corrupt(`session ${number} is connected to node ${node}, which is not known`);
+        throw corruptStateError(`session ${number} is connected to node ${node}, which is not known`);
       session.owner = owner.owner;
       owner.sessions.add(session);
     }

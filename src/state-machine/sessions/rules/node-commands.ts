@@ -64,7 +64,7 @@ export function applyAdmitEdge(state: State, { name }: AdmitEdgeCommand): Comman
  * Returns the state of the node that a client is connecting to. Registers the node if its `node-up` command
  * has not been applied.
  */
-export function nodeOf(state: State, node: string, incarnation: number, effects: EffectList): NodeState {
+export function ensureNode(state: State, node: string, incarnation: number, effects: EffectList): NodeState {
   const known = state.nodes.get(node);
   if (known?.owner.incarnation === incarnation) return known;
   if (known !== undefined) endProcess(state, known, effects);

@@ -1,5 +1,5 @@
 /** Applies the session commands: connect, disconnect, takeover of a client id, and delivery progress. */
-import { type Login, OPEN_LOGIN } from "../../../base/access/model.js";
+import { type Identity, OPEN_IDENTITY } from "../../../base/access/model.js";
 import {
   ADMISSION_SINCE,
   CORRECTIONS_SINCE,
@@ -22,9 +22,9 @@ import type {
 } from "../commands.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, ownedWill, type SessionState } from "../session-state.js";
 import { willBytesOf } from "../sessions.js";
-import { nodeOf } from "./node-commands.js";
+import { ensureNode } from "./node-commands.js";
 import { displace, endConnection, endSession, replaceConnection, settle } from "./session-lifecycle.js";
-import { fitToRights, forgetPassed } from "./subscription-commands.js";
+import { forgetPassed, restrictToPermissions } from "./subscription-commands.js";
 
 const FOREIGN_SESSION: CommandResult = Object.freeze({
   kind: "failed",
@@ -60,14 +60,14 @@ export function applyOpen(
   effects: EffectList,
   envelope: Envelope,
 ): CommandResult {
-  const { clientId, login = OPEN_LOGIN, arrivedMs = state.timeMs } = command;
+  const { clientId, identity = OPEN_IDENTITY, arrivedMs = state.timeMs } = command;
   // Register the node before looking up the session, because a new incarnation closes the node's earlier
   // connections and may end this session.
-  const node = nodeOf(state, envelope.origin, envelope.incarnation, effects);
+  const node = ensureNode(state, envelope.origin, envelope.incarnation, effects);
   const known = state.sessions.byClientId(clientId);
-  if (!state.access.admits(login))
-    return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
-  if (known !== undefined && !mayTake(state, known, login, command.cleanStart)) return FOREIGN_SESSION;
+  if (!state.access.admits(identity))
+    return { kind: "failed", code: identity.user === "" ? "login_required" : "login_failed" };
+  if (known !== undefined && !mayTake(state, known, identity, command.cleanStart)) return FOREIGN_SESSION;
   // Reject a CONNECT whose arrival time is in the future. It waited at its node while the cluster restarted
   // with an earlier time, so it cannot be ordered against other connections.
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
@@ -76,19 +76,24 @@ export function applyOpen(
   const throughMs = isSameClock ? arrivedMs + ARRIVAL_SLACK_MS : takesThroughMs(state, command, envelope);
   if (knownSinceMs > throughMs) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
-  const owesWill = (known?.will ?? null) !== null || state.delays.wills.has(willKeyOf(clientId));
-  if (owesWill && effects.willBytes >= DUE_BYTES_PER_ENVELOPE_MAX && state.behaviour >= ADMISSION_SINCE)
+  const hasPendingWill = (known?.will ?? null) !== null || state.delays.wills.has(willKeyOf(clientId));
+  if (
+    hasPendingWill &&
+    effects.willBytes >= DUE_BYTES_PER_ENVELOPE_MAX &&
+    state.clusterVersion >= ADMISSION_SINCE
+  )
     return TOO_MANY_WILLS;
   // Force a clean start if the session belongs to another user, so that a client never inherits that user's
   // subscriptions and messages.
-  const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));
+  const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, identity));
   const present = known === undefined ? undefined : takeOver(state, known, cleanStart, effects);
   publishWaitingWill(state, clientId, effects);
-  const isKept = command.expirySeconds > 0;
-  const session = present ?? state.sessions.create(clientId, isKept, arrivedMs, state.head);
-  if (present === undefined && isKept && state.behaviour >= INFLIGHT_TABLE_SINCE) session.setInflight(0, []);
-  state.sessions.setLogin(session, login);
-  fitToRights(state, session);
+  const isPersistent = command.expirySeconds > 0;
+  const session = present ?? state.sessions.create(clientId, isPersistent, arrivedMs, state.head);
+  if (present === undefined && isPersistent && state.clusterVersion >= INFLIGHT_TABLE_SINCE)
+    session.setInflight(0, []);
+  state.sessions.setIdentity(session, identity);
+  restrictToPermissions(state, session);
   session.epoch += 1;
   session.expirySeconds = command.expirySeconds;
   session.endsAtMs = 0;
@@ -113,7 +118,7 @@ export function applyOpen(
 function takesThroughMs(state: State, command: OpenSessionCommand, { deadline }: Envelope): number {
   const { arrivedMs = state.timeMs, seenMs = arrivedMs } = command;
   const aheadMs = deadline?.hasOutlivedLeader ? Number.POSITIVE_INFINITY : state.lagMs;
-  const slackMs = state.behaviour >= CORRECTIONS_SINCE ? 0 : ARRIVAL_SLACK_MS;
+  const slackMs = state.clusterVersion >= CORRECTIONS_SINCE ? 0 : ARRIVAL_SLACK_MS;
   return Math.max(Math.min(seenMs, arrivedMs) + slackMs, arrivedMs - aheadMs + ARRIVAL_SLACK_MS);
 }
 
@@ -129,8 +134,8 @@ function publishWaitingWill(state: State, clientId: string, effects: EffectList)
   publishOnce(state, waiting, effects);
 }
 
-function isOfAnother(known: SessionState, login: Login): boolean {
-  return known.login.user !== "" && known.login.user !== login.user;
+function isOfAnother(known: SessionState, identity: Identity): boolean {
+  return known.identity.user !== "" && known.identity.user !== identity.user;
 }
 
 /**
@@ -138,22 +143,22 @@ function isOfAnother(known: SessionState, login: Login): boolean {
  * id equals the client's own user name. Without this, any user could lock devices out forever by leaving
  * persistent sessions under their client ids.
  */
-function mayEvict(state: State, known: SessionState, login: Login): boolean {
-  if (state.behaviour < REVOCATIONS_SINCE) return false;
-  const isBlockedOrGone = state.access.subjectsOf(known.login).length === 0;
-  return isBlockedOrGone || login.user === known.clientId;
+function mayEvict(state: State, known: SessionState, identity: Identity): boolean {
+  if (state.clusterVersion < REVOCATIONS_SINCE) return false;
+  const isBlockedOrGone = state.access.subjectsOf(known.identity).length === 0;
+  return isBlockedOrGone || identity.user === known.clientId;
 }
 
-function mayTake(state: State, known: SessionState, login: Login, cleanStart: boolean): boolean {
-  if (known.login.user !== "") return !isOfAnother(known, login) || mayEvict(state, known, login);
+function mayTake(state: State, known: SessionState, identity: Identity, cleanStart: boolean): boolean {
+  if (known.identity.user !== "") return !isOfAnother(known, identity) || mayEvict(state, known, identity);
   // Anyone may take over an anonymous client's session. Otherwise an anonymous client could block a device's
   // client id.
-  if (known.login.by !== "open" || known.subscriptions.length === 0) return true;
+  if (known.identity.by !== "open" || known.subscriptions.length === 0) return true;
   // The session was created before access control was turned on. Keep its backlog for a client that may read
   // it.
-  const rights = state.access.rightsOf(login, known.clientId);
-  if (login.user === "") return known.subscriptions.every(({ filter }) => rights.mayRead(filter));
-  return cleanStart || known.subscriptions.some(({ filter }) => rights.within(filter)?.length !== 0);
+  const permissions = state.access.permissionsOf(identity, known.clientId);
+  if (identity.user === "") return known.subscriptions.every(({ filter }) => permissions.mayRead(filter));
+  return cleanStart || known.subscriptions.some(({ filter }) => permissions.within(filter)?.length !== 0);
 }
 
 function exceedsLimits(state: State, command: OpenSessionCommand, known: SessionState | undefined): boolean {
@@ -222,7 +227,7 @@ export function applyProgress(state: State, command: ProgressCommand): CommandRe
   for (const entry of command.entries) {
     const session = state.sessions.byNumber(entry.session);
     if (session?.epoch !== entry.epoch) continue;
-    if (entry.inflight !== undefined && session.isKept) {
+    if (entry.inflight !== undefined && session.isPersistent) {
       session.setInflight(entry.source, entry.inflight.exchanges);
       state.sessions.touch(session, CHANGED_PROGRESS);
     }
@@ -235,7 +240,7 @@ export function applyProgress(state: State, command: ProgressCommand): CommandRe
 }
 
 function takeLive(state: State, session: SessionState, entry: SessionProgress): void {
-  if (!session.isKept) return;
+  if (!session.isPersistent) return;
   const through = Math.min(entry.through, state.head);
   session.sentThrough = Math.max(session.sentThrough, Math.min(entry.sentThrough, state.head));
   const inflightThrough = Math.min(entry.inflight?.through ?? 0, state.head);

@@ -80,7 +80,7 @@ export function displace(
   const { number, epoch, clientId, owner } = session;
   if (owner === null) return;
   state.presences.noteClient(session, DEPARTURES[reason]);
-  if (state.behaviour >= DEADLINES_SINCE && reason !== "revoked")
+  if (state.clusterVersion >= DEADLINES_SINCE && reason !== "revoked")
     state.endedConnections.displaced(session, state.timeMs);
   effects.displaced({ session: number, epoch, clientId, owner, reason });
 }
@@ -141,13 +141,14 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
   const { will } = session;
   if (will === null) return;
   state.sessions.setWill(session, null);
-  const { login, clientId, number } = session;
+  const { identity, clientId, number } = session;
   const mayPublish =
-    !hasLoginEnded(state, session) && state.access.rightsOf(login, clientId).mayWrite(will.topic, clientId);
+    !isIdentityRevoked(state, session) &&
+    state.access.permissionsOf(identity, clientId).mayWrite(will.topic, clientId);
   if (mayPublish && mustWait(state, effects)) delayWill(state, session, will);
   else if (
     mayPublish &&
-    applyPublish(state, publishOf(will, number, state.timeMs), effects).kind === "published"
+    applyPublish(state, willPublishOf(will, number, state.timeMs), effects).kind === "published"
   ) {
     state.wills.published += 1;
     effects.willBytes += bodyBytes(will);
@@ -163,10 +164,10 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
  * on will bytes, or earlier wills are waiting and must not be overtaken. The limit exists because one small
  * command, such as a node's startup, can make every will due.
  */
-function mustWait({ behaviour, delays }: State, { lacksRoom, willBytes }: EffectList): boolean {
+function mustWait({ clusterVersion, delays }: State, { lacksCapacity, willBytes }: EffectList): boolean {
   return (
-    behaviour >= ADMISSION_SINCE &&
-    (lacksRoom || willBytes >= DUE_BYTES_PER_ENVELOPE_MAX || delays.wills.size > 0)
+    clusterVersion >= ADMISSION_SINCE &&
+    (lacksCapacity || willBytes >= DUE_BYTES_PER_ENVELOPE_MAX || delays.wills.size > 0)
   );
 }
 
@@ -174,10 +175,14 @@ function mustWait({ behaviour, delays }: State, { lacksRoom, willBytes }: Effect
  * Converts a will message into a delayed publish that is already due, so that its session can end. The quota
  * is not checked, since the message is already in memory.
  */
-function delayWill({ delays, timeMs }: State, { login, clientId, number }: SessionState, will: Will): void {
-  const { topic, messages, autoCreate, publisher } = publishOf(will, number, timeMs);
+function delayWill(
+  { delays, timeMs }: State,
+  { identity, clientId, number }: SessionState,
+  will: Will,
+): void {
+  const { topic, messages, autoCreate, publisher } = willPublishOf(will, number, timeMs);
   const body = {
-    login,
+    identity,
     clientId,
     publisher,
     autoCreate,
@@ -192,11 +197,11 @@ function delayWill({ delays, timeMs }: State, { login, clientId, number }: Sessi
  * Returns whether the session's credentials have been revoked. A will message that was set with a stolen
  * password must not be published after the password changes.
  */
-function hasLoginEnded({ access, behaviour }: State, { login }: SessionState): boolean {
-  return behaviour >= REVOCATIONS_SINCE && login.user !== "" && !access.admits(login);
+function isIdentityRevoked({ access, clusterVersion }: State, { identity }: SessionState): boolean {
+  return clusterVersion >= REVOCATIONS_SINCE && identity.user !== "" && !access.admits(identity);
 }
 
-export function publishOf(will: Will, publisher: number, nowMs: number): Publishing {
+export function willPublishOf(will: Will, publisher: number, nowMs: number): Publishing {
   const { topic, payload, contentType, qos, retain, properties, expirySeconds } = will;
   const expiresAtMs = expirySeconds === 0 ? 0 : nowMs + expirySeconds * 1000;
   return {
@@ -207,7 +212,7 @@ export function publishOf(will: Will, publisher: number, nowMs: number): Publish
     idempotency: null,
     publisher,
     receipt: null,
-    isOwed: true,
+    isBrokerInitiated: true,
     isWill: true,
   };
 }

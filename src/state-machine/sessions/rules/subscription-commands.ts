@@ -4,11 +4,11 @@
  */
 
 import { areSameParts } from "../../../base/access/filters.js";
-import { isUnreadable, narrowedBytes, type Rights } from "../../../base/access/rights.js";
+import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../base/access/rights.js";
 import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { PAST_SINCE, ROOM_SINCE } from "../../behaviour.js";
+import { HIGHER_LIMITS_SINCE, HISTORY_SINCE } from "../../behaviour.js";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { connectedSession, type State } from "../../state.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";
@@ -24,13 +24,13 @@ type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"
 export function applySubscribe(state: State, command: SubscribeCommand): CommandResult {
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
-  const { pastAfter } = command;
+  const { historyAfter } = command;
   // Replaying history requires the session's in-flight table, which records each such delivery.
-  if (pastAfter !== undefined && (state.behaviour < PAST_SINCE || session.inflight === null))
+  if (historyAfter !== undefined && (state.clusterVersion < HISTORY_SINCE || session.inflight === null))
     return UPGRADE_PENDING;
-  const change = new SubscriptionChange(state, session, pastAfter);
-  const rights = state.access.rightsOf(session.login, session.clientId);
-  const subscriptions = command.subscriptions.map((options) => change.subscribe(rights.narrow(options)));
+  const change = new SubscriptionChange(state, session, historyAfter);
+  const permissions = state.access.permissionsOf(session.identity, session.clientId);
+  const subscriptions = command.subscriptions.map((options) => change.subscribe(permissions.narrow(options)));
   change.finish();
   return { kind: "subscribed", subscriptions };
 }
@@ -63,26 +63,26 @@ export function applyUnsubscribe(
  * Adjusts a session's subscriptions so that, for new messages, they match only the topics that the client may
  * read now. Returns whether any subscription lost access to a topic.
  */
-export function fitToRights(state: State, session: SessionState): boolean {
+export function restrictToPermissions(state: State, session: SessionState): boolean {
   if (session.subscriptions.length + session.memberships.length === 0) return false;
-  const rights = state.access.rightsOf(session.login, session.clientId);
-  const unfit = session.subscriptions.filter((it) => it.stands && !fits(it, rights));
-  const hadShare = state.shares.takeBack(session, (filter) => rights.mayRead(filter));
+  const permissions = state.access.permissionsOf(session.identity, session.clientId);
+  const unfit = session.subscriptions.filter((it) => it.stands && !fits(it, permissions));
+  const hadShare = state.shares.takeBack(session, (filter) => permissions.mayRead(filter));
   if (unfit.length === 0) return hadShare;
-  const hasLost = unfit.some(({ filter, within = [filter] }) => !rights.mayReadAll(within));
+  const hasLost = unfit.some(({ filter, within = [filter] }) => !permissions.mayReadAll(within));
   const change = new SubscriptionChange(state, session);
   for (const it of unfit) {
-    if (it.share === "") change.narrow(it, rights);
+    if (it.share === "") change.narrow(it, permissions);
     else change.toggleShare(it);
   }
   change.finish();
   return hasLost || hadShare;
 }
 
-function fits({ filter, share, within }: StoredSubscription, rights: Rights): boolean {
+function fits({ filter, share, within }: StoredSubscription, permissions: Permissions): boolean {
   return share === ""
-    ? areSameParts(within, rights.within(filter))
-    : (within === undefined) === rights.mayRead(filter);
+    ? areSameParts(within, permissions.within(filter))
+    : (within === undefined) === permissions.mayRead(filter);
 }
 
 /** Drops a session's ended subscriptions once all messages that they match have been delivered. */
@@ -113,14 +113,14 @@ class SubscriptionChange {
    * The index in `#records` at which to resume searching for an ended QoS 0 subscription. There is none
    * before it.
    */
-  #unowedFrom = 0;
+  #droppableFrom = 0;
   readonly #standing = new Map<string, StoredSubscription>();
   readonly #stoodBefore: number;
   /**
    * The number of ended QoS 0 subscriptions. They guarantee no delivery, so they can be dropped when space is
    * needed.
    */
-  #unowed = 0;
+  #droppable = 0;
   #isChanged = false;
   /**
    * The total size of the session's permission-restricted filters (`within`), in its subscriptions and its
@@ -148,14 +148,14 @@ class SubscriptionChange {
     this.#pastAfter = pastAfter;
     this.#state = state;
     this.#session = session;
-    const isFirst = state.behaviour < ROOM_SINCE;
+    const isFirst = state.clusterVersion < HIGHER_LIMITS_SINCE;
     this.#max = isFirst ? limits.subscriptionsPerConnectionMax : limits.subscriptionsPerSessionMax;
     this.#recordsMax = 2 * this.#max;
     this.#head = state.head;
     this.#records = [...session.subscriptions];
     for (const record of this.#records) {
-      if (record.stands) this.#standing.set(keyOf(record.filter, record.share), record);
-      else if (record.qos === 0) this.#unowed += 1;
+      if (record.stands) this.#standing.set(subscriptionKeyOf(record.filter, record.share), record);
+      else if (record.qos === 0) this.#droppable += 1;
     }
     this.#narrowedBytes =
       narrowedBytes(this.#records) + narrowedBytes(session.passes.flatMap((it) => it.subscriptions));
@@ -167,7 +167,7 @@ class SubscriptionChange {
   }
 
   subscribe(options: SubscriptionOptions): Subscribed {
-    const present = this.#standing.get(keyOf(options.filter, options.share));
+    const present = this.#standing.get(subscriptionKeyOf(options.filter, options.share));
     const existed = present !== undefined;
     const refused = this.#whyNot(options, present);
     if (refused !== null) return { existed, refused };
@@ -179,9 +179,9 @@ class SubscriptionChange {
   }
 
   unsubscribe(filter: string, share: string): boolean {
-    const present = this.#standing.get(keyOf(filter, share));
+    const present = this.#standing.get(subscriptionKeyOf(filter, share));
     if (present === undefined) return false;
-    this.#standing.delete(keyOf(filter, share));
+    this.#standing.delete(subscriptionKeyOf(filter, share));
     if (share !== "") {
       this.#state.shares.leave(this.#session, filter, share);
       this.#dropped.add(present);
@@ -195,13 +195,13 @@ class SubscriptionChange {
    * that a resumed session derives the same packet identifiers. If the session is at its limits, the
    * subscription is changed in place and can only lose topics.
    */
-  narrow(present: StoredSubscription, rights: Rights): void {
-    const options = rights.narrow({ ...present.terms, filter: present.filter });
+  narrow(present: StoredSubscription, permissions: Permissions): void {
+    const options = permissions.narrow({ ...present.terms, filter: present.filter });
     this.#isChanged = true;
     if (this.#hasPlace && this.#takeNarrowed(options)) this.#replace(present, options);
     else
       present.terms = termsOf(
-        { ...options, within: present.within?.filter((part) => rights.mayRead(part)) ?? [] },
+        { ...options, within: present.within?.filter((part) => permissions.mayRead(part)) ?? [] },
         0,
       );
   }
@@ -226,7 +226,7 @@ class SubscriptionChange {
     if (this.#asking.size > 0) this.#addPass();
     if (!this.#isChanged) return;
     const isFirst = session.subscriptions.length === 0 && live.received.length === 0;
-    if (isFirst && session.isKept) {
+    if (isFirst && session.isPersistent) {
       // Move the cursor to the newest message. The session had no subscriptions, so it cannot miss anything
       // before that.
       live.take({ through: this.#head, received: [], done: [] });
@@ -242,10 +242,10 @@ class SubscriptionChange {
 
   #whyNot(options: SubscriptionOptions, present: StoredSubscription | undefined): ErrorCode | null {
     const { filter, share } = options;
-    if (isUnreadable(options)) return "not_authorized";
+    if (isSubscriptionDenied(options)) return "not_authorized";
     if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
-    if (share === "" && !this.#session.isKept) return "invalid_request";
+    if (share === "" && !this.#session.isPersistent) return "invalid_request";
     // A resubscription can be accepted at the limit if the filter's retained messages are already being
     // delivered.
     const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
@@ -284,7 +284,7 @@ class SubscriptionChange {
   }
 
   get #hasPlace(): boolean {
-    return this.#size - this.#unowed < this.#recordsMax;
+    return this.#size - this.#droppable < this.#recordsMax;
   }
 
   #isFull(): boolean {
@@ -295,10 +295,10 @@ class SubscriptionChange {
 
   #add(options: SubscriptionOptions, source: number): void {
     const { filter, share } = options;
-    if (this.#size >= this.#recordsMax) this.#forgetUnowed();
+    if (this.#size >= this.#recordsMax) this.#dropOldestEnded();
     const record = new StoredSubscription(filter, termsOf(options, source), this.#head);
     this.#records.push(record);
-    this.#standing.set(keyOf(filter, share), record);
+    this.#standing.set(subscriptionKeyOf(filter, share), record);
     this.#isChanged = true;
   }
 
@@ -320,17 +320,17 @@ class SubscriptionChange {
     if (present.since >= this.#head) this.#dropped.add(present);
     else {
       present.end = this.#head;
-      if (present.qos === 0) [this.#unowed, this.#unowedFrom] = [this.#unowed + 1, 0];
+      if (present.qos === 0) [this.#droppable, this.#droppableFrom] = [this.#droppable + 1, 0];
     }
   }
 
   /** Drops the oldest ended subscription with QoS 0. */
-  #forgetUnowed(): void {
-    for (; this.#unowedFrom < this.#records.length; this.#unowedFrom += 1) {
-      const record = this.#records[this.#unowedFrom];
+  #dropOldestEnded(): void {
+    for (; this.#droppableFrom < this.#records.length; this.#droppableFrom += 1) {
+      const record = this.#records[this.#droppableFrom];
       if (record === undefined || record.stands || record.qos !== 0 || this.#dropped.has(record)) continue;
       this.#dropped.add(record);
-      this.#unowed -= 1;
+      this.#droppable -= 1;
       return;
     }
   }
@@ -344,7 +344,7 @@ class SubscriptionChange {
 
   #asksForPass(options: SubscriptionOptions, existed: boolean): boolean {
     const { filter, share, retainHandling } = options;
-    if (!this.#session.isKept || share !== "") return false;
+    if (!this.#session.isPersistent || share !== "") return false;
     if (this.#pastAfter !== undefined) {
       // Do not replay history for an existing subscription. Client libraries resubscribe after each
       // reconnect, and the session has already received these messages.
@@ -369,6 +369,6 @@ class SubscriptionChange {
   }
 }
 
-export function keyOf(filter: string, share: string): string {
+export function subscriptionKeyOf(filter: string, share: string): string {
   return `${share}/${filter}`;
 }

@@ -3,19 +3,19 @@ import type { Feature } from "../../feature.js";
 import type { SharedGroups } from "../shared-groups.js";
 import { SharedLoader } from "./load.js";
 
-interface ShareQueries {
+interface SharedSubscriptionQueries {
   readonly shares: Pick<SharedGroups, "size" | "byNumber" | "counts" | "cursors">;
 }
 
 const MORE_MEMBERS = "Add subscribers to the shared subscriptions that lag.";
 
-export const SHARES = {
+export const SHARED_SUBSCRIPTIONS = {
   commands: {},
   stored: ["shares"],
   loader: (state) => new SharedLoader(state),
   memoryBytes: ({ shares }) => shares.memoryBytes,
   settle: ({ shares, head }, effects) => shares.settle(head, effects),
-  queries: ({ shares }): ShareQueries => ({ shares }),
+  queries: ({ shares }): SharedSubscriptionQueries => ({ shares }),
   metrics(metrics, view) {
     metrics.gauge(
       "shares",
@@ -45,4 +45,4 @@ export const SHARES = {
     ["unacknowledged messages of shares", counts.held, limits.sharedHeldInStateMax, MORE_MEMBERS],
     ["waiting messages of shares", counts.waiting, limits.sharedWaitingInStateMax, MORE_MEMBERS],
   ],
-} satisfies Feature<never, ShareQueries>;
+} satisfies Feature<never, SharedSubscriptionQueries>;

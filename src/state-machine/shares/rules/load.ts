@@ -1,15 +1,15 @@
 import type { Loader } from "../../feature.js";
-import { corrupt, type StateRecord } from "../../records/records.js";
+import { corruptStateError, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
-import type { Waiting } from "../shared-backlog.js";
+import type { UnassignedMessage } from "../shared-backlog.js";
 import type { SharedGroup } from "../shared-group.js";
 import {
   decodeMember,
-  decodeShare,
+  decodeSharedGroup,
   decodeWaiting,
   type MemberRecord,
-  parseShareKey,
-  SHARE_PREFIX,
+  parseSharedGroupKey,
+  SHARED_GROUP_PREFIX,
 } from "../shared-records.js";
 
 /** The stored unacknowledged messages of one session in one shared subscription. */
@@ -19,7 +19,7 @@ interface Held extends MemberRecord {
 
 interface Chunk {
   readonly number: number;
-  readonly items: Waiting[];
+  readonly items: UnassignedMessage[];
 }
 
 /**
@@ -37,10 +37,10 @@ export class SharedLoader implements Loader {
   }
 
   take({ key, value }: StateRecord): boolean {
-    if (!key.startsWith(SHARE_PREFIX)) return false;
-    const { share, part, number } = parseShareKey(key);
+    if (!key.startsWith(SHARED_GROUP_PREFIX)) return false;
+    const { share, part, number } = parseSharedGroupKey(key);
     if (part === "share") {
-      const record = decodeShare(value);
+      const record = decodeSharedGroup(value);
       const group = this.#state.shares.newGroup(share, record.share, record.filter);
       group.ring.last = record.lastGiven;
       group.backlog.nextChunk = record.nextChunk;
@@ -55,19 +55,21 @@ export class SharedLoader implements Loader {
     const { shares, nextSource } = this.#state;
     this.#groups.sort((a, b) => a.number - b.number);
     for (const group of this.#groups) {
-      if (group.number >= nextSource) throw corrupt("a share is newer than the state");
-      if (!shares.loadGroup(group)) throw corrupt(`two shares of one name, ${group.number} among them`);
+      if (group.number >= nextSource) throw corruptStateError("a share is newer than the state");
+      if (!shares.loadGroup(group))
+        throw corruptStateError(`two shares of one name, ${group.number} among them`);
     }
     this.#joinAll();
     for (const group of this.#groups) {
       const { number } = group;
       for (const held of this.#held.get(number) ?? []) this.#loadHeld(group, held);
       this.#loadChunks(group, this.#chunks.get(number) ?? []);
-      if (group.isOver) throw corrupt(`share ${number} has no members`);
+      if (group.isOver) throw corruptStateError(`share ${number} has no members`);
       this.#held.delete(number);
       this.#chunks.delete(number);
     }
-    if (this.#held.size + this.#chunks.size > 0) throw corrupt("a share is missing whose messages are there");
+    if (this.#held.size + this.#chunks.size > 0)
+      throw corruptStateError("a share is missing whose messages are there");
   }
 
   #joinAll(): void {
@@ -78,7 +80,9 @@ export class SharedLoader implements Loader {
         // when the permission is granted again.
         if (subscription.share === "" || subscription.within !== undefined) continue;
         if (!shares.loadSubscription(session, subscription)) {
-          throw corrupt(`session ${session.number} is in share ${subscription.source}, which does not fit`);
+          throw corruptStateError(
+            `session ${session.number} is in share ${subscription.source}, which does not fit`,
+          );
         }
       }
     }
@@ -87,14 +91,14 @@ export class SharedLoader implements Loader {
   #loadHeld(group: SharedGroup, { session, window, items }: Held): void {
     const of = this.#state.sessions.byNumber(session);
     const isNewer = items.some(({ asOf }) => asOf > this.#state.head);
-    if (of === undefined || isNewer) throw corrupt(`session ${session} cannot hold what it does`);
+    if (of === undefined || isNewer) throw corruptStateError(`session ${session} cannot hold what it does`);
     group.loadMember(of, { window, items });
   }
 
   #loadChunks(group: SharedGroup, chunks: readonly Chunk[]): void {
     const isNewer = chunks.some(({ items }) => (items.at(-1)?.position ?? 0) > this.#state.head);
     if (isNewer || !group.loadWaiting(chunks))
-      throw corrupt(`what waits in share ${group.number} does not fit`);
+      throw corruptStateError(`what waits in share ${group.number} does not fit`);
   }
 }
 

@@ -1,6 +1,6 @@
 /** Counts missed downtime against the expiries and delays that were running when the cluster stopped. */
 import { MAJORITY_TIME_SINCE } from "../../behaviour.js";
-import { Repeating, type Waiting } from "../../delays/delays.js";
+import { type PendingPublish, RepeatingPublish } from "../../delays/delays.js";
 import { waitsForDate } from "../../delays/rules/follow-dates.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import { CHANGED_SESSION } from "../../sessions/session-state.js";
@@ -13,7 +13,7 @@ import { shortened } from "../missed-downtime.js";
  * is processed with the next log entry.
  */
 export function applyCountDowntime(state: State, downtime: CountDowntimeCommand): CommandResult {
-  if (state.behaviour < MAJORITY_TIME_SINCE) return UPGRADE_PENDING;
+  if (state.clusterVersion < MAJORITY_TIME_SINCE) return UPGRADE_PENDING;
   const { stoppedMs } = downtime;
   if (stoppedMs <= state.missedDowntime.lastStopMs || stoppedMs >= state.timeMs) return DONE;
   state.missedDowntime.add(downtime);
@@ -27,9 +27,9 @@ export function applyCountDowntime(state: State, downtime: CountDowntimeCommand)
   return DONE;
 }
 
-function beganBefore(waiting: Waiting, { stoppedMs, nextDelay }: CountDowntimeCommand): boolean {
+function beganBefore(waiting: PendingPublish, { stoppedMs, nextDelay }: CountDowntimeCommand): boolean {
   if (waiting.number >= nextDelay) return false;
-  if (!(waiting instanceof Repeating && waiting.hasOccurred)) return true;
+  if (!(waiting instanceof RepeatingPublish && waiting.hasOccurred)) return true;
   return "everyMs" in waiting.schedule && waiting.dueMs - waiting.schedule.everyMs <= stoppedMs;
 }
 

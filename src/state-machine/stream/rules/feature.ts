@@ -5,7 +5,7 @@
 
 import {
   CORRECTIONS_SINCE,
-  FIRST_BEHAVIOUR,
+  FIRST_CLUSTER_VERSION,
   MAJORITY_TIME_SINCE,
   TRANSACTIONS_SINCE,
 } from "../../behaviour.js";
@@ -32,17 +32,17 @@ interface StreamQueries {
 export const STREAM = {
   commands: {
     genesis: {
-      since: ({ through }) => (through === undefined ? FIRST_BEHAVIOUR : TRANSACTIONS_SINCE),
+      since: ({ through }) => (through === undefined ? FIRST_CLUSTER_VERSION : TRANSACTIONS_SINCE),
       codec: GENESIS_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyGenesis,
     },
     tick: {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: TICK_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => true,
       apply: () => DONE,
@@ -50,9 +50,9 @@ export const STREAM = {
     "adopt-behaviour": {
       // The leader bypasses this version check for the first upgrade, once every member can decode the
       // command.
-      since: () => FIRST_BEHAVIOUR + 1,
+      since: () => FIRST_CLUSTER_VERSION + 1,
       codec: ADOPT_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyAdopt,
@@ -60,7 +60,7 @@ export const STREAM = {
     "correct-dates": {
       since: () => CORRECTIONS_SINCE,
       codec: CORRECT_DATES_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyCorrectDates,
@@ -68,7 +68,7 @@ export const STREAM = {
     "count-downtime": {
       since: () => MAJORITY_TIME_SINCE,
       codec: COUNT_DOWNTIME_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyCountDowntime,

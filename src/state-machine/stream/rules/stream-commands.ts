@@ -1,24 +1,29 @@
 /** Applies the commands that raise the cluster version, correct the date and set the stream tag. */
-import { CORRECTIONS_SINCE, DEADLINES_SINCE, NEWEST_BEHAVIOUR, unknownBehaviour } from "../../behaviour.js";
+import {
+  CORRECTIONS_SINCE,
+  DEADLINES_SINCE,
+  NEWEST_CLUSTER_VERSION,
+  unknownClusterVersion,
+} from "../../behaviour.js";
 import { pausePushes } from "../../consumers/rules/consumer-changes.js";
 import { followDates } from "../../delays/rules/follow-dates.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import { FORMER_TAGS_MAX } from "../../records/records.js";
 import type { State } from "../../state.js";
-import type { AdoptBehaviourCommand, CorrectDatesCommand, GenesisCommand } from "../commands.js";
+import type { AdoptClusterVersionCommand, CorrectDatesCommand, GenesisCommand } from "../commands.js";
 
 /**
  * Raises the cluster version. Throws `FatalError` `command_version` if this node does not support the
  * version, because its state would diverge from its peers.
  */
-export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): CommandResult {
-  if (behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("command_version", behaviour);
-  if (behaviour > state.behaviour) state.behaviour = behaviour;
+export function applyAdopt(state: State, { clusterVersion }: AdoptClusterVersionCommand): CommandResult {
+  if (clusterVersion > NEWEST_CLUSTER_VERSION) throw unknownClusterVersion("command_version", clusterVersion);
+  if (clusterVersion > state.clusterVersion) state.clusterVersion = clusterVersion;
   return DONE;
 }
 
 export function applyCorrectDates(state: State, { offsetMs }: CorrectDatesCommand): CommandResult {
-  if (state.behaviour < CORRECTIONS_SINCE) return UPGRADE_PENDING;
+  if (state.clusterVersion < CORRECTIONS_SINCE) return UPGRADE_PENDING;
   const stepMs = offsetMs - state.calendar.offsetMs;
   if (stepMs === 0) return DONE;
   state.calendar.correct(state.timeMs, offsetMs);
@@ -44,7 +49,7 @@ export function applyGenesis(
   if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
   // Release all presences after a restore, so that their grace periods count from the startup of the new
   // cluster.
-  else if (state.behaviour >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
+  else if (state.clusterVersion >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   retireTag(state, through);
   state.streamTag = streamTag;
   return DONE;

@@ -1,7 +1,7 @@
 /** Declares the topics feature: topics, publishing, retained messages and idempotency keys. */
 import { limits } from "../../../base/limits/limits.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
-import { ENDING_TOPICS_SINCE, FAIR_SHARES_SINCE, FIRST_BEHAVIOUR } from "../../behaviour.js";
+import { ENDING_TOPICS_SINCE, FAIR_QUOTAS_SINCE, FIRST_CLUSTER_VERSION } from "../../behaviour.js";
 import type { StoredMessage } from "../../effects.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
@@ -52,35 +52,36 @@ const CLEAR_RETAINED = `${DELETE_TOPICS}, or clear their retained messages with 
 export const TOPICS = {
   commands: {
     publish: {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: PUBLISH_CODEC,
-      right: ({ access }, login, { topic }, clientId) =>
-        access.rightsOf(login, clientId).mayWrite(topic, clientId) || topic === pinsTopicOf(login.user),
+      isAuthorized: ({ access }, identity, { topic }, clientId) =>
+        access.permissionsOf(identity, clientId).mayWrite(topic, clientId) ||
+        topic === pinsTopicOf(identity.user),
       growth: PUBLISH_GROWTH,
       outlivesStall: isOfSession,
       outlivesDeadline: () => false,
       apply: applyPublish,
     },
     "create-topic": {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: CREATE_TOPIC_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: CREATE_TOPIC_GROWTH,
       outlivesDeadline: () => false,
       apply: applyCreate,
     },
     "update-topic": {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: UPDATE_TOPIC_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: FREES_DISK,
       outlivesDeadline: () => false,
       apply: applyUpdate,
     },
     "delete-topic": {
-      since: () => FIRST_BEHAVIOUR,
+      since: () => FIRST_CLUSTER_VERSION,
       codec: DELETE_TOPIC_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: FREES_DISK,
       outlivesDeadline: () => false,
       apply: applyDelete,
@@ -88,7 +89,7 @@ export const TOPICS = {
     "end-topics": {
       since: () => ENDING_TOPICS_SINCE,
       codec: END_TOPICS_CODEC,
-      right: isAdmin,
+      isAuthorized: isAdmin,
       growth: NO_GROWTH,
       outlivesDeadline: () => false,
       apply: applyEndTopics,
@@ -103,8 +104,8 @@ export const TOPICS = {
     retained.memoryBytes +
     idempotency.memoryBytes,
   outsideBytes: ({ forgottenNames, retained }) => forgottenNames.outsideBytes + retained.outsideBytes,
-  expire: ({ behaviour, retained, idempotency, timeMs }) => {
-    if (behaviour >= FAIR_SHARES_SINCE) retained.expire(timeMs);
+  expire: ({ clusterVersion, retained, idempotency, timeMs }) => {
+    if (clusterVersion >= FAIR_QUOTAS_SINCE) retained.expire(timeMs);
     idempotency.expire(timeMs);
   },
   queries(state): TopicQueries {

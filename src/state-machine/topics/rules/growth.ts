@@ -41,7 +41,7 @@ export function checkPublish(state: State, command: PublishCommand, needs: Needs
   if (idempotency !== null) {
     const topic = state.topics.byName(command.topic);
     if (topic !== undefined && state.idempotency.find(topic.id, idempotency.key, state.timeMs)) return;
-    checkKey(state, idempotency, needs);
+    checkIdempotencyKey(state, idempotency, needs);
   }
   checkWrite(state, command, needs);
 }
@@ -60,7 +60,11 @@ export function isReceived(
 }
 
 /** Adds the memory that a new idempotency key needs. */
-export function checkKey({ idempotency }: State, key: Parameters<typeof keyCost>[0], needs: Needs): void {
+export function checkIdempotencyKey(
+  { idempotency }: State,
+  key: Parameters<typeof keyCost>[0],
+  needs: Needs,
+): void {
   needs.mayBeRepeat = true;
   if (!idempotency.isFull) needs.grow("passing", keyCost(key));
 }
@@ -75,7 +79,7 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
     needs.grow("lasting", newTopicCost(name));
     demandTopic(state, name, needs);
   }
-  checkShares(state, write, topic, needs);
+  checkSharedSubscriptions(state, write, topic, needs);
   const retained = lastRetained(messages);
   if (retained === undefined) return;
   const bytes = state.retained.growthBy(topic?.id, name, retained);
@@ -86,7 +90,7 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   demandRetained(state, topic, retained, needs);
 }
 
-export function checkShares(
+export function checkSharedSubscriptions(
   { shares }: State,
   write: TopicWrite,
   topic: Topic | undefined,

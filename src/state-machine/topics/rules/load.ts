@@ -2,7 +2,7 @@
 import { ownedCopy } from "../../../base/codec/owned-copy.js";
 import type { Loader, Loading } from "../../feature.js";
 import { COSTS, keyCost, retainedCost, retainedOutside } from "../../footprint.js";
-import { corrupt, numberOf, type StateRecord } from "../../records/records.js";
+import { corruptStateError, recordNumberOf, type StateRecord } from "../../records/records.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../idempotency.js";
 import { KeyEntry } from "../key-lists.js";
@@ -20,7 +20,7 @@ export function topicLoader(state: State, loading: Loading): Loader {
       else if (key.startsWith("e/")) past.push({ key, value: ownedCopy(value) });
       else if (key.startsWith("f/")) state.forgottenNames.load(record);
       else if (key.startsWith("r/")) {
-        const id = numberOf("r", key);
+        const id = recordNumberOf("r", key);
         const message = decodeRetained(value);
         retained.push(new RetainedMessage({ id, name: "" }, message, message.user));
         loading.waits(retainedCost(message) + COSTS.leaf, retainedOutside(message));
@@ -32,7 +32,7 @@ export function topicLoader(state: State, loading: Loading): Loader {
       return true;
     },
     finish(meta) {
-      if (state.topics.nextId > meta.nextTopicId) throw corrupt("a topic is newer than the state");
+      if (state.topics.nextId > meta.nextTopicId) throw corruptStateError("a topic is newer than the state");
       state.topics.nextId = meta.nextTopicId;
       state.idempotency.nextNumber = meta.nextIdempotencyNumber;
       past.sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -48,8 +48,10 @@ function loadRetained(state: State, messages: RetainedMessage[], loading: Loadin
   for (const message of messages) {
     const { id } = message.topic;
     const topic = state.topics.byId(id);
-    if (topic === undefined) throw corrupt(`a retained message of topic ${id}, which does not exist`);
-    if (message.position >= state.nextPosition) throw corrupt("a retained message is newer than the state");
+    if (topic === undefined)
+      throw corruptStateError(`a retained message of topic ${id}, which does not exist`);
+    if (message.position >= state.nextPosition)
+      throw corruptStateError("a retained message is newer than the state");
     message.topic = topic.ref;
     state.retained.load(message);
     // Check the memory again, because the topic tree is built only in this step.
@@ -61,7 +63,7 @@ function keyEntryOf({ key, value }: StateRecord): KeyEntry {
   const number = Number.parseInt(key.slice(key.lastIndexOf("/") + 1), 36);
   const entry = new KeyEntry(number, key.startsWith("u/"), decodeIdempotency(value));
   if (!Number.isSafeInteger(number) || key !== idempotencyRecordKey(entry))
-    throw corrupt(`unknown key ${JSON.stringify(key)}`);
+    throw corruptStateError(`unknown key ${JSON.stringify(key)}`);
   return entry;
 }
 
@@ -70,9 +72,10 @@ function loadIdempotency(state: State, entries: KeyEntry[]): void {
   for (const entry of entries) {
     const { topicId, number } = entry;
     if (topicId !== NO_TOPIC_ID && state.topics.byId(topicId) === undefined) {
-      throw corrupt(`an idempotency key of topic ${topicId}, which does not exist`);
+      throw corruptStateError(`an idempotency key of topic ${topicId}, which does not exist`);
     }
-    if (number >= state.idempotency.nextNumber) throw corrupt("an idempotency key is newer than the state");
+    if (number >= state.idempotency.nextNumber)
+      throw corruptStateError("an idempotency key is newer than the state");
     state.idempotency.add(entry);
   }
 }

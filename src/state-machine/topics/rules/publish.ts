@@ -6,7 +6,7 @@
 import { assertInvariant } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPinsTopic } from "../../../base/topic-names/topic-name.js";
-import { LATEST_PINS_SINCE, ROOM_SINCE } from "../../behaviour.js";
+import { HIGHER_LIMITS_SINCE, LATEST_PINS_SINCE } from "../../behaviour.js";
 import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
 import {
   bodyBytes,
@@ -24,10 +24,10 @@ import { CHANGED_PROGRESS } from "../../sessions/session-state.js";
 import { connectedSession, type State } from "../../state.js";
 import type { OutgoingMessage, PublishCommand } from "../commands.js";
 import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
-import type { TopicState } from "../topics.js";
+import type { MutableTopic } from "../topics.js";
 import { type Charged, chargedUser } from "./charged-user.js";
 import { checkPublish, lastRetained } from "./growth.js";
-import { refusalOfBudgets, refusalOfRoom } from "./room.js";
+import { checkCapacity, checkRetentionBudgets } from "./room.js";
 import { createTopic, endTopic } from "./topic-commands.js";
 
 /** The approximate disk overhead of one stored message, in addition to its body. */
@@ -35,12 +35,12 @@ const RECORD_BYTES = 16;
 
 export type Publishing = PublishCommand &
   Charged &
-  Pick<TopicWrite, "isOwed"> & { readonly isWill?: boolean };
+  Pick<TopicWrite, "isBrokerInitiated"> & { readonly isWill?: boolean };
 
 export function applyPublish(state: State, command: Publishing, effects: EffectList): CommandResult {
-  const refusal = state.retention.mayRefuse ? refusalOfBudgets(state, needsOf(state, command)) : null;
+  const refusal = state.retention.mayRefuse ? checkRetentionBudgets(state, needsOf(state, command)) : null;
   if (refusal !== null) return refusal;
-  if (!takesTurn(state, command)) return DISPLACED;
+  if (!acceptInOrder(state, command)) return DISPLACED;
   return command.receipt === null
     ? publish(state, command, effects)
     : withReceipt(state, command, effects, publish);
@@ -58,7 +58,7 @@ export function isOfSession({ publisher }: Pick<PublishCommand, "publisher">): b
  * Keeps a client's publishes in order across reconnects. Returns false if a publish from an earlier
  * connection arrives too late to be applied. See ended-connections.ts.
  */
-export function takesTurn(
+export function acceptInOrder(
   { sessions, endedConnections }: State,
   command: Omit<PublishCommand, "kind">,
 ): boolean {
@@ -67,9 +67,9 @@ export function takesTurn(
   if (epoch === undefined) return true;
   const session = sessions.byNumber(publisher);
   const isConnected = session?.epoch === epoch && session.owner !== null;
-  const speaker = isConnected ? session : endedConnections.speaker(publisher, epoch, topic);
-  if (speaker === undefined) return false;
-  endedConnections.spoke(speaker);
+  const connection = isConnected ? session : endedConnections.latePublisher(publisher, epoch, topic);
+  if (connection === undefined) return false;
+  endedConnections.recordPublish(connection);
   return true;
 }
 
@@ -87,10 +87,10 @@ export function withReceipt<Received extends Pick<PublishCommand, "publisher" | 
   if (receipt === null) return apply(state, command, effects);
   const session = connectedSession(state, { session: command.publisher, epoch: receipt.epoch });
   if (session === undefined) return DISPLACED;
-  if (!session.isKept)
+  if (!session.isPersistent)
     return { kind: "failed", code: "invalid_request", detail: "a receipt needs a persistent session" };
   if (session.incoming.has(receipt.packetId)) return DONE;
-  if (state.behaviour < ROOM_SINCE && session.incoming.size >= limits.unreleasedMax)
+  if (state.clusterVersion < HIGHER_LIMITS_SINCE && session.incoming.size >= limits.unreleasedMax)
     return { kind: "failed", code: "overloaded" };
   const result = apply(state, command, effects);
   if (result.kind !== "failed") {
@@ -116,18 +116,18 @@ function publish(state: State, command: Publishing, effects: EffectList): Comman
   // Skip the limit checks in the common case, which creates neither a topic nor a retained message.
   if (topic !== undefined && lastRetained(messages) === undefined)
     return storePublish(state, command, effects, topic);
-  const refusal = refusalOfRoom(state, needsOf(state, command));
+  const refusal = checkCapacity(state, needsOf(state, command));
   if (refusal !== null) return refusal;
   // Re-create a user's `$pins/` topic to discard its earlier messages. Any user may write pins, so old
   // versions must not take space from other topics.
-  if (topic !== undefined && isPinsTopic(name) && state.behaviour >= LATEST_PINS_SINCE)
+  if (topic !== undefined && isPinsTopic(name) && state.clusterVersion >= LATEST_PINS_SINCE)
     endTopic(state, topic, effects);
   return storePublish(state, command, effects);
 }
 
 /**
  * Appends a publish's messages, creating the topic if needed. The caller must already have checked the limits
- * with `refusalOfRoom`.
+ * with `checkCapacity`.
  */
 export function storePublish(
   state: State,
@@ -163,7 +163,7 @@ export function repeated(topic: string, first: IdempotencyRecord, digest: string
 
 function append(
   state: State,
-  topic: TopicState,
+  topic: MutableTopic,
   messages: readonly OutgoingMessage[],
   retained: OutgoingMessage | undefined,
   effects: EffectList,

@@ -18,7 +18,7 @@ const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_ful
  * Returns an error if any write goes to a full retention budget, and otherwise `null`. It changes no state,
  * so a node may call it before submitting the command.
  */
-export function refusalOfBudgets(state: State, needs: Needs): Failed | null {
+export function checkRetentionBudgets(state: State, needs: Needs): Failed | null {
   for (const write of needs.writes) if (exceedsBudget(state, write)) return named(BUDGET_FULL, write, needs);
   return null;
 }
@@ -27,7 +27,7 @@ export function refusalOfBudgets(state: State, needs: Needs): Failed | null {
  * Returns an error if the writes are invalid or exceed a limit, and otherwise `null`. Call it only while
  * applying a command, because it deletes expired retained messages to free space.
  */
-export function refusalOfRoom(state: State, needs: Needs): Failed | null {
+export function checkCapacity(state: State, needs: Needs): Failed | null {
   const { topics } = state;
   let missing: Set<string> | null = null;
   for (const write of needs.writes) {
@@ -52,7 +52,7 @@ function named(refusal: Failed, { topic }: TopicWrite, { hasParts }: Needs): Fai
 }
 
 function refusalOfNewTopic(state: State, { topic, autoCreate }: TopicWrite): Failed | null {
-  const isPins = isPinsTopic(topic) && state.behaviour >= PINS_SINCE;
+  const isPins = isPinsTopic(topic) && state.clusterVersion >= PINS_SINCE;
   if (!isPins && !isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
   if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
   return topicsFit(state, [topic]) ? null : { kind: "failed", code: "too_many_topics" };
@@ -75,7 +75,7 @@ function delaysFit({ delays }: State, { writes }: Needs): boolean {
   }
   // Count deferred will messages only by their bytes, so that a mass disconnect of devices does not block new
   // delayed publishes.
-  return count + bytes === 0 || delays.hasRoom(count - delays.wills.size, bytes, onlyReplaces);
+  return count + bytes === 0 || delays.hasCapacity(count - delays.wills.size, bytes, onlyReplaces);
 }
 
 function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: Needs): boolean {
@@ -85,10 +85,10 @@ function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: 
     if (message === undefined || message.payload.byteLength === 0) continue;
     const id = topics.byName(topic)?.id;
     // Outside a transaction, the write can reuse the space of an expired message that it replaces.
-    if (!hasParts) return retained.makeRoom(id, message, timeMs);
+    if (!hasParts) return retained.ensureCapacity(id, message, timeMs);
     const presentBytes = id !== undefined && retained.has(id, timeMs) ? retained.bytesOf(id) : 0;
     if (presentBytes === 0) more.messages += 1;
     more.bytes += Math.max(0, bodyBytes(message) - presentBytes);
   }
-  return more.bytes === 0 || retained.makeRoomFor(more, timeMs);
+  return more.bytes === 0 || retained.ensureCapacityFor(more, timeMs);
 }

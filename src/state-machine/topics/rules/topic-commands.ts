@@ -23,7 +23,7 @@ import type {
 } from "../commands.js";
 import { topicPoolOf } from "../topic-pool.js";
 import { retentionOf } from "../topic-records.js";
-import type { Topic, TopicState } from "../topics.js";
+import type { MutableTopic, Topic } from "../topics.js";
 import { type Charged, chargedUser } from "./charged-user.js";
 
 const BAD_RETENTION: CommandResult = Object.freeze({
@@ -37,12 +37,12 @@ const BAD_RETENTION: CommandResult = Object.freeze({
  * starts with `$` is rejected.
  */
 export function isValidName(state: State, name: string): boolean {
-  return isTopicName(name) && (state.behaviour >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);
+  return isTopicName(name) && (state.clusterVersion >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);
 }
 
 /** Whether these new topics fit the replicated limit. Before cluster version 9, all topics count together. */
-export function topicsFit({ behaviour, topics, topicsMax }: State, names: readonly string[]): boolean {
-  if (behaviour < ALARM_TOPICS_SINCE) return topics.size + names.length <= topicsMax;
+export function topicsFit({ clusterVersion, topics, topicsMax }: State, names: readonly string[]): boolean {
+  if (clusterVersion < ALARM_TOPICS_SINCE) return topics.size + names.length <= topicsMax;
   const added = { topics: 0, systemTopics: 0 };
   return names.map(topicPoolOf).every((pool) => {
     if (pool === null) return true;
@@ -81,7 +81,7 @@ export function applyCreate(
  * Creates a topic, continuing the offsets of any removed empty topic with the same name. The name must be
  * valid and unused.
  */
-export function createTopic(state: State, name: string, retention: Retention, user = ""): TopicState {
+export function createTopic(state: State, name: string, retention: Retention, user = ""): MutableTopic {
   const nextOffset = state.pastTopics.firstOffsetOf(name);
   return state.topics.create(name, {
     retention,
@@ -96,8 +96,8 @@ export function createTopic(state: State, name: string, retention: Retention, us
  * Marks a topic as explicitly created or configured. It is then never removed automatically, even if a
  * publish originally created it.
  */
-function markNamed(state: State, topic: TopicState): void {
-  if (topic.isNamed || state.behaviour < ENDING_TOPICS_SINCE) return;
+function markNamed(state: State, topic: MutableTopic): void {
+  if (topic.isNamed || state.clusterVersion < ENDING_TOPICS_SINCE) return;
   topic.isNamed = true;
   state.topics.touch(topic);
 }
@@ -119,7 +119,7 @@ export function applyUpdate(state: State, command: UpdateTopicCommand): CommandR
 export function applyDelete(state: State, command: DeleteTopicCommand, effects: EffectList): CommandResult {
   const topic = state.topics.byName(command.topic);
   if (topic === undefined) {
-    if (state.behaviour >= ENDED_TOPIC_ERASURE_SINCE)
+    if (state.clusterVersion >= ENDED_TOPIC_ERASURE_SINCE)
       effects.atEnd({ kind: "name-deleted", name: command.topic });
     return { kind: "failed", code: "topic_not_found" };
   }
@@ -140,7 +140,7 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
  * it was created explicitly or by a subscription in the first release.
  */
 export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
-  if (state.behaviour < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
+  if (state.clusterVersion < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
   if (retention.ageMs !== undefined || retention.bytes !== undefined) return false;
   return !state.retained.has(id, state.timeMs) && !state.idempotency.hasKeysOf(id);
 }
@@ -161,12 +161,12 @@ export function applyEndTopics(state: State, command: EndTopicsCommand, effects:
 /**
  * Removes a topic with its messages. Unlike after a deletion, its subscribers stay and its offsets continue.
  */
-export function endTopic(state: State, topic: TopicState, effects: EffectList): void {
+export function endTopic(state: State, topic: MutableTopic, effects: EffectList): void {
   state.retained.delete(topic.id);
   state.shares.forgetTopic(topic.id);
   state.alarms.topicGone(topic, false);
   const forgotten = state.pastTopics.add(topic);
-  if (forgotten !== null && state.behaviour >= FORGOTTEN_NAMES_SINCE)
+  if (forgotten !== null && state.clusterVersion >= FORGOTTEN_NAMES_SINCE)
     state.forgottenNames.add(forgotten.name, forgotten.newestPosition);
   state.topics.delete(topic);
   effects.topicEnded(topic.ref);

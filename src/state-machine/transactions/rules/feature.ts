@@ -1,7 +1,7 @@
 /** Declares the feature for transactions, conditional publishes and patches. It has no state of its own. */
-import type { Login } from "../../../base/access/model.js";
+import type { Identity } from "../../../base/access/model.js";
 import { TRANSACTIONS_SINCE } from "../../behaviour.js";
-import { isWorker } from "../../consumers/rules/feature.js";
+import { mayWorkOnConsumer } from "../../consumers/rules/feature.js";
 import type { Feature } from "../../feature.js";
 import type { State } from "../../state.js";
 import { TRANSACTION_CODEC } from "../codec.js";
@@ -14,7 +14,7 @@ export const TRANSACTIONS = {
     transaction: {
       since: () => TRANSACTIONS_SINCE,
       codec: TRANSACTION_CODEC,
-      right: mayTransact,
+      isAuthorized: mayTransact,
       growth: TRANSACTION_GROWTH,
       outlivesStall: ({ clientId }) => clientId !== "",
       withDelays: (command, changed) => ({
@@ -36,17 +36,18 @@ export const TRANSACTIONS = {
  */
 function mayTransact(
   state: State,
-  login: Login,
+  identity: Identity,
   { conditions, writes, done, clientId }: TransactionCommand,
 ): boolean {
-  const rights = state.access.rightsOf(login, clientId);
+  const permissions = state.access.permissionsOf(identity, clientId);
   return (
     writes.every(
       (it) =>
-        isReply(it) || (rights.mayWrite(it.topic, clientId) && (!isPatch(it) || rights.mayRead(it.topic))),
+        isReply(it) ||
+        (permissions.mayWrite(it.topic, clientId) && (!isPatch(it) || permissions.mayRead(it.topic))),
     ) &&
     [...conditions, ...done].every((it) =>
-      "topic" in it ? rights.mayRead(it.topic) : isWorker(state, login, it),
+      "topic" in it ? permissions.mayRead(it.topic) : mayWorkOnConsumer(state, identity, it),
     )
   );
 }

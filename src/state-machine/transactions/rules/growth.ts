@@ -1,6 +1,6 @@
 /** Estimates, for admission control, the resources that a transaction needs, as the sum over its writes. */
 import { isReplyTopic } from "../../../base/topic-names/topic-name.js";
-import type { Actor } from "../../access/commands.js";
+import type { CommandActor } from "../../access/commands.js";
 import { checkDelay } from "../../delays/rules/growth.js";
 import { bodyBytes } from "../../effects.js";
 import type { GrowthRules } from "../../feature.js";
@@ -9,8 +9,8 @@ import { JITTER_BYTES, type Needs } from "../../needs.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import {
-  checkKey,
-  checkShares,
+  checkIdempotencyKey,
+  checkSharedSubscriptions,
   checkWrite,
   demandRetainedBytes,
   isReceived,
@@ -19,7 +19,7 @@ import {
 import type { IdempotencyRecord } from "../../topics/topic-records.js";
 import { type ImmediateWrite, isPatch, type TransactionCommand, type Write } from "../commands.js";
 
-export type Acted = TransactionCommand & { readonly actor?: Actor };
+export type TransactionWithActor = TransactionCommand & { readonly actor?: CommandActor };
 
 /**
  * The most memory that one write's offset or due time adds to a transaction's stored result. See
@@ -47,7 +47,7 @@ export function isReply(write: Write): boolean {
  * Returns the stored result for the transaction's idempotency key, or `undefined` if the key is absent or
  * new.
  */
-export function firstAnswerTo(
+export function originalTransactionResult(
   state: State,
   { idempotency }: TransactionCommand,
 ): IdempotencyRecord | undefined {
@@ -56,14 +56,14 @@ export function firstAnswerTo(
     : state.idempotency.find(NO_TOPIC_ID, idempotency.key, state.timeMs);
 }
 
-function checkTransaction(state: State, command: Acted, needs: Needs): void {
+function checkTransaction(state: State, command: TransactionWithActor, needs: Needs): void {
   const { writes, idempotency } = command;
   const [first] = writes;
   needs.hasParts = true;
   if (first?.kind === "publish" && isReceived(state, first, needs)) return;
-  if (firstAnswerTo(state, command) !== undefined) return;
+  if (originalTransactionResult(state, command) !== undefined) return;
   if (idempotency !== null) {
-    checkKey(state, idempotency, needs);
+    checkIdempotencyKey(state, idempotency, needs);
     if (writes.length > 1) needs.grow("passing", PLACE_BYTES_MAX * writes.length);
   }
   checkWrites(
@@ -78,7 +78,7 @@ function checkTransaction(state: State, command: Acted, needs: Needs): void {
 export function checkWrites(
   state: State,
   writes: readonly Write[],
-  actor: Actor | undefined,
+  actor: CommandActor | undefined,
   needs: Needs,
 ): void {
   needs.hasParts = true;
@@ -110,7 +110,7 @@ function checkPatch(state: State, write: ImmediateWrite, needs: Needs): void {
     return;
   }
   needs.writes.push(write);
-  checkShares(state, write, topic, needs);
+  checkSharedSubscriptions(state, write, topic, needs);
   for (const message of write.messages) {
     const more = bodyBytes(message);
     needs.causedBytes += retained.bytesOf(topic.id);

@@ -1,5 +1,5 @@
 /** Applies a JSON merge patch to a retained message, producing the complete message to publish. */
-import { fairRoom, GROWTH_SHARE } from "../../../base/limits/limits.js";
+import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/limits.js";
 import { ADMISSION_SINCE } from "../../behaviour.js";
 import type { EffectList, Failed } from "../../effects.js";
 import type { State } from "../../state.js";
@@ -19,7 +19,7 @@ const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
  * user still gets `PATCHED_BYTES_PER_ENVELOPE_MAX`. Users with little usage may exceed it, up to twice that
  * constant in total.
  */
-const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_SHARE.ofRest;
+const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_QUOTA.ofRest;
 
 const TOO_MANY: Failed = Object.freeze({
   kind: "failed",
@@ -28,16 +28,16 @@ const TOO_MANY: Failed = Object.freeze({
     "too many large retained messages are being patched at once, so this patch was not applied; send it again",
 });
 
-function takeCopy({ behaviour }: State, effects: EffectList, user: string, bytes: number): boolean {
+function takeCopy({ clusterVersion }: State, effects: EffectList, user: string, bytes: number): boolean {
   effects.patchedBytesByUser ??= new Map();
   const used = effects.patchedBytes;
   const held = effects.patchedBytesByUser.get(user) ?? 0;
-  const hasRoom =
-    behaviour < ADMISSION_SINCE
+  const hasCapacity =
+    clusterVersion < ADMISSION_SINCE
       ? used < PATCHED_BYTES_PER_ENVELOPE_MAX
       : used < 2 * PATCHED_BYTES_PER_ENVELOPE_MAX &&
-        fairRoom({ max: SHARED_BYTES, used, held }, GROWTH_SHARE) > 0;
-  if (!hasRoom) return false;
+        remainingQuota({ max: SHARED_BYTES, used, held }, GROWTH_QUOTA) > 0;
+  if (!hasCapacity) return false;
   effects.patchedBytes += bytes;
   effects.patchedBytesByUser.set(user, held + bytes);
   return true;
@@ -47,7 +47,7 @@ function takeCopy({ behaviour }: State, effects: EffectList, user: string, bytes
  * Returns the topic's retained message with a merge patch applied, or an error. The result inherits the old
  * expiry, because patching an expiring lock would otherwise make it permanent.
  */
-export function patched(
+export function patchRetainedMessage(
   state: State,
   { topic, expirySeconds, patchedBytesMax }: ImmediateWrite,
   message: OutgoingMessage,

@@ -20,32 +20,37 @@ import type { State } from "../../state.js";
 import type { OutgoingMessage } from "../../topics/commands.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
-import { published, repeated, storePublish, takesTurn, withReceipt } from "../../topics/rules/publish.js";
-import { refusalOfRoom } from "../../topics/rules/room.js";
+import { acceptInOrder, published, repeated, storePublish, withReceipt } from "../../topics/rules/publish.js";
+import { checkCapacity } from "../../topics/rules/room.js";
 import { isPatch, type Write } from "../commands.js";
 import { firstUnmet } from "./conditions.js";
-import { type Acted, checkWrites, firstAnswerTo, isReply } from "./growth.js";
-import { patched } from "./patch.js";
+import { checkWrites, isReply, originalTransactionResult, type TransactionWithActor } from "./growth.js";
+import { patchRetainedMessage } from "./patch.js";
 
 export function applyTransaction(
   state: State,
-  command: Acted,
+  command: TransactionWithActor,
   effects: EffectList,
   envelope: Envelope,
 ): CommandResult {
-  if (state.behaviour < TRANSACTIONS_SINCE) return UPGRADE_PENDING;
+  if (state.clusterVersion < TRANSACTIONS_SINCE) return UPGRADE_PENDING;
   const [write] = command.writes;
   if (write?.kind !== "publish") return transact(state, command, effects, envelope);
-  if (!takesTurn(state, write)) return DISPLACED;
+  if (!acceptInOrder(state, write)) return DISPLACED;
   return withReceipt(state, write, effects, () => transact(state, command, effects, envelope));
 }
 
-function transact(state: State, command: Acted, effects: EffectList, envelope: Envelope): CommandResult {
+function transact(
+  state: State,
+  command: TransactionWithActor,
+  effects: EffectList,
+  envelope: Envelope,
+): CommandResult {
   const { writes, idempotency } = command;
   const topic = writes[0]?.topic ?? "";
   // Check the idempotency key before the conditions. A retry would fail its own condition, since the first
   // attempt changed the version.
-  const first = firstAnswerTo(state, command);
+  const first = originalTransactionResult(state, command);
   if (first !== undefined) {
     const result = repeated(topic, first, idempotency?.digest ?? "");
     const places = first.places?.split(",").map(Number) ?? writes.map(() => first.firstOffset);
@@ -62,7 +67,7 @@ function transact(state: State, command: Acted, effects: EffectList, envelope: E
   const needs = new Needs();
   checkWrites(state, stored, command.actor, needs);
   const refusal =
-    (state.behaviour >= ADMISSION_SINCE ? needs.contradiction : null) ?? refusalOfRoom(state, needs);
+    (state.clusterVersion >= ADMISSION_SINCE ? needs.contradiction : null) ?? checkCapacity(state, needs);
   if (refusal !== null) return refusal;
 
   const firstPosition = state.nextPosition;
@@ -95,7 +100,7 @@ function transact(state: State, command: Acted, effects: EffectList, envelope: E
  * Stores one write of a transaction, and returns its first offset or, if it is delayed, its due time. The
  * caller has already checked the connection's epoch and QoS 2 packet identifier.
  */
-function store(state: State, command: Acted, write: Write, effects: EffectList): number {
+function store(state: State, command: TransactionWithActor, write: Write, effects: EffectList): number {
   const { actor } = command;
   if (write.kind === "delay")
     return storeDelay(state, actor === undefined ? write : { ...write, actor }).dueMs;
@@ -116,7 +121,7 @@ function store(state: State, command: Acted, write: Write, effects: EffectList):
 
 function reply(
   state: State,
-  command: Acted,
+  command: TransactionWithActor,
   { topic, messages: [message] }: Write,
   effects: EffectList,
 ): number {
@@ -131,7 +136,7 @@ function resolve(state: State, write: Write, effects: EffectList, user: string):
   const { expirySeconds } = write;
   const messages: OutgoingMessage[] = [];
   for (const given of write.messages) {
-    const message = isPatch(write) ? patched(state, write, given, effects, user) : given;
+    const message = isPatch(write) ? patchRetainedMessage(state, write, given, effects, user) : given;
     if ("code" in message) return message;
     messages.push(
       expirySeconds === null ? message : { ...message, expiresAtMs: state.timeMs + 1_000 * expirySeconds },

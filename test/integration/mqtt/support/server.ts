@@ -10,7 +10,7 @@ import {
   type MqttServerOptions,
 } from "../../../../src/protocols/mqtt/server.js";
 import { SocketBudget } from "../../../../src/protocols/socket-budget.js";
-import { Presences } from "../../../../src/services/presences.js";
+import { PresenceService } from "../../../../src/services/presences.js";
 import { SESSION_NEVER_EXPIRES } from "../../../../src/state-machine/command.js";
 import { FakeBroker } from "../../../support/fake-broker.js";
 import { plainGate } from "../../../support/gate.js";
@@ -74,7 +74,7 @@ export async function startMqtt(
   const metrics = new CountingMetrics();
   const mqttServer = createMqttServer({
     gate: plainGate(broker, overrides.clock ?? systemClock),
-    presences: new Presences({ broker, autoCreate: true, clock: systemClock, logger: silentLogger }),
+    presences: new PresenceService({ broker, autoCreate: true, clock: systemClock, logger: silentLogger }),
     metrics,
     logger: silentLogger,
     clock: systemClock,

@@ -1,11 +1,11 @@
 /** Frames and what they hold: what goes in comes out, and nothing that was touched or belongs elsewhere passes. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import type { Entry } from "../../../../cluster/base/types.js";
+import type { RaftEntry } from "../../../../cluster/base/types.js";
 import {
-  bodyChecks,
   FRAME_HEADER_BYTES,
   FrameEncoder,
+  isBodyIntact,
   readFrameHeader,
 } from "../../../../cluster/log/frame.js";
 import {
@@ -14,7 +14,7 @@ import {
   type RecordView,
   readRecord,
 } from "../../../../cluster/log/record.js";
-import { decodeHeader, encodeHeader, type SegmentHeader } from "../../../../cluster/log/segment-header.js";
+import { decodeHeader, encodeHeader, type LogSegmentHeader } from "../../../../cluster/log/segment-header.js";
 import { marker, plain } from "../../contracts/log-store.contract.js";
 
 const encoder = new FrameEncoder();
@@ -27,7 +27,7 @@ function decoded(frame: Buffer, seed = 7): { sequence: number; record: RecordVie
   const header = readFrameHeader(frame, 0, seed);
   if (header === null) return null;
   const body = frame.subarray(FRAME_HEADER_BYTES, FRAME_HEADER_BYTES + header.bodyBytes);
-  if (!bodyChecks(body, header, seed)) return null;
+  if (!isBodyIntact(body, header, seed)) return null;
   const record = readRecord(body);
   return record === null ? null : { sequence: header.sequence, record };
 }
@@ -58,7 +58,7 @@ const recordArbitrary: fc.Arbitrary<LogRecord> = fc
   )
   .map(({ first, contents, ...rest }) => ({
     ...rest,
-    entries: contents.map((each, nth): Entry => ({ ...each, index: first + nth })),
+    entries: contents.map((each, nth): RaftEntry => ({ ...each, index: first + nth })),
   }));
 
 describe("a frame", () => {
@@ -135,7 +135,7 @@ describe("a body", () => {
 });
 
 describe("a segment's header", () => {
-  const header: SegmentHeader = {
+  const header: LogSegmentHeader = {
     group: 3,
     number: 2 ** 40,
     salt: [0xffffffff, 1],
@@ -175,7 +175,7 @@ describe("a segment's header", () => {
   });
 
   it("seeds the checksums of its frames by its number and its salt", () => {
-    const others: Partial<SegmentHeader>[] = [
+    const others: Partial<LogSegmentHeader>[] = [
       {},
       { number: 5 },
       { salt: [0xfffffffe, 1] },

@@ -5,8 +5,8 @@
 
 import {
   EMPTY_HARD_STATE,
-  type Entry,
   type HardState,
+  type RaftEntry,
   type SnapshotMeta,
 } from "../../../../cluster/base/types.js";
 import type { LogAppend, LogStore } from "../../../../cluster/log/log-store.js";
@@ -16,7 +16,7 @@ import { entry, marker, plain, readAll } from "../../contracts/log-store.contrac
 export interface Contents {
   readonly hardState: HardState;
   readonly snapshot: SnapshotMeta | null;
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftEntry[];
 }
 
 export const NOTHING: Contents = { hardState: EMPTY_HARD_STATE, snapshot: null, entries: [] };

@@ -5,7 +5,7 @@
 import { describe, expect, it } from "vitest";
 import { EMPTY_HARD_STATE } from "../../../../cluster/base/types.js";
 import { END_MARK_NAME } from "../../../../cluster/log/end-mark.js";
-import { encodeHeader, type SegmentHeader } from "../../../../cluster/log/segment-header.js";
+import { encodeHeader, type LogSegmentHeader } from "../../../../cluster/log/segment-header.js";
 import { SegmentLog } from "../../../../cluster/log/segment-log.js";
 import { seededRandom } from "../../../../load/lib/support.js";
 import { SimulatedDisk } from "../../../support/simulated-disk.js";
@@ -248,7 +248,7 @@ describe("a damaged log", () => {
     [
       "the newest segment is of another log",
       async (disk) => {
-        const header: SegmentHeader = {
+        const header: LogSegmentHeader = {
           group: 0,
           number: 4,
           salt: [1, 2],
@@ -271,7 +271,7 @@ describe("a damaged log", () => {
 
   it("is refused when less is there than was committed", async () => {
     const disk = await written(1);
-    const header: SegmentHeader = {
+    const header: LogSegmentHeader = {
       group: 0,
       number: 1,
       salt: [1, 2],

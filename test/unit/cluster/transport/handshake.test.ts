@@ -7,8 +7,8 @@ import {
   type Decision,
   DialerHandshake,
   drawNonce,
+  type HandshakeRefusalCode,
   type HandshakeSelf,
-  type RefusalCode,
 } from "../../../../cluster/transport/handshake.js";
 
 const SECRET = new TextEncoder().encode("a secret");
@@ -18,7 +18,7 @@ function node(id: string, other: Partial<HandshakeSelf> = {}): HandshakeSelf {
 }
 
 interface Outcome {
-  readonly told: { readonly code: RefusalCode; readonly text: string } | null;
+  readonly told: { readonly code: HandshakeRefusalCode; readonly text: string } | null;
   readonly decision: Decision;
 }
 
@@ -33,7 +33,7 @@ function shake(
   const dialing = new DialerHandshake(dialer, to, "entries");
   const accepting = new AcceptorHandshake(acceptor);
   const challenge = Buffer.from(accepting.challenge(changeHello(Buffer.from(dialing.hello))));
-  const answer = dialing.answer(challenge);
+  const answer = dialing.respond(challenge);
   if (answer === null) return null;
   expect(answer.peer).toEqual({
     id: acceptor.id,
@@ -41,7 +41,7 @@ function shake(
     tag: acceptor.tag,
     address: acceptor.address,
   });
-  const { verdict, decision } = accepting.judge(Buffer.from(answer.proof), admit);
+  const { verdict, decision } = accepting.verify(Buffer.from(answer.proof), admit);
   return { told: dialing.verdict(Buffer.from(verdict)), decision };
 }
 
@@ -77,7 +77,7 @@ describe("a handshake", () => {
     expect(shake(node("1"), node("2", { clusterId: "" }))?.told).toBeNull();
   });
 
-  test.each<[RefusalCode, () => Outcome | null]>([
+  test.each<[HandshakeRefusalCode, () => Outcome | null]>([
     ["wrong_cluster", () => shake(node("1", { clusterId: "other" }), node("2"))],
     ["wrong_node_id", () => shake(node("1"), node("2"), () => null, "3")],
     ["wrong_node_id", () => shake(node("2"), node("2"))],
@@ -102,8 +102,8 @@ describe("a handshake", () => {
   test("tells a dialer with another secret nothing but that, whatever the membership says", () => {
     const dialing = new DialerHandshake(node("1"), "2", "control");
     const accepting = new AcceptorHandshake(node("2"));
-    dialing.answer(Buffer.from(accepting.challenge(Buffer.from(dialing.hello))));
-    const { verdict, decision } = accepting.judge(Buffer.alloc(32, 1), () => {
+    dialing.respond(Buffer.from(accepting.challenge(Buffer.from(dialing.hello))));
+    const { verdict, decision } = accepting.verify(Buffer.alloc(32, 1), () => {
       throw new Error("the membership was asked about a stranger");
     });
     expect(decision.refusal).toBe("peer_unauthorized");
@@ -114,7 +114,7 @@ describe("a handshake", () => {
   test.each([0, 31, 33])("a proof of %i bytes proves nothing", (length) => {
     const accepting = new AcceptorHandshake(node("2"));
     accepting.challenge(Buffer.from(new DialerHandshake(node("1"), "2", "bulk").hello));
-    const { decision } = accepting.judge(Buffer.alloc(length), () => null);
+    const { decision } = accepting.verify(Buffer.alloc(length), () => null);
     expect(decision.refusal).toBe("peer_unauthorized");
   });
 
@@ -122,19 +122,19 @@ describe("a handshake", () => {
     const dialing = new DialerHandshake(node("1"), "2", "control");
     const hello = Buffer.from(dialing.hello);
     const first = new AcceptorHandshake(node("2"));
-    const answer = dialing.answer(Buffer.from(first.challenge(hello)));
+    const answer = dialing.respond(Buffer.from(first.challenge(hello)));
     const proof = Buffer.from(answer?.proof ?? []);
     const second = new AcceptorHandshake(node("2"));
     second.challenge(hello);
-    expect(second.judge(proof, () => null).decision.refusal).toBe("peer_unauthorized");
-    expect(first.judge(proof, () => null).decision.refusal).toBeNull();
+    expect(second.verify(proof, () => null).decision.refusal).toBe("peer_unauthorized");
+    expect(first.verify(proof, () => null).decision.refusal).toBeNull();
   });
 
   test("an acceptor's own MAC sent back proves nothing", () => {
     const accepting = new AcceptorHandshake(node("2"));
     const challenge = accepting.challenge(Buffer.from(new DialerHandshake(node("1"), "2", "control").hello));
     const mac = Buffer.from(challenge).subarray(-32);
-    expect(accepting.judge(mac, () => null).decision.refusal).toBe("peer_unauthorized");
+    expect(accepting.verify(mac, () => null).decision.refusal).toBe("peer_unauthorized");
   });
 
   test("a hello that was changed on its way is found out by the dialer", () => {
@@ -153,13 +153,13 @@ describe("a handshake", () => {
     const accepting = new AcceptorHandshake(node("2"));
     const challenge = Buffer.from(accepting.challenge(Buffer.from(dialing.hello)));
     challenge.write("9", challenge.indexOf("tag-2") + 4);
-    expect(dialing.answer(challenge)).toBeNull();
+    expect(dialing.respond(challenge)).toBeNull();
   });
 
   test("a verdict that the acceptor did not sign is none", () => {
     const dialing = new DialerHandshake(node("1"), "2", "control");
     const accepting = new AcceptorHandshake(node("2"));
-    dialing.answer(Buffer.from(accepting.challenge(Buffer.from(dialing.hello))));
+    dialing.respond(Buffer.from(accepting.challenge(Buffer.from(dialing.hello))));
     for (const code of ["", "member_removed", "anything"]) {
       const forged = Buffer.concat([Buffer.from(JSON.stringify({ code, text: "go" })), Buffer.alloc(32)]);
       expect(() => dialing.verdict(forged)).toThrow("malformed");
@@ -174,7 +174,7 @@ describe("a handshake", () => {
     const accepting = new AcceptorHandshake(node("2"), new Uint8Array(32));
     const challenge = Buffer.from(accepting.challenge(hello));
     const proof = proofFor(hello, challenge);
-    expect(accepting.judge(proof, () => null).decision.refusal).toBe(refusal);
+    expect(accepting.verify(proof, () => null).decision.refusal).toBe(refusal);
   });
 
   test.each<[string, Buffer]>([
@@ -205,7 +205,7 @@ describe("a handshake", () => {
     ["less than a MAC", Buffer.alloc(31)],
     ["a MAC and no challenge", Buffer.alloc(32)],
   ])("is not gone on with by %s", (_name, challenge) => {
-    expect(() => new DialerHandshake(node("1"), "2", "control").answer(challenge)).toThrow("malformed");
+    expect(() => new DialerHandshake(node("1"), "2", "control").respond(challenge)).toThrow("malformed");
   });
 
   test("never draws the same nonce", () => {

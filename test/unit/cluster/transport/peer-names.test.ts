@@ -1,7 +1,7 @@
 /** Peers that are dialled by name, while other names are never answered. */
 import { afterEach, expect, test } from "vitest";
 import { PeerNames } from "../../../../cluster/transport/peer-names.js";
-import type { HostAddresses, Resolve } from "../../../../cluster/transport/peer-sockets.js";
+import type { HostAddresses, PeerNameResolver } from "../../../../cluster/transport/peer-sockets.js";
 import type { PeerFrame } from "../../../../cluster/transport/transport.js";
 import { freePort } from "../../../../load/lib/support.js";
 import { makePeer, type TestPeer } from "../../../support/tcp-nodes.js";
@@ -16,7 +16,7 @@ class Names {
   #underWay = 0;
   readonly #waiting: (() => void)[] = [];
 
-  readonly resolve: Resolve = async (name) => {
+  readonly resolve: PeerNameResolver = async (name) => {
     this.asked.push(name);
     if (this.#underWay === AT_A_TIME) await new Promise<void>((go) => this.#waiting.push(go));
     this.#underWay += 1;

@@ -1,6 +1,6 @@
 /** What waits on a lane: its order, its ceiling, and how it is joined. */
 import { describe, expect, test } from "vitest";
-import { SendQueue } from "../../../../cluster/transport/send-queue.js";
+import { PeerSendQueue } from "../../../../cluster/transport/send-queue.js";
 
 function frame(...sizes: number[]) {
   const parts = sizes.map((size, i) => new Uint8Array(size).fill(i + 1));
@@ -9,7 +9,7 @@ function frame(...sizes: number[]) {
 
 describe("the send queue", () => {
   test("joins small parts and leaves large ones alone", () => {
-    const queue = new SendQueue(1_000_000);
+    const queue = new PeerSendQueue(1_000_000);
     const large = frame(10, 20_000, 5);
     queue.push(frame(3));
     queue.push(large);
@@ -22,7 +22,7 @@ describe("the send queue", () => {
   });
 
   test("gives everything in order, however it is taken", () => {
-    const queue = new SendQueue(1_000_000);
+    const queue = new PeerSendQueue(1_000_000);
     const sent: number[] = [];
     const taken: number[] = [];
     for (let i = 0; i < 500; i += 1) {
@@ -37,7 +37,7 @@ describe("the send queue", () => {
   });
 
   test("takes at least one part, however large", () => {
-    const queue = new SendQueue(1_000_000);
+    const queue = new PeerSendQueue(1_000_000);
     queue.push(frame(50_000));
     queue.push(frame(50_000));
     expect(queue.take(10)).toHaveLength(1);
@@ -45,7 +45,7 @@ describe("the send queue", () => {
   });
 
   test("refuses what would take it past its ceiling, and recovers", () => {
-    const queue = new SendQueue(100);
+    const queue = new PeerSendQueue(100);
     expect(queue.push(frame(60))).toBe(true);
     expect(queue.push(frame(41))).toBe(false);
     expect(queue.push(frame(40))).toBe(true);

@@ -91,7 +91,7 @@ async function intruder(): Promise<Stranger> {
   const handshake = new DialerHandshake(SELF, "2", "control");
   guest.socket.write(encodeLinkFrame(WireKind.Hello, handshake.hello));
   await until(() => framesOf(guest).length >= 1);
-  const answer = handshake.answer(framesOf(guest)[0]?.content ?? Buffer.alloc(0));
+  const answer = handshake.respond(framesOf(guest)[0]?.content ?? Buffer.alloc(0));
   guest.socket.write(encodeLinkFrame(WireKind.Proof, answer?.proof ?? new Uint8Array(0)));
   await until(() => framesOf(guest).length >= 2);
   return guest;

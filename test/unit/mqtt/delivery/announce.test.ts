@@ -27,7 +27,7 @@ const message = (name: string, text: string): StoredMessage => ({
 });
 const MESSAGES = [message("$SYS/a", "1"), message("$SYS/b", "2")];
 const all = (change: object = {}) => new FilterSet([{ filter: "$SYS/#", qos: 2, ...change }]);
-const peer = (options: ConnectOptions = {}): Peer => new Peer(server, { isKept: false, ...options });
+const peer = (options: ConnectOptions = {}): Peer => new Peer(server, { isPersistent: false, ...options });
 
 it("goes at QoS 0, with RETAIN when it is retained or published so", () => {
   const client = peer();

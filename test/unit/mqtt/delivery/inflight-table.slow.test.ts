@@ -30,7 +30,9 @@ describe.each(kinds)("a worker with an open job, level $level, QoS $qos", ({ lev
   test.each(["live", "retained", "shared"])(
     "gets a %s message whose identifier the job has, also from the next node",
     (source) => {
-      const workers = [true, false].map((isKept) => nodes.connect({ level, isKept, clientId: `${isKept}` }));
+      const workers = [true, false].map((isPersistent) =>
+        nodes.connect({ level, isPersistent, clientId: `${isPersistent}` }),
+      );
       for (const worker of workers) worker.subscribe(options("job", qos));
       nodes.node.publish("job", { qos });
       for (const worker of workers) expect(worker.receive()).toEqual([`PUBLISH job m1 q${qos} id=1`]);
@@ -116,8 +118,8 @@ describe.each([1, 2] as const)("subscriptions with different identifiers, QoS %i
   const first = (flags = "") => `PUBLISH x/a m1 q${qos} id=1${flags} subscriptionIdentifier=1`;
   const second = (flags = "") => `PUBLISH x/a m1 q${qos} id=65535${flags} subscriptionIdentifier=2`;
 
-  test.each([true, false])("get a copy each, within Receive Maximum; kept: %s", (isKept) => {
-    const peer = nodes.connect({ isKept, receiveMax: 1 });
+  test.each([true, false])("get a copy each, within Receive Maximum; kept: %s", (isPersistent) => {
+    const peer = nodes.connect({ isPersistent, receiveMax: 1 });
     peer.subscribe(...both);
     nodes.node.publish("x/a", { qos });
     expect(peer.receive()).toEqual([first()]);

@@ -1,7 +1,7 @@
 /** How much a session that comes back is told to have lost. */
 import { expect, test } from "vitest";
 import { createDeliveryContext } from "../../../../src/protocols/mqtt/delivery/context.js";
-import { Delivery } from "../../../../src/protocols/mqtt/delivery/delivery.js";
+import { MqttDelivery } from "../../../../src/protocols/mqtt/delivery/delivery.js";
 import { lostMessages } from "../../../../src/protocols/mqtt/delivery/lost.js";
 import { keptSession, standing } from "./support/session.js";
 
@@ -44,5 +44,5 @@ test("only its own subscriptions are asked about: shares lose for all their memb
 });
 
 test("the server's part and a client's part can be made", () => {
-  expect([typeof createDeliveryContext, typeof Delivery]).toEqual(["function", "function"]);
+  expect([typeof createDeliveryContext, typeof MqttDelivery]).toEqual(["function", "function"]);
 });

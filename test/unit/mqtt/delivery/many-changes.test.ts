@@ -23,8 +23,8 @@ function takeAll(peer: Peer): string[] {
 }
 
 /** It has not acknowledged what it was sent, and there is more. */
-function slow(isKept: boolean): Peer {
-  const peer = nodes.connect({ isKept, receiveMax: 1 });
+function slow(isPersistent: boolean): Peer {
+  const peer = nodes.connect({ isPersistent, receiveMax: 1 });
   peer.subscribe(options("first", 1));
   nodes.node.publish("first", { count: 2 });
   expect(peer.receive()).toEqual(["PUBLISH first m1 q1 id=1"]);
@@ -71,8 +71,8 @@ test("one that is not kept gets the same", () => {
 test.each([
   ["that is kept", true],
   ["that is not kept", false],
-])("a topic for each request: a session %s gets nothing that came after UNSUBSCRIBE", (_, isKept) => {
-  const peer = slow(isKept);
+])("a topic for each request: a session %s gets nothing that came after UNSUBSCRIBE", (_, isPersistent) => {
+  const peer = slow(isPersistent);
   for (let i = 0; i < CHANGES; i += 1) {
     peer.subscribe(options(`t/${i}`, 1));
     say(`t/${i}`, `wanted-${i}`);

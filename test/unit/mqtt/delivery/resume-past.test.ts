@@ -8,7 +8,7 @@ it("a node that stores more of the past does not send it after a live message th
   node.publish("a", { qos: 2 });
   state.store.trim(node.topics.get("a")!.id, 1);
   const first = nodes.connect();
-  node.perform({ kind: "subscribe", ...first.speaker, subscriptions: [options("a", 2)], pastAfter: 0 });
+  node.perform({ kind: "subscribe", ...first.speaker, subscriptions: [options("a", 2)], historyAfter: 0 });
   first.delivery.subscriptionsChanged();
   first.receive();
   node.publish("a", { qos: 2 });

@@ -69,13 +69,13 @@ describe("after an orderly end", () => {
   });
 
   test("a session that is not kept begins with nothing", () => {
-    const before = nodes.connect({ isKept: false });
+    const before = nodes.connect({ isPersistent: false });
     before.subscribe(options("a", 1));
     nodes.node.publish("a");
     before.receive();
     before.disconnect();
     nodes.node.publish("a");
-    expect(nodes.connect({ isKept: false }).receive()).toEqual([]);
+    expect(nodes.connect({ isPersistent: false }).receive()).toEqual([]);
   });
 });
 

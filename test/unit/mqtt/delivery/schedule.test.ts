@@ -1,6 +1,6 @@
 /** The filters of a session along the stream, by table. */
 import { expect, test } from "vitest";
-import { wayOf } from "../../../../src/protocols/mqtt/delivery/schedule.js";
+import { filterSequenceOf } from "../../../../src/protocols/mqtt/delivery/schedule.js";
 import type { SessionSubscription } from "../../../../src/state-machine/sessions/session-view.js";
 import { standing } from "./support/session.js";
 
@@ -52,7 +52,7 @@ test.each([
   ],
   ["shares have no part in it", [span("a", 0), standing("b", 1, { share: "s", since: 4 })], 3, [[3, "a"]]],
 ] as const)("%s", (_, subscriptions, after, expected) => {
-  const { changes, ...first } = wayOf(() => subscriptions, after, 7);
+  const { changes, ...first } = filterSequenceOf(() => subscriptions, after, 7);
   const way = [{ at: first.after, filters: first.filters }, ...changes];
   expect(way.map(({ at, filters }) => [at, filters.filters.map(({ filter }) => filter).join(" ")])).toEqual(
     expected,

@@ -67,11 +67,13 @@ class Worker extends Peer {
   }
 }
 
-const KINDS = [true, false].flatMap((isKept) => ([1, 2] as const).map((qos) => ({ isKept, qos })));
+const KINDS = [true, false].flatMap((isPersistent) =>
+  ([1, 2] as const).map((qos) => ({ isPersistent, qos })),
+);
 
-describe.each(KINDS)("kept: $isKept, QoS $qos", ({ isKept, qos }) => {
+describe.each(KINDS)("kept: $isPersistent, QoS $qos", ({ isPersistent, qos }) => {
   const worker = (id: string, receiveMax: number, ...more: ReturnType<typeof options>[]): Worker =>
-    new Worker(id, { isKept, receiveMax }, share("jobs", qos), ...more);
+    new Worker(id, { isPersistent, receiveMax }, share("jobs", qos), ...more);
 
   test.each([1, 20])("a command does not wait for the share's backlog; Receive Maximum %i", (receiveMax) => {
     const one = worker("one", receiveMax, options("cmd/one", qos));
@@ -183,7 +185,7 @@ test.each([
   { receiveMax: 1, commitMs: 40 },
   { receiveMax: 20, commitMs: 40 },
 ])("a quick worker does not wait for commits: %o", ({ receiveMax, commitMs }) => {
-  const one = new Worker("one", { receiveMax, isKept: false }, share("jobs", 1));
+  const one = new Worker("one", { receiveMax, isPersistent: false }, share("jobs", 1));
   node.publish("jobs", { count: 1_500 });
   node.isPrompt = false;
   const run = (ms: number): number => {

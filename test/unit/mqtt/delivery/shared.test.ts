@@ -24,14 +24,17 @@ function commitProgress(): void {
   state.clock.advance(0);
 }
 
-test.each([{ isKept: true }, { isKept: false }])("members take turns; kept: $isKept", ({ isKept }) => {
-  const [one, two] = [member("one", { isKept }), member("two", { isKept })];
-  for (const peer of [one, two]) peer.subscribe(share("a", 1));
-  node.publish("a", { count: 4 });
-  const words = [one.receive(), two.receive()];
-  expect(words.map((each) => each.length)).toEqual([2, 2]);
-  expect(words.flat().sort()).toEqual([1, 2, 3, 4].map((n) => `PUBLISH a m${n} q1 id=${n}`));
-});
+test.each([{ isPersistent: true }, { isPersistent: false }])(
+  "members take turns; kept: $isPersistent",
+  ({ isPersistent }) => {
+    const [one, two] = [member("one", { isPersistent }), member("two", { isPersistent })];
+    for (const peer of [one, two]) peer.subscribe(share("a", 1));
+    node.publish("a", { count: 4 });
+    const words = [one.receive(), two.receive()];
+    expect(words.map((each) => each.length)).toEqual([2, 2]);
+    expect(words.flat().sort()).toEqual([1, 2, 3, 4].map((n) => `PUBLISH a m${n} q1 id=${n}`));
+  },
+);
 
 test("options of the member's subscription: QoS, identifier, Retain As Published", () => {
   const peer = member("one");
@@ -81,7 +84,7 @@ test("QoS 2: PUBREL when PUBREC is committed; it goes on at another node", () =>
 });
 
 test("QoS 2 of a session that is not kept waits for no commit", () => {
-  const peer = member("one", { isKept: false });
+  const peer = member("one", { isPersistent: false });
   peer.subscribe(share("a", 2));
   node.publish("a", { qos: 2 });
   peer.receive();
@@ -91,7 +94,7 @@ test("QoS 2 of a session that is not kept waits for no commit", () => {
 });
 
 test("what a member did not acknowledge goes to another when it leaves", () => {
-  const [one, two] = [member("one", { isKept: false }), member("two")];
+  const [one, two] = [member("one", { isPersistent: false }), member("two")];
   one.subscribe(share("a", 1));
   node.publish("a", { count: 2 });
   one.receive();

@@ -25,8 +25,8 @@ function takeAll(peer: Peer): string[] {
 }
 
 /** It has one message of `#` and has not acknowledged it; there are three more. */
-function behind(isKept: boolean, qos: 1 | 2 = 1): Peer {
-  const peer = nodes.connect({ isKept, receiveMax: 1 });
+function behind(isPersistent: boolean, qos: 1 | 2 = 1): Peer {
+  const peer = nodes.connect({ isPersistent, receiveMax: 1 });
   peer.subscribe(options("#", qos));
   nodes.node.publish("a", { count: 2, qos });
   nodes.node.publish("b", { count: 2, qos });
@@ -34,50 +34,53 @@ function behind(isKept: boolean, qos: 1 | 2 = 1): Peer {
   return peer;
 }
 
-describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $isKept", ({ isKept }) => {
-  test("gets nothing more by a filter that it took out, and everything by a new one", () => {
-    const peer = behind(isKept);
-    peer.subscribe(options("new", 1));
-    nodes.node.publish("a");
-    nodes.node.publish("new");
-    peer.unsubscribe("#");
-    nodes.node.publish("new");
-    peer.puback(1);
-    nodes.commitProgress();
-    expect(takeAll(peer)).toEqual(["PUBLISH new m6 q1 id=6", "PUBLISH new m7 q1 id=7"]);
-  });
+describe.each([{ isPersistent: true }, { isPersistent: false }])(
+  "a session that is kept: $isPersistent",
+  ({ isPersistent }) => {
+    test("gets nothing more by a filter that it took out, and everything by a new one", () => {
+      const peer = behind(isPersistent);
+      peer.subscribe(options("new", 1));
+      nodes.node.publish("a");
+      nodes.node.publish("new");
+      peer.unsubscribe("#");
+      nodes.node.publish("new");
+      peer.puback(1);
+      nodes.commitProgress();
+      expect(takeAll(peer)).toEqual(["PUBLISH new m6 q1 id=6", "PUBLISH new m7 q1 id=7"]);
+    });
 
-  test("still gets messages that another of its filters matches", () => {
-    const peer = nodes.connect({ isKept, receiveMax: 1 });
-    peer.subscribe(options("#", 1), options("b", 1));
-    nodes.node.publish("a", { count: 2 });
-    nodes.node.publish("b", { count: 2 });
-    expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1"]);
-    peer.unsubscribe("#");
-    peer.puback(1);
-    expect(takeAll(peer)).toEqual(["PUBLISH b m3 q1 id=3", "PUBLISH b m4 q1 id=4"]);
-  });
+    test("still gets messages that another of its filters matches", () => {
+      const peer = nodes.connect({ isPersistent, receiveMax: 1 });
+      peer.subscribe(options("#", 1), options("b", 1));
+      nodes.node.publish("a", { count: 2 });
+      nodes.node.publish("b", { count: 2 });
+      expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1"]);
+      peer.unsubscribe("#");
+      peer.puback(1);
+      expect(takeAll(peer)).toEqual(["PUBLISH b m3 q1 id=3", "PUBLISH b m4 q1 id=4"]);
+    });
 
-  test("misses nothing when it subscribes to a filter again, with other options", () => {
-    const peer = behind(isKept);
-    peer.subscribe(options("#", 1, { subscriptionId: 5, retainHandling: 2 }));
-    nodes.node.publish("a");
-    peer.puback(1);
-    expect(takeAll(peer).map((words) => words.split(" ")[2])).toEqual(["m2", "m3", "m4", "m5"]);
-  });
+    test("misses nothing when it subscribes to a filter again, with other options", () => {
+      const peer = behind(isPersistent);
+      peer.subscribe(options("#", 1, { subscriptionId: 5, retainHandling: 2 }));
+      nodes.node.publish("a");
+      peer.puback(1);
+      expect(takeAll(peer).map((words) => words.split(" ")[2])).toEqual(["m2", "m3", "m4", "m5"]);
+    });
 
-  test("gets messages that come after it has subscribed once more, and none that it had given up", () => {
-    const peer = behind(isKept);
-    peer.subscribe(options("new", 1));
-    peer.unsubscribe("#");
-    nodes.node.publish("a");
-    peer.subscribe(options("#", 1, { retainHandling: 2 }));
-    nodes.node.publish("a");
-    peer.puback(1);
-    nodes.commitProgress();
-    expect(takeAll(peer)).toEqual(["PUBLISH a m6 q1 id=6"]);
-  });
-});
+    test("gets messages that come after it has subscribed once more, and none that it had given up", () => {
+      const peer = behind(isPersistent);
+      peer.subscribe(options("new", 1));
+      peer.unsubscribe("#");
+      nodes.node.publish("a");
+      peer.subscribe(options("#", 1, { retainHandling: 2 }));
+      nodes.node.publish("a");
+      peer.puback(1);
+      nodes.commitProgress();
+      expect(takeAll(peer)).toEqual(["PUBLISH a m6 q1 id=6"]);
+    });
+  },
+);
 
 test("messages that it gave up do not come back on another node", () => {
   const peer = behind(true);

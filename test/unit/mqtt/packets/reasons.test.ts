@@ -3,9 +3,9 @@ import { describe, expect, it } from "vitest";
 import { ERROR_CODES, type ErrorCode } from "../../../../src/base/errors.js";
 import { ALLOWED_REASONS, Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import {
-  meaningOf,
+  type MqttRefusalCode,
   PacketRefused,
-  type RefusalCode,
+  preferredReasonOf,
   reasonFor,
   returnCodeOf,
 } from "../../../../src/protocols/mqtt/packets/refusal.js";
@@ -32,7 +32,7 @@ it.each(ANSWERS)("%s says every error with a code that it may carry, and never w
 });
 
 describe("what a client is told", () => {
-  const rows: readonly (readonly [RefusalCode, (typeof ANSWERS)[number], Reason])[] = [
+  const rows: readonly (readonly [MqttRefusalCode, (typeof ANSWERS)[number], Reason])[] = [
     ["malformed_packet", "disconnect", Reason.MalformedPacket],
     ["malformed_packet", "connack", Reason.MalformedPacket],
     ["protocol_violation", "disconnect", Reason.ProtocolError],
@@ -67,7 +67,7 @@ it("a refused packet has the reason of its code unless it is given another, or n
   expect(new PacketRefused("protocol_violation", "").reason).toBe(Reason.ProtocolError);
   expect(new PacketRefused("protocol_violation", "", Reason.MalformedPacket).reason).toBe(0x81);
   expect(new PacketRefused("protocol_violation", "", null).reason).toBeNull();
-  expect(meaningOf("connect_timeout")).toBe(Reason.MaximumConnectTime);
+  expect(preferredReasonOf("connect_timeout")).toBe(Reason.MaximumConnectTime);
 });
 
 it.each([

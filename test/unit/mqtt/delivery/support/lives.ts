@@ -239,12 +239,12 @@ export class Client {
     const subscriptionId = ++this.#lastPastId;
     this.#subscribe({
       subscriptions: filters.map((filter) => options(filter, qos, { subscriptionId })),
-      pastAfter,
+      historyAfter: pastAfter,
     });
   }
 
   askedForPast(
-    { subscriptions, pastAfter: after }: SubscribeCommand,
+    { subscriptions, historyAfter: after }: SubscribeCommand,
     existed: readonly boolean[],
     asOf: number,
   ): void {
@@ -255,7 +255,7 @@ export class Client {
     }
   }
 
-  #subscribe(asked: Pick<SubscribeCommand, "subscriptions" | "pastAfter">): void {
+  #subscribe(asked: Pick<SubscribeCommand, "subscriptions" | "historyAfter">): void {
     const peer = this.#peer;
     if (peer === null) return;
     peer.node.submit({ kind: "subscribe", ...peer.speaker, ...asked }, () =>

@@ -1,5 +1,5 @@
 import type { ErrorCode } from "../../../../../src/base/errors.js";
-import { NEWEST_BEHAVIOUR } from "../../../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../../../src/state-machine/behaviour.js";
 import type { Command, OutgoingMessage } from "../../../../../src/state-machine/command.js";
 import type { CommandResult, SharedItem } from "../../../../../src/state-machine/effects.js";
 import { Machine } from "../../../../../src/state-machine/machine.js";
@@ -16,7 +16,7 @@ export class Replicated {
   readonly store = new ArrayMessageStore();
   lives = 0;
 
-  constructor(behaviour = NEWEST_BEHAVIOUR) {
+  constructor(behaviour = NEWEST_CLUSTER_VERSION) {
     this.adopt(behaviour);
   }
 

@@ -1,14 +1,14 @@
 /** A client at the far end of a delivery: what it is sent in words, read by a codec that nobody here wrote. */
 
 import { type Packet, parser } from "mqtt-packet";
-import { ALL_RIGHTS } from "../../../../../src/base/access/rights.js";
+import { ALL_PERMISSIONS } from "../../../../../src/base/access/rights.js";
 import { silentLogger } from "../../../../../src/base/runtime/logger.js";
 import {
   createDeliveryContext,
   type DeliveryContext,
   type DeliveryOptions,
 } from "../../../../../src/protocols/mqtt/delivery/context.js";
-import { Delivery } from "../../../../../src/protocols/mqtt/delivery/delivery.js";
+import { MqttDelivery } from "../../../../../src/protocols/mqtt/delivery/delivery.js";
 import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
 import type { Session } from "../../../../../src/state-machine/sessions/session-view.js";
 import { CountingMetrics } from "../../../../integration/mqtt/support/server.js";
@@ -84,7 +84,7 @@ export class TestServer {
 export interface ConnectOptions
   extends Partial<Pick<DeliveryOptions, "level" | "receiveMax" | "packetBytesMax" | "topicAliasMax">> {
   readonly clientId?: string;
-  readonly isKept?: boolean;
+  readonly isPersistent?: boolean;
   readonly cleanStart?: boolean;
 }
 
@@ -92,31 +92,31 @@ export interface ConnectOptions
 export class Peer {
   readonly node: TestNode;
   readonly wire: Wire;
-  readonly delivery: Delivery;
+  readonly delivery: MqttDelivery;
   readonly session: { readonly number: number; readonly epoch: number };
   readonly failures: unknown[] = [];
   readonly #filters = new Map<string, SubscriptionOptions>();
 
   constructor(server: TestServer, options: ConnectOptions = {}) {
-    const { level = 5, clientId = "c", isKept = true, cleanStart = false } = options;
+    const { level = 5, clientId = "c", isPersistent = true, cleanStart = false } = options;
     this.node = server.node;
     this.wire = new Wire(level);
     const opened = this.node.perform({
       kind: "open-session",
       clientId,
       cleanStart,
-      expirySeconds: isKept ? 3600 : 0,
+      expirySeconds: isPersistent ? 3600 : 0,
       will: null,
     });
     if (opened.kind !== "opened") throw new Error(JSON.stringify(opened));
     this.session = { number: opened.session, epoch: opened.epoch };
     const session = this.state;
-    this.delivery = new Delivery({
-      access: { rights: ALL_RIGHTS },
+    this.delivery = new MqttDelivery({
+      access: { permissions: ALL_PERMISSIONS },
       context: server.context,
       outlet: this.wire,
       level,
-      session: { ...this.session, isKept: session.isKept },
+      session: { ...this.session, isPersistent: session.isPersistent },
       clientId,
       receiveMax: options.receiveMax ?? 65_535,
       packetBytesMax: options.packetBytesMax ?? Number.POSITIVE_INFINITY,
@@ -141,18 +141,18 @@ export class Peer {
   /** As the server does it for either kind of session. */
   subscribe(...subscriptions: SubscriptionOptions[]): void {
     const own = subscriptions.filter(({ share }) => share === "");
-    if (this.state.isKept || own.length < subscriptions.length) {
-      const isKept = this.state.isKept;
+    if (this.state.isPersistent || own.length < subscriptions.length) {
+      const isPersistent = this.state.isPersistent;
       this.node.submit(
         {
           kind: "subscribe",
           ...this.speaker,
-          subscriptions: isKept ? subscriptions : subscriptions.filter(({ share }) => share !== ""),
+          subscriptions: isPersistent ? subscriptions : subscriptions.filter(({ share }) => share !== ""),
         },
         () => this.delivery.subscriptionsChanged(),
       );
       this.node.commit();
-      if (isKept) return;
+      if (isPersistent) return;
     }
     for (const each of own) this.#filters.set(each.filter, each);
     this.delivery.setFilters(
@@ -162,7 +162,7 @@ export class Peer {
   }
 
   unsubscribe(filter: string, share = ""): void {
-    if (this.state.isKept || share !== "") {
+    if (this.state.isPersistent || share !== "") {
       const command = { kind: "unsubscribe" as const, ...this.speaker, filters: [{ filter, share }] };
       this.node.submit(command, () => this.delivery.subscriptionsChanged());
       this.node.commit();

@@ -1,5 +1,5 @@
 /** Sessions made by hand: what the state machine would show of them. */
-import { OPEN_LOGIN } from "../../../../../src/base/access/model.js";
+import { OPEN_IDENTITY } from "../../../../../src/base/access/model.js";
 import type { SubscriptionOptions } from "../../../../../src/state-machine/command.js";
 import type { Session, SessionSubscription } from "../../../../../src/state-machine/sessions/session-view.js";
 
@@ -22,7 +22,7 @@ export function standing(
 export function keptSession(more: Partial<Session> = {}): Session {
   return {
     number: 7,
-    login: OPEN_LOGIN,
+    identity: OPEN_IDENTITY,
     clientId: "c",
     epoch: 1,
     owner: { node: "1", incarnation: 1 },
@@ -31,7 +31,7 @@ export function keptSession(more: Partial<Session> = {}): Session {
     createdAtMs: 0,
     sinceMs: 0,
     will: null,
-    isKept: true,
+    isPersistent: true,
     subscriptions: [],
     live: { through: 0, inflightThrough: 0, done: [], received: [] },
     passes: [],
