@@ -4,8 +4,8 @@
  */
 
 import { asError } from "../common/errors.js";
+import { IdleAwareTimer } from "../common/idle-aware-timer.js";
 import { RateLimitedLog } from "../common/rate-limited-log.js";
-import { IdleAwareTimer } from "../common/resting-timer.js";
 import { ClusterError } from "./base/errors.js";
 import type {
   ConfState,
@@ -18,9 +18,9 @@ import type {
   Roster,
   Ticker,
 } from "./base/types.js";
-import { ClusterVersions } from "./behaviours.js";
 import { Calls, FIRST_CALL_MAX } from "./calls.js";
 import { CatchUps } from "./catch-ups.js";
+import { ClusterVersions } from "./cluster-versions.js";
 import { CommitNotices } from "./commit-notices.js";
 import { DiskPressure, type Space } from "./disk-pressure.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";

@@ -9,8 +9,8 @@
  */
 
 import { assertInvariant } from "../../common/errors.js";
+import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
-import { IdleAwareTimer } from "../../common/resting-timer.js";
 import type { NodeId, Timers } from "../base/types.js";
 import { encodeFrame } from "./frame-codec.js";
 import type { Admit, HandshakeRefusalCode, HandshakeSelf, PeerIdentity } from "./handshake.js";

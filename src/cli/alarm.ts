@@ -11,7 +11,7 @@ import { type CliCommand, type Given, jsonOption, repeatable } from "./base/comm
 import { counted, note, noteWarning, print, report, table } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { clientOf } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 const options = {
   silent: {

@@ -14,10 +14,10 @@ import { ClientFailure } from "./base/failure.js";
 import { note, print } from "./base/output.js";
 import { ProgressLine } from "./base/progress.js";
 import { call } from "./remote/api.js";
+import { type ConnectionCredentials, credentialsFor, isAuthFailure } from "./remote/credentials.js";
 import { SILENCE_MS_MAX, topicPath } from "./remote/http.js";
 import { connectionFailure, failureOfResponse, timeoutFailure } from "./remote/http-failure.js";
-import { type ConnectionCredentials, credentialsFor, isAuthFailure } from "./remote/identity.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 import { clientTls } from "./tls/client-tls.js";
 
 const options = {

@@ -10,8 +10,8 @@ import type { CliCommand, Given } from "./base/command.js";
 import { oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
 import { clusterOf } from "./remote/node-facts.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 const options = {
   learner: {

@@ -10,8 +10,8 @@ import { ClientFailure } from "./base/failure.js";
 import { oneLine, print } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
 import { damageOf } from "./remote/node-facts.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 const options = {
   yes: { kind: toggle(), help: "give-up: discard the messages; without this flag, they are only listed" },

@@ -9,7 +9,7 @@ import { type CliCommand, type Given, jsonOption } from "./base/command.js";
 import { report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 const options = { json: jsonOption, ...nodeOptions };
 

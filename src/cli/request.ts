@@ -13,7 +13,7 @@ import { ClientFailure } from "./base/failure.js";
 import { note, oneLine, print } from "./base/output.js";
 import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./pub/payload.js";
 import { open, SILENCE_MS_MAX, withRetryAfter } from "./remote/http.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 const options = {
   timeout: {

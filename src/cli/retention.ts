@@ -19,7 +19,7 @@ import { ClientFailure } from "./base/failure.js";
 import { counted, note, noteWarning, oneLine, print, report, table } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call, clientOf } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 
 /**
  * Matches a size of up to four digits without a unit. So few bytes would hold almost nothing, so the user

@@ -11,7 +11,7 @@ import { ClientFailure } from "./base/failure.js";
 import { counted, oneLine, print, report } from "./base/output.js";
 import { verbCommand } from "./base/verbs.js";
 import { call, consistencyOf, rowsOf } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 import { lagText } from "./top/overview-text.js";
 
 const options = {

@@ -7,7 +7,7 @@ import { seconds } from "../config/kinds.js";
 import { type CliCommand, jsonOption, optionsHelp, readArguments, requireWith } from "./base/command.js";
 import { report } from "./base/output.js";
 import { call } from "./remote/api.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 import { presenceFlags } from "./sub/presence-flags.js";
 
 const options = {

@@ -14,7 +14,7 @@ import { verbCommand } from "./base/verbs.js";
 import { recordLine, recordsOf } from "./pub/records.js";
 import { call, clientOf, consistencyOf, rowsOf } from "./remote/api.js";
 import { topicPath } from "./remote/http.js";
-import { nodeOptions, selectNode } from "./remote/log-in.js";
+import { nodeOptions, selectNode } from "./remote/select-node.js";
 import { FEW_BYTES, inForceLines } from "./retention.js";
 
 const options = {

@@ -6,7 +6,7 @@
 import { ByteReader } from "../base/codec/byte-reader.js";
 import { FatalError } from "../base/errors.js";
 import { readActor } from "../state-machine/access/codec.js";
-import { ADMISSION_SINCE, DEADLINES_SINCE } from "../state-machine/behaviour.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE } from "../state-machine/cluster-version.js";
 import type { Command, CommandActor, Deadline, Envelope } from "../state-machine/command.js";
 import { COMMAND_RULES, PUBLISH_RULES } from "../state-machine/features.js";
 import { codeTable } from "./code-table.js";

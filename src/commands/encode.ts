@@ -6,7 +6,7 @@
 import { ByteWriter } from "../base/codec/byte-writer.js";
 import { FatalError } from "../base/errors.js";
 import { sinceOfActor, writeActor } from "../state-machine/access/codec.js";
-import { DEADLINES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
+import { DEADLINES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 import type { Command, CommandActor, Deadline, PublishCommand } from "../state-machine/command.js";
 import { PUBLISH_RULES, rulesOf } from "../state-machine/features.js";
 import * as format from "./format.js";

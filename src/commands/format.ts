@@ -16,7 +16,7 @@
  * Each format version only extends the previous one, so one decoder reads them all. An envelope is written in
  * the format of the lowest cluster version that supports its contents, so that older nodes can read it.
  */
-import { NEWEST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 
 /**
  * Returns the envelope format version for a cluster version. The numbers differ below 5, because format 1

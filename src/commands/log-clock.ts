@@ -18,7 +18,7 @@
 import type { ClockPoll, LeaderTime, LogTime, TermTime, TimeBounds } from "../../common/log-time.js";
 import type { Scheduler } from "../../common/scheduler.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
-import { MAJORITY_TIME_SINCE } from "../state-machine/behaviour.js";
+import { MAJORITY_TIME_SINCE } from "../state-machine/cluster-version.js";
 import { UNDO_JUMP_RATIO } from "../state-machine/stream/calendar.js";
 import type { CorrectDatesCommand, CountDowntimeCommand } from "../state-machine/stream/commands.js";
 

@@ -20,9 +20,9 @@ import { localAddress } from "../config/hosts.js";
 import { loadAndStart, logConfigWarnings } from "../node/launch.js";
 import { StoppedEarly } from "../node/lifecycle.js";
 import type { RunningNode } from "../node/node.js";
+import { AuthenticationProxy } from "./authentication.js";
 import type { Addresses } from "./broker.js";
 import { configOfOptions, heapWarnings, withOptionNames } from "./config.js";
-import { AuthenticationProxy } from "./logins.js";
 import type { FromThread, ThreadData, ThreadFailure, ToThread } from "./messages.js";
 
 /**

@@ -11,9 +11,9 @@ import { Worker } from "node:worker_threads";
 import { systemCode } from "../../common/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import { nodeFlags, SEMI_SPACES } from "../base/runtime/given-memory.js";
+import { AuthenticationHandler } from "./authentication.js";
 import { BrokerError, type Role } from "./broker.js";
 import { log } from "./log.js";
-import { AuthenticationHandler } from "./logins.js";
 import type { FromThread, ThreadData, ThreadFailure, ToThread } from "./messages.js";
 import type { CheckedOptions } from "./options.js";
 

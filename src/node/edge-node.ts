@@ -173,7 +173,7 @@ function clusterOf(core: EdgeCore): ClusterControl {
 
 /**
  * A stub for management operations, which an edge must never run itself. It forwards those HTTP requests to
- * its member (protocols/http/server/passing-on.ts).
+ * its member (protocols/http/server/forwarding.ts).
  */
 function forwardedToMember(): never {
   assertInvariant(false, "an edge passes management on");

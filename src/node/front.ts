@@ -41,7 +41,7 @@ import {
   type ServiceSource,
   serviceOf,
 } from "../services/security/service/open-service.js";
-import { ServiceAuthenticator } from "../services/security/service/service-logins.js";
+import { ServiceAuthenticator } from "../services/security/service/service-authenticator.js";
 import { registerUsage } from "../services/security/usage.js";
 import { Lifecycle } from "./lifecycle.js";
 import { type MonitoredSources, startMonitoring } from "./monitoring.js";

@@ -4,25 +4,25 @@
  */
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
-import { withLeaderTime } from "../commands/date.js";
+import { withLeaderTime } from "../commands/patch-header.js";
 import type { DiskStatus } from "../replica/admission/check.js";
 import { handleCopiedDirectory } from "../replica/copied-directory.js";
 import { GROUP } from "../replica/data-directory.js";
-import type { DiskFreeSpace } from "../replica/disk-shares.js";
-import { DueMessageGate } from "../replica/due-room.js";
+import type { DiskFreeSpace } from "../replica/disk-quotas.js";
+import { DueMessageGate } from "../replica/due-message-gate.js";
 import type { EdgeList } from "../replica/feed/edge-list.js";
 import type { Feeds } from "../replica/feed/feeds.js";
 import { GroupControl } from "../replica/group-control.js";
 import { Replica } from "../replica/replica.js";
 import { diskStatusOf, spaceOf } from "../replica/storage.js";
-import { TRANSACTIONS_SINCE } from "../state-machine/behaviour.js";
+import { TRANSACTIONS_SINCE } from "../state-machine/cluster-version.js";
 import type { GenesisCommand } from "../state-machine/command.js";
 import { createFeeding } from "./feeding.js";
 import { sleep } from "./lifecycle.js";
+import { createMaintenance, type MemberMaintenance } from "./maintenance.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
 import type { MemberPorts } from "./ports.js";
 import type { Serving, StateListener, Upstream } from "./serving.js";
-import { createMaintenance, type MemberMaintenance } from "./upkeep.js";
 
 /**
  * The interval at which a starting node checks whether it can proceed. The next two constants set when it

@@ -11,14 +11,14 @@ import type { MemberFacts, Monitoring, NodeServices } from "../protocols/http/co
 import type { TlsService } from "../protocols/listen/tls-service.js";
 import type { ConnectedClient, ProtocolServer } from "../protocols/protocol-server.js";
 import type { SocketBudget } from "../protocols/socket-budget.js";
-import { nodeLimitUsage, stateLimitUsage } from "../services/overview/ceilings.js";
 import { ClientFinder } from "../services/overview/clients/finder.js";
 import { NodeClients } from "../services/overview/clients/node-clients.js";
 import { registerConsumerMetrics } from "../services/overview/consumer-metrics.js";
-import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../services/overview/inquiry.js";
 import { forScrapes, registerLagGauge } from "../services/overview/lags.js";
+import { nodeLimitUsage, stateLimitUsage } from "../services/overview/limit-usage.js";
 import { Meters, STEP_MS } from "../services/overview/meters.js";
 import { NodeMetrics } from "../services/overview/node-metrics.js";
+import { MY_MEMBER, type NodeLinks, NodeQuery, roleOf } from "../services/overview/node-query.js";
 import { Overview, type OverviewSources } from "../services/overview/overview.js";
 import {
   certificateProblem,

@@ -18,7 +18,7 @@ import { createStorage, diskNotice, type FileStorage } from "../replica/storage.
 import { takeBackup } from "../services/backup/take-backup.js";
 import { isCertified } from "../services/security/certificate-files.js";
 import { LocalSecretFile } from "../services/security/local-secret.js";
-import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
+import { EDGES_SINCE, FIRST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
 import { startEdge } from "./edge-node.js";

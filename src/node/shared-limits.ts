@@ -9,8 +9,8 @@ import type { Feeds } from "../replica/feed/feeds.js";
 import type { Uplink } from "../replica/feed/uplink.js";
 import type { LoginQuestion } from "../services/security/login-question.js";
 import type { Passwords } from "../services/security/password-checker.js";
-import type { ServiceIdentity } from "../services/security/service/answer.js";
 import type { Verdicts } from "../services/security/service/login-service.js";
+import type { ServiceIdentity } from "../services/security/service/response.js";
 import {
   handlePasswordCheck,
   NodePasswords,
@@ -20,7 +20,7 @@ import {
 import {
   type AuthenticationResponse,
   toAuthenticationResponse,
-} from "../services/security/shared/node-questions.js";
+} from "../services/security/shared/node-requests.js";
 import { nodeVerdicts } from "../services/security/shared/node-verdicts.js";
 import {
   UsageLedger,

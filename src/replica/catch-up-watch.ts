@@ -4,7 +4,7 @@
  */
 import type { MemberCatchUp } from "../../cluster/catch-ups.js";
 import type { RaftNode } from "../../cluster/node.js";
-import { IdleAwareTimer } from "../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import { approximateBytes } from "../config/units.js";

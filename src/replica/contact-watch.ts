@@ -3,7 +3,7 @@
  * leader is not enough: the network may work in only one direction, the disk may be stalled, or an edge's
  * member may be far behind. A read barrier fails in each of these cases.
  */
-import { IdleAwareTimer } from "../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";
 import type { Submitter } from "./submitter.js";

@@ -4,7 +4,7 @@
  * and releases the reserve file (reserve.ts).
  */
 import type { FreeSpaceThreshold } from "../../cluster/disk-pressure.js";
-import { IdleAwareTimer } from "../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
 import { type DiskBounds, diskBounds } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";

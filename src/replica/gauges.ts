@@ -5,7 +5,7 @@ import type { RaftNode } from "../../cluster/node.js";
 import type { Metrics } from "../base/runtime/metrics.js";
 import { version } from "../base/runtime/package.js";
 import type { LogClock } from "../commands/log-clock.js";
-import { NEWEST_CLUSTER_VERSION } from "../state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../state-machine/cluster-version.js";
 import { FEATURES } from "../state-machine/features.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";

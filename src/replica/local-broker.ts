@@ -6,7 +6,7 @@
 import type { Identity } from "../base/access/model.js";
 import type { StallSensor } from "../base/runtime/stall-sensor.js";
 import { clientTopicOf } from "../base/topic-names/topic-name.js";
-import { REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
+import { REVOCATIONS_SINCE } from "../state-machine/cluster-version.js";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,

@@ -3,7 +3,7 @@
  * unresponsive nodes down, and submits a `tick` command when a timed action in the state is due.
  */
 
-import { IdleAwareTimer } from "../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
 import type { ErrorCode } from "../base/errors.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { Logger } from "../base/runtime/logger.js";

@@ -29,7 +29,7 @@ import {
   type PreSnapshotState,
   type WatchedState,
 } from "./client-events.js";
-import { type ErasureBatch, PendingErasure, type StoredPendingErasure } from "./erasure-debt.js";
+import { type ErasureBatch, PendingErasure, type StoredPendingErasure } from "./pending-erasure.js";
 import { readStateFile, STATE_FILE, stateFileBytes, writeStateFile } from "./state-file.js";
 
 export interface ReplicaOptions {

@@ -11,8 +11,8 @@
 import { ERROR_CODES, type ErrorCode, FatalError } from "../base/errors.js";
 import type { Cancel, Clock } from "../base/runtime/clock.js";
 import type { DurationHistogram } from "../base/runtime/metrics.js";
-import { markOutlivedLeader, markOverdue } from "../commands/date.js";
 import { EnvelopeEncoder } from "../commands/encode.js";
+import { markOutlivedLeader, markOverdue } from "../commands/patch-header.js";
 import type { Command, Deadline } from "../state-machine/command.js";
 import { type Applied, type CommandResult, LATE } from "../state-machine/effects.js";
 import type { AdmissionControl } from "./admission/admission.js";

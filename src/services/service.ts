@@ -1,6 +1,6 @@
 /**
  * A service is the part of a feature that needs a member's disk, clock or peers. The state machine may use
- * none of these, so the replicated part is declared separately (state-machine/feature.ts). src/node/upkeep.ts
+ * none of these, so the replicated part is declared separately (state-machine/feature.ts). src/node/maintenance.ts
  * lists the services and calls these methods. Routes reach a service's other methods through
  * `NodeServices.ofMember`.
  */

@@ -10,7 +10,7 @@ import type { Command, Envelope } from "./command.js";
 import { type CommandResult, DISPLACED, type EffectList } from "./effects.js";
 import { needsOf, PUBLISH_RULES, rulesOf } from "./features.js";
 import type { State } from "./state.js";
-import { checkRetentionBudgets } from "./topics/rules/room.js";
+import { checkRetentionBudgets } from "./topics/rules/capacity.js";
 
 /** Applies one command to the state. A rejected command returns a `failed` result and does not throw. */
 export function applyCommand(

@@ -12,7 +12,7 @@ import { PRESENCE } from "./presence/rules/feature.js";
 import { REQUESTS } from "./requests/rules/feature.js";
 import { RETENTION } from "./retention/rules/feature.js";
 import { SESSIONS } from "./sessions/rules/feature.js";
-import { SHARED_SUBSCRIPTIONS } from "./shares/rules/feature.js";
+import { SHARED_SUBSCRIPTIONS } from "./shared-subscriptions/rules/feature.js";
 import type { State } from "./state.js";
 import { STREAM } from "./stream/rules/feature.js";
 import type { PublishCommand } from "./topics/commands.js";

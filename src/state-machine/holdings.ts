@@ -1,6 +1,6 @@
 /**
  * Tracks each user's resource usage, so that a node near a limit can reject the largest user first
- * (limits/fair-share.ts). The totals are derived from the rest of the state, and never affect the result of
+ * (limits/fair-quota.ts). The totals are derived from the rest of the state, and never affect the result of
  * applying a command.
  */
 import { COSTS } from "./footprint.js";

@@ -5,7 +5,7 @@
  * count from the new startup.
  */
 
-import { DEADLINES_SINCE } from "./behaviour.js";
+import { DEADLINES_SINCE } from "./cluster-version.js";
 import { pausePushes } from "./consumers/rules/consumer-changes.js";
 import { CHANGED_PROGRESS } from "./sessions/session-state.js";
 import type { State } from "./state.js";

@@ -1,6 +1,6 @@
 /** Rebuilds the state from the records of a checkpoint or snapshot. Inconsistent records stop the node. */
 import { canHold, type GivenMemory, type StateSize } from "../base/limits/limits.js";
-import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "./behaviour.js";
+import { NEWEST_CLUSTER_VERSION, unknownClusterVersion } from "./cluster-version.js";
 import type { Loader, Loading } from "./feature.js";
 import { FEATURES, stateSizeOf } from "./features.js";
 import { tooLittleMemory } from "./footprint.js";

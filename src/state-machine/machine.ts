@@ -8,7 +8,7 @@ import type { Identity } from "../base/access/model.js";
 import { assertInvariant } from "../base/errors.js";
 import type { GivenMemory, StateSize } from "../base/limits/limits.js";
 import { applyCommand } from "./apply-command.js";
-import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE, MAJORITY_TIME_SINCE } from "./behaviour.js";
+import { CORRECTIONS_SINCE, LOGIN_SERVICES_SINCE, MAJORITY_TIME_SINCE } from "./cluster-version.js";
 import type { Command, Envelope } from "./command.js";
 import { type Applied, type CommandResult, EffectList, type Failed, LATE } from "./effects.js";
 import type { StoredPart } from "./feature.js";
@@ -22,7 +22,7 @@ import { announceClients } from "./presence/rules/presence-commands.js";
 import { RecordBatch, type RecordChange } from "./records/record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
 import { type MachineOptions, State } from "./state.js";
-import { checkRetentionBudgets } from "./topics/rules/room.js";
+import { checkRetentionBudgets } from "./topics/rules/capacity.js";
 
 export type { RecordChange as StateChange } from "./records/record-batch.js";
 export type { StateRecord } from "./records/records.js";
@@ -111,7 +111,7 @@ export class Machine {
     return this.#state.nextPosition - 1;
   }
 
-  /** The cluster version currently in effect. See behaviour.ts. */
+  /** The cluster version currently in effect. See cluster-version.ts. */
   get clusterVersion(): number {
     return this.#state.clusterVersion;
   }

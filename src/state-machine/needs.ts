@@ -1,7 +1,7 @@
 /**
  * Describes the resources that a command needs, given the current state. The submitting node uses this to
  * reject the command for lack of memory, disk space or user quota. The state machine uses it to enforce
- * cluster-wide limits and retention budgets (topics/rules/room.ts).
+ * cluster-wide limits and retention budgets (topics/rules/capacity.ts).
  */
 import type { Failed } from "./effects.js";
 import type { PublishCommand } from "./topics/commands.js";

@@ -4,7 +4,7 @@ import { AccessRules } from "../base/access/rules.js";
 import { ACTIVE_TOPIC_BYTES, limits } from "../base/limits/limits.js";
 import { AccessRecords } from "./access/access-records.js";
 import { Alarms } from "./alarms/alarms.js";
-import { GROUPED_KEYS_SINCE, HIGHER_LIMITS_SINCE } from "./behaviour.js";
+import { GROUPED_KEYS_SINCE, HIGHER_LIMITS_SINCE } from "./cluster-version.js";
 import { SLEW } from "./command.js";
 import { Consumers } from "./consumers/consumers.js";
 import { DelayedPublishes } from "./delays/delays.js";
@@ -18,7 +18,7 @@ import { Nodes, Origins } from "./sessions/nodes.js";
 import { OpenPasses } from "./sessions/open-passes.js";
 import type { SessionState } from "./sessions/session-state.js";
 import { Sessions } from "./sessions/sessions.js";
-import { SharedGroups } from "./shares/shared-groups.js";
+import { SharedGroups } from "./shared-subscriptions/shared-groups.js";
 import { Calendar } from "./stream/calendar.js";
 import { MissedDowntime } from "./stream/missed-downtime.js";
 import { ForgottenNames } from "./topics/forgotten-names.js";
@@ -83,7 +83,7 @@ export class State {
   readonly calendar = new Calendar();
   readonly missedDowntime = new MissedDowntime();
   readonly alarms: Alarms = new Alarms(this);
-  /** The cluster version currently in effect, which only increases. See behaviour.ts. */
+  /** The cluster version currently in effect, which only increases. See cluster-version.ts. */
   clusterVersion = 1;
   /** The current log time, taken from the applied entries. It never moves backwards. */
   timeMs = 0;

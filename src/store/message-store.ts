@@ -6,7 +6,7 @@
 import { JangadaError } from "../base/errors.js";
 import type { RetentionRule } from "../state-machine/command.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
-import type { DeletedNames } from "./erased-letters.js";
+import type { DeletedNames } from "./erased-dead-letters.js";
 import type { Repairs } from "./repairs.js";
 import type { AggregatedPage, ScanPlan } from "./series/scan.js";
 

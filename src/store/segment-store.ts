@@ -15,8 +15,8 @@ import { assertInvariant, FatalError } from "../base/errors.js";
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import { DEAD_PREFIX } from "../base/topic-names/topic-name.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
-import { inlineMaintenanceRunner, type MaintenanceRunner } from "./chores.js";
-import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-letters.js";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "./erased-dead-letters.js";
+import { inlineMaintenanceRunner, type MaintenanceRunner } from "./maintenance.js";
 import type {
   DamageListener,
   Erasure,
@@ -40,10 +40,10 @@ import type {
 } from "./message-store.js";
 import { messagesDamaged } from "./message-store.js";
 import { BLOCK_HEADER_BYTES, ROW_BYTES } from "./messages/block.js";
+import { CompressedScan, decompressRange } from "./messages/compressed-scan.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
+import { HistorySearch } from "./messages/history-search.js";
 import { holesFor, holesIn, withGaps } from "./messages/holes.js";
-import { CompressedScan, decompressRange } from "./messages/packed-scan.js";
-import { HistorySearch } from "./messages/past-search.js";
 import { withSkipped } from "./messages/qos0-runs.js";
 import { RecentMessages } from "./messages/recent-messages.js";
 import { SegmentRecovery } from "./messages/recovery.js";
@@ -57,7 +57,7 @@ import { SuspectSegments, TRIMS } from "./messages/suspects.js";
 import { TopicTable } from "./messages/topic-table.js";
 import { SegmentRepairs } from "./repair/segment-repairs.js";
 import type { Repairs } from "./repairs.js";
-import { COMPRESSION_SIZES, type CompressionSizes } from "./retention/packer.js";
+import { COMPRESSION_SIZES, type CompressionSizes } from "./retention/compressor.js";
 import { NO_HELD_BYTES, Reclaimer } from "./retention/reclaimer.js";
 import type { AggregatedPage, ScanPlan } from "./series/scan.js";
 

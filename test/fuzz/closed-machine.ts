@@ -5,7 +5,7 @@ import {
   type Identity,
   NO_LIMITS,
 } from "../../src/base/access/model.js";
-import { ACCESS_SINCE } from "../../src/state-machine/behaviour.js";
+import { ACCESS_SINCE } from "../../src/state-machine/cluster-version.js";
 import type { Command } from "../../src/state-machine/command.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { must } from "./target.js";

@@ -1,6 +1,6 @@
 /** A state with presences, held and in their grace, and with announced clients, and commands that change it: where the fuzzers begin. */
 
-import { PRESENCE_SINCE } from "../../src/state-machine/behaviour.js";
+import { PRESENCE_SINCE } from "../../src/state-machine/cluster-version.js";
 import type { Command } from "../../src/state-machine/command.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { must } from "./target.js";

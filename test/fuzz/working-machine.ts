@@ -1,6 +1,6 @@
 /** A state with consumers, jobs in every state and delayed publishes, and commands that change it: where the fuzzers begin. */
 
-import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
 import {
   ACK_OUTCOMES,
   type Command,

@@ -1,7 +1,7 @@
 /** A script that has waited until a new node is ready can use every feature at once. */
 import { expect, it, vi } from "vitest";
 import { limits } from "../../src/base/limits/limits.js";
-import { ClusterVersionUpgrader } from "../../src/replica/behaviour-keeper.js";
+import { ClusterVersionUpgrader } from "../../src/replica/cluster-version-upgrader.js";
 import { autoClose } from "../support/cleanup.js";
 import { startTestNode } from "../support/test-node.js";
 import { Api } from "./consumers/api.js";

@@ -4,7 +4,7 @@
  */
 
 import { generate, type Packet, type Parser, parser } from "mqtt-packet";
-import { DEADLINES_SINCE } from "../../src/state-machine/behaviour.js";
+import { DEADLINES_SINCE } from "../../src/state-machine/cluster-version.js";
 import type { Chance } from "./chance.js";
 import type { Life } from "./life.js";
 import { SimSocket } from "./sim-socket.js";

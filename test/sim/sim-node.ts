@@ -3,7 +3,7 @@
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
 import type { Clock } from "../../src/base/runtime/clock.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/replica/cluster-control.js";
-import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from "../../src/state-machine/behaviour.js";
+import { FIRST_CLUSTER_VERSION, NEWEST_CLUSTER_VERSION } from "../../src/state-machine/cluster-version.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Chance } from "./chance.js";
 import { type Damage, damageSomewhere, isPacked } from "./damage.js";

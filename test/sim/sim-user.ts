@@ -3,7 +3,7 @@
  * still get the topic that it may always read, in order and at QoS 2 once; the share must lose nothing to a member that lost the right.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { LOGIN_SERVICES_SINCE } from "../../src/state-machine/behaviour.js";
+import { LOGIN_SERVICES_SINCE } from "../../src/state-machine/cluster-version.js";
 import { NO_PROPERTIES } from "../../src/state-machine/command.js";
 import type { Chance } from "./chance.js";
 import { Handler } from "./handler.js";

@@ -5,7 +5,7 @@
 
 import { assertInvariant } from "../../src/base/errors.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
-import { type DeletedNames, eraseDeadLetterIfDeleted } from "../../src/store/erased-letters.js";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "../../src/store/erased-dead-letters.js";
 import {
   type HeldBytes,
   type HistoryStartQuery,

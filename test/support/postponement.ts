@@ -1,5 +1,5 @@
 /** What a `RuleKeeper` and a `ReplicaMaintenance` need of a member that postpones nothing. */
-import type { ReplicaMaintenanceOptions } from "../../src/services/retention/housekeeping.js";
+import type { ReplicaMaintenanceOptions } from "../../src/services/retention/maintenance.js";
 import type { RuleKeeperOptions } from "../../src/services/retention/rule-keeper.js";
 
 export const NOT_POSTPONED: ReplicaMaintenanceOptions["gracePeriod"] = {

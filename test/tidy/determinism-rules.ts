@@ -23,7 +23,7 @@ export const DETERMINISTIC = [
   "src/node/feeding.ts",
   "src/node/member.ts",
   "src/node/serving.ts",
-  "src/node/upkeep.ts",
+  "src/node/maintenance.ts",
 ];
 
 /** The real disk and the real network, which are the far side of the ports; and nothing else. */

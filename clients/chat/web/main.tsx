@@ -6,7 +6,7 @@ import { render, type VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { Account, LoginGate } from "../../dashboard/src/login.js";
 import { Notice } from "../../dashboard/src/notice.js";
-import { useAuthentication } from "../../dashboard/src/use-login.js";
+import { useAuthentication } from "../../dashboard/src/use-authentication.js";
 import { messageOf } from "../../dashboard/src/use-polled.js";
 import { useRoom } from "./use-room.js";
 

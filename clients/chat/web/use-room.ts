@@ -3,7 +3,7 @@
 import { JangadaError, type Presence } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
 import { jangada } from "../../dashboard/src/api.js";
-import { refreshIdentity } from "../../dashboard/src/use-login.js";
+import { refreshIdentity } from "../../dashboard/src/use-authentication.js";
 import { messageOf } from "../../dashboard/src/use-polled.js";
 import {
   type ChatMessage,
@@ -14,7 +14,7 @@ import {
   People,
   parseChatMessage,
   saidTopic,
-} from "../words.js";
+} from "../protocol.js";
 
 const MESSAGES_MAX = 500;
 

@@ -4,8 +4,8 @@ import { Fragment, type VNode } from "preact";
 import { jangada } from "./api.js";
 import { Field, Form } from "./form.js";
 import { useRunAction } from "./notice.js";
-import { needsLogin } from "./rights.js";
-import type { AuthenticationState } from "./use-login.js";
+import { needsLogin } from "./permissions.js";
+import type { AuthenticationState } from "./use-authentication.js";
 
 interface AccountProps {
   readonly auth: AuthenticationState;

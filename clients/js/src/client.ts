@@ -6,6 +6,7 @@ import { Alarms } from "./alarms.js";
 import { ask, type FailoverOptions } from "./ask.js";
 import { type ConsumeOptions, consume, type Job } from "./consume.js";
 import { Consumers } from "./consumers.js";
+import { ContentionBackoff } from "./contention-backoff.js";
 import { type Credentials, checkedCredentials } from "./credentials.js";
 import { DelayedMessages } from "./delayed-messages.js";
 import {
@@ -28,7 +29,6 @@ import { CANCELLABLE, type Cancellable, type Send, signalOf } from "./managing.j
 import { TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
 import { checkOptions, type OperationKind, type OptionChecks } from "./options.js";
-import { ContentionBackoff } from "./pace.js";
 import { page } from "./page.js";
 import { type PositionOptions, position } from "./position.js";
 import type { Presence } from "./presences.js";

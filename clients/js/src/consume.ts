@@ -1,7 +1,6 @@
 /** Implements `Jangada.consume`, which pulls a consumer's jobs from any of the client's nodes. */
 import { askAt } from "./ask.js";
 import type { Credentials } from "./credentials.js";
-import { PullCoordinator } from "./crew.js";
 import type { Delayed, DelayOptions, NoDelay } from "./delays.js";
 import { isRetryable, JangadaError } from "./errors.js";
 import { RESPONSE_MS_MAX } from "./exchange.js";
@@ -13,6 +12,7 @@ import { TopicMessage } from "./message.js";
 import type { Nodes } from "./nodes.js";
 import { checkOptions, type OptionChecks, refuse } from "./options.js";
 import type { Payload, Published, PublishOptions } from "./publishing.js";
+import { PullCoordinator } from "./pull-coordinator.js";
 import { consumerPath, type HeldJob, type JobSource, pullJobs } from "./pulling.js";
 import { fullJitterMs } from "./retry.js";
 import {

@@ -2,10 +2,11 @@
  * A worker's pull loop. It pulls a consumer's jobs, reconnects after failures, and extends the leases of the
  * jobs that it holds.
  */
-import { PullCoordinator, type PullTurn } from "./crew.js";
+
 import { JangadaError } from "./errors.js";
 import { EXTENSIONS_PER_LEASE, type JobAck, type Lease, Leases, RELEASE, type SendAcks } from "./leases.js";
 import { checkedRecord } from "./message.js";
+import { PullCoordinator, type PullTurn } from "./pull-coordinator.js";
 import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";

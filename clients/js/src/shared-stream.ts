@@ -11,8 +11,8 @@ import { Condition } from "./condition.js";
 import type { ConnectionState } from "./follow.js";
 import type { Channel, Locks } from "./page.js";
 import type { Cursor, StreamItem } from "./stream-item.js";
+import { TabElection } from "./tab-election.js";
 import { isAtOrBefore, type Mark, Tail } from "./tail.js";
-import { TabElection } from "./turns.js";
 
 type TabMessage =
   /** Sent by a tab that has just joined, to request the leader tab's buffered items. */

@@ -1,12 +1,12 @@
 /** Key-value operations on a topic's retained message: read, merge patch, and compare-and-swap update. */
 import { topicPath } from "./address.js";
 import { TIMEOUT_MS } from "./ask.js";
+import type { ContentionBackoff } from "./contention-backoff.js";
 import { hasCode, JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 import type { Cancellable } from "./managing.js";
 import { checkedRecord, type MessageRecord, TopicMessage } from "./message.js";
 import { type OptionChecks, refuse } from "./options.js";
-import type { ContentionBackoff } from "./pace.js";
 import {
   CALL_OPTIONS,
   type CallOptions,

@@ -21,7 +21,7 @@ import {
   type User,
   type UserLimits,
 } from "./model.js";
-import { ALL_PERMISSIONS, NO_PERMISSIONS, Permissions } from "./rights.js";
+import { ALL_PERMISSIONS, NO_PERMISSIONS, Permissions } from "./permissions.js";
 
 /**
  * A user or issuer with a revision of the access rules. Its identities that were authenticated before that

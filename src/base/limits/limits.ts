@@ -6,7 +6,7 @@
 
 import { assertInvariant } from "../errors.js";
 
-export * from "./fair-share.js";
+export * from "./fair-quota.js";
 export * from "./memory.js";
 
 const KIB = 1024;

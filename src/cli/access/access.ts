@@ -11,10 +11,10 @@ import { ClientFailure } from "../base/failure.js";
 import { counted, note, noteWarning, oneLine, print, report } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { formatGrant, formatSuggestedGrant, importAccess } from "./api.js";
-import { fileText } from "./given-input.js";
 import { groupOf, parsePermissions, splitCommaList } from "./names.js";
+import { fileText } from "./read-input.js";
 import { noteClosed, openNodeWarnings, stoppedDelayWarnings, warn } from "./warnings.js";
 
 const options = {

@@ -5,7 +5,7 @@ import { type CliCommand, jsonOption, optionsHelp, readArguments } from "../base
 import { report } from "../base/output.js";
 import { checkCount } from "../base/verbs.js";
 import { clientOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { formatGrant } from "./api.js";
 import { parsePermissions } from "./names.js";
 import {

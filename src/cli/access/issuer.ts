@@ -8,9 +8,9 @@ import { ClientFailure } from "../base/failure.js";
 import { oneLine, report } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/log-in.js";
-import { fileBytes } from "./given-input.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { splitCommaList } from "./names.js";
+import { fileBytes } from "./read-input.js";
 import { noteClosed, stoppedDelayWarnings, warn } from "./warnings.js";
 
 const settings = {

@@ -10,10 +10,10 @@ import { ClientFailure } from "../base/failure.js";
 import { note, oneLine, report } from "../base/output.js";
 import { type Verb, verbCommand } from "../base/verbs.js";
 import { call, clientOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { addUser, findUser, formatGrant, grantsTo, usersOf } from "./api.js";
-import { readNewPassword } from "./given-input.js";
 import { groupOf, splitCommaList, subjectsOf } from "./names.js";
+import { readNewPassword } from "./read-input.js";
 import {
   groupWithoutGrantsWarnings,
   noteClosed,

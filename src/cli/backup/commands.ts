@@ -11,7 +11,7 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "../base
 import { ClientFailure } from "../base/failure.js";
 import { checkCount } from "../base/verbs.js";
 import { DEFAULT_DIRECTORY, namedDirectory } from "../remote/local-nodes.js";
-import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
 
 const directoryOptions = {
   "data-dir": {

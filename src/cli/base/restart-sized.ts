@@ -5,7 +5,7 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import { usableCores } from "../../base/runtime/cores.js";
 import { givenMemory } from "../../base/runtime/given-memory.js";
-import { tuneStartupOptions } from "../../base/runtime/sized-start.js";
+import { tuneStartupOptions } from "../../base/runtime/startup-options.js";
 
 /**
  * The type of `process.execve`, available since Node 22.15. The call keeps the process id, and closes all

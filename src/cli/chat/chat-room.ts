@@ -12,9 +12,9 @@ import {
   hereTopic,
   parseChatMessage,
   saidTopic,
-} from "../../../clients/chat/words.js";
+} from "../../../clients/chat/protocol.js";
 import { ClientFailure } from "../base/failure.js";
-import { credentialsFor, isAuthFailure, mqttAuthFailure } from "../remote/identity.js";
+import { credentialsFor, isAuthFailure, mqttAuthFailure } from "../remote/credentials.js";
 import { clientTls } from "../tls/client-tls.js";
 import { endpointOf } from "../tls/endpoint.js";
 import { tlsCause } from "../tls/tls-failure.js";

@@ -10,7 +10,7 @@ import {
   People,
   parseChatMessage,
   saidTopic,
-} from "../../../clients/chat/words.js";
+} from "../../../clients/chat/protocol.js";
 import type { Query } from "../../../clients/js/src/address.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
 import { escaped } from "../../../common/format.js";
@@ -20,9 +20,9 @@ import { text } from "../../config/kinds.js";
 import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
 import { note, oneLine } from "../base/output.js";
 import { call } from "../remote/api.js";
+import { actAs } from "../remote/credentials.js";
 import { topicPath, urlOption } from "../remote/http.js";
-import { actAs } from "../remote/identity.js";
-import { nodeOptions, resolveNodeTarget } from "../remote/log-in.js";
+import { nodeOptions, resolveNodeTarget } from "../remote/select-node.js";
 import { chooseTls } from "../tls/client-tls.js";
 import type { ChatRoom, RoomOptions } from "./chat-room.js";
 

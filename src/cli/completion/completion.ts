@@ -15,7 +15,7 @@ import { suggestion } from "../../config/nearest.js";
 import type { CliCommand } from "../base/command.js";
 import { print } from "../base/output.js";
 import { call } from "../remote/api.js";
-import { type NodeOptions, selectNode } from "../remote/log-in.js";
+import { type NodeOptions, selectNode } from "../remote/select-node.js";
 import { escapedForBash, splitLine, type TypedLine } from "./shell-words.js";
 
 /** The exit code that asks the shell to complete file names. */

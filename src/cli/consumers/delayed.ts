@@ -9,7 +9,7 @@ import { timeText } from "../base/describe.js";
 import { counted, report } from "../base/output.js";
 import { verbCommand } from "../base/verbs.js";
 import { call, rowsOf } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
 
 /**
  * The timeout for `delayed clear`. It is long because cancelling a million messages takes a thousand commits.

@@ -3,9 +3,9 @@
  * docker/alerts.yml.
  */
 
-import { type MetricsSample, parseMetrics, quantileOf, sumOf } from "../../../clients/figures.js";
 import { JangadaError } from "../../../clients/js/src/errors.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
+import { type MetricsSample, parseMetrics, quantileOf, sumOf } from "../../../clients/metrics-sample.js";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { isLoopback } from "../../config/hosts.js";
 import { clusterOf, isOpen, metricsOf, nodeFacts } from "../remote/node-facts.js";

@@ -10,7 +10,7 @@ export const importCommand: CliCommand = verbCommand({
   summary: "import the settings, users, bridges and retained messages of mosquitto",
   options: importOptions,
   // Import the implementation lazily, so that other commands start without loading it.
-  target: () => import("./move.js"),
+  target: () => import("./migrate.js"),
   verbs: {
     mosquitto: { takes: ["FILE"], run: ({ migrate }, [path = ""], given) => migrate(path, given) },
   },

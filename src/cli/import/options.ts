@@ -1,7 +1,7 @@
 /** The flags of `jangada import`. */
 import { oneOf, path, text, toggle } from "../../config/kinds.js";
 import type { Given } from "../base/command.js";
-import { nodeOptions } from "../remote/log-in.js";
+import { nodeOptions } from "../remote/select-node.js";
 
 export const importOptions = {
   "dry-run": {

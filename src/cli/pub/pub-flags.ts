@@ -4,7 +4,7 @@ import type { Conditional } from "../../../clients/js/src/transactions.js";
 import { ConfigError } from "../../base/errors.js";
 import { count, path, printable, seconds, toggle } from "../../config/kinds.js";
 import type { Given } from "../base/command.js";
-import { nodeOptions } from "../remote/log-in.js";
+import { nodeOptions } from "../remote/select-node.js";
 import { type LineKind, PAYLOADS, RECORDS } from "./pub-lines.js";
 
 export const options = {

@@ -13,9 +13,9 @@ import { type Input, type LineBatch, lineBatches, openInput } from "../base/inpu
 import { note } from "../base/output.js";
 import { ProgressLine } from "../base/progress.js";
 import { isWorthRetrying } from "../remote/http-failure.js";
+import { isUtf8Text, normalizeLines } from "./normalize-lines.js";
 import { RECORDS_MAX, RecordRequests } from "./pub-records.js";
 import { eventIdIn, type PublishStep, type TopicPublisher } from "./publisher.js";
-import { isUtf8Text, normalizeLines } from "./saved-lines.js";
 
 /** A line-based input format of `jangada pub`, and how its lines are published. */
 export interface LineKind {

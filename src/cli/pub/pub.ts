@@ -25,7 +25,7 @@ import { timeText } from "../base/describe.js";
 import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, oneLine, print } from "../base/output.js";
 import { cancelDelayed } from "../consumers/delayed.js";
-import { selectNode } from "../remote/log-in.js";
+import { selectNode } from "../remote/select-node.js";
 import { argumentAdvice, readPayloadArgument, topicAndMessage } from "./payload.js";
 import {
   checkCombination,

@@ -11,7 +11,7 @@ import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
 import { rowsOf } from "../remote/api.js";
 import { jsonOf, topicPath } from "../remote/http.js";
-import { isUtf8Text } from "./saved-lines.js";
+import { isUtf8Text } from "./normalize-lines.js";
 
 /**
  * Yields a topic's stored messages, oldest first. Prints a note if retention removes messages during the

@@ -14,7 +14,7 @@ import { type HttpResponse, SilenceError, textOf } from "../../base/runtime/http
 import { ClientFailure } from "../base/failure.js";
 import { oneLine } from "../base/output.js";
 import { tlsCause } from "../tls/tls-failure.js";
-import { withRemedy } from "./identity.js";
+import { withRemedy } from "./credentials.js";
 
 /** Matches the error codes of Node's HTTP parser, which mean that the server does not speak HTTP. */
 const NOT_HTTP = /^HPE_/;

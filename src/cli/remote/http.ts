@@ -15,8 +15,8 @@ import type { Option } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, noteWarning } from "../base/output.js";
 import { clientTls } from "../tls/client-tls.js";
+import { credentialsFor } from "./credentials.js";
 import { connectionFailure, failureOfResponse, retryWaitMs, withUpgradeAdvice } from "./http-failure.js";
-import { credentialsFor } from "./identity.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
 /**

@@ -1,9 +1,9 @@
 /** Queries for node and cluster status that several commands share. */
 
-import { type MetricsSample, parseMetrics } from "../../../clients/figures.js";
 import { hasCode } from "../../../clients/js/src/errors.js";
 import { rowsIn } from "../../../clients/js/src/managing.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
+import { type MetricsSample, parseMetrics } from "../../../clients/metrics-sample.js";
 import { textOf } from "../../base/runtime/http-request.js";
 import { ClientFailure } from "../base/failure.js";
 import { call, consistencyOf } from "./api.js";

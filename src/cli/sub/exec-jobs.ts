@@ -4,15 +4,15 @@
  */
 
 import { setMaxListeners } from "node:events";
-import { PullCoordinator } from "../../../clients/js/src/crew.js";
 import { RELEASE } from "../../../clients/js/src/leases.js";
+import { PullCoordinator } from "../../../clients/js/src/pull-coordinator.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
 import { type Ending, type JobCommand, mayBeSignalled } from "./job-command.js";
 import type { JobReplies } from "./job-replies.js";
 import { acknowledgeJob, describeJob, jobsOf, type Work } from "./jobs.js";
-import { StartFailures, whyNotStarted } from "./not-started.js";
+import { StartFailures, whyNotStarted } from "./start-failures.js";
 
 /**
  * Signals within this interval count as one. Under npm, one Ctrl-C arrives twice: from the terminal and from

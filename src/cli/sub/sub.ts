@@ -14,10 +14,10 @@ import {
   requireWith,
 } from "../base/command.js";
 import { endWithin, note, oneLine, print } from "../base/output.js";
-import { looksShellExpanded, QUOTING_HINT } from "../base/shell-slips.js";
+import { looksShellExpanded, QUOTING_HINT } from "../base/quoting-hint.js";
+import { actAs } from "../remote/credentials.js";
 import { nodeUrl } from "../remote/http.js";
-import { actAs } from "../remote/identity.js";
-import { nodeOptions, selectNode } from "../remote/log-in.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { chooseTls } from "../tls/client-tls.js";
 import { Worker } from "./exec-jobs.js";
 import { checkSyntax, environmentOf, JobCommand } from "./job-command.js";

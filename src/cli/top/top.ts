@@ -1,8 +1,8 @@
 /** `jangada top`: shows a periodically refreshed view of the cluster and one node, until Ctrl-C. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { type MetricsSample, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
 import type * as Wire from "../../../clients/js/src/wire.js";
+import { type MetricsSample, quantileOf, rateOf, sumOf } from "../../../clients/metrics-sample.js";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { ConfigError } from "../../base/errors.js";
 import { count, duration, oneOf } from "../../config/kinds.js";
@@ -10,8 +10,8 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "../base
 import { print } from "../base/output.js";
 import { edgeTable, leaderLine, memberTable } from "../cluster.js";
 import { call } from "../remote/api.js";
-import { nodeOptions, selectNode } from "../remote/log-in.js";
 import { clusterOf, metricsOf, nullIfNotFound } from "../remote/node-facts.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
 import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
 
 const options = {

@@ -8,7 +8,7 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { systemClock } from "../../base/runtime/clock.js";
 import type { Purpose } from "../../replica/feed/net/proof.js";
-import { UnauthenticatedSockets } from "../../replica/feed/net/waiting-room.js";
+import { UnauthenticatedSockets } from "../../replica/feed/net/unauthenticated-sockets.js";
 
 export interface PrivateAddress {
   readonly at: { readonly path: string } | { readonly host: string; readonly port: number };

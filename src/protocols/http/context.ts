@@ -3,7 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Identity } from "../../base/access/model.js";
-import type { Permissions } from "../../base/access/rights.js";
+import type { Permissions } from "../../base/access/permissions.js";
 import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
@@ -30,13 +30,13 @@ import { noteDenial } from "./access/denials.js";
 import type { Guard } from "./access/guard.js";
 import { challengeFor } from "./access/headers.js";
 import { assertMet } from "./access/requirement.js";
-import type { ResponseBudget } from "./answer-budget.js";
 import { type HttpProblem, problemOf, sendProblem } from "./problem.js";
 import type { BodyReader } from "./request/body.js";
 import type { Cors, CorsHeaders, HostNames } from "./request/origins.js";
 import type { RequestHead, WholeResponse } from "./request/request-head.js";
 import type { UnknownParameters } from "./request/unknown-parameters.js";
 import type { Warnings } from "./request/warnings.js";
+import type { ResponseBudget } from "./response-budget.js";
 
 /** The response body of `GET /node`. Its fields are documented in routes/ops.ts. */
 export interface NodeFacts {

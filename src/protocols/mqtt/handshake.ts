@@ -8,15 +8,11 @@ import type { Identity } from "../../base/access/model.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { PresenceRequest } from "../../services/presences.js";
-import { tooManyAuthentications } from "../../services/security/login-queue.js";
-import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/behaviour.js";
+import { tooManyAuthentications } from "../../services/security/authentication-queue.js";
+import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/cluster-version.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { DisconnectReason } from "../connection-log.js";
-import { Client, type ClientContext } from "./client.js";
-import { assertUnconditionalWill, wantsVersions } from "./conditions.js";
-import { type Connection, type PacketHandler, Pause } from "./connection.js";
-import { lostMessages } from "./delivery/lost.js";
 import {
   admit,
   allowedWill,
@@ -25,7 +21,11 @@ import {
   causeOfFailedAuthentication,
   logDroppedWill,
   withQuotaUsage,
-} from "./login.js";
+} from "./authentication.js";
+import { Client, type ClientContext } from "./client.js";
+import { assertUnconditionalWill, wantsVersions } from "./conditions.js";
+import { type Connection, type PacketHandler, Pause } from "./connection.js";
+import { lostMessages } from "./delivery/lost.js";
 import { type Connack, encodeConnack, unsupportedVersionConnack } from "./packets/connack.js";
 import {
   type ConnectPacket,

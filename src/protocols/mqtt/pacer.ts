@@ -5,8 +5,8 @@
  */
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { ClientAccess } from "./authentication.js";
 import { type Connection, Pause } from "./connection.js";
-import type { ClientAccess } from "./login.js";
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
 import type { MqttPublisher } from "./publisher.js";
 

@@ -14,13 +14,13 @@ import {
   replyCommand,
 } from "../../state-machine/command.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
+import type { ClientAccess } from "./authentication.js";
 import { type Conditional, conditionalIn, NOT_CONDITIONAL } from "./conditions.js";
 import { type Connection, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import { type DelayedTopic, delayedTopicOf, delayKeyOf, timingOf } from "./delayed-topic.js";
 import type { ClientSession } from "./delivery/context.js";
 import { VERSION_PROPERTY } from "./delivery/stamp.js";
-import type { ClientAccess } from "./login.js";
 import { type AckType, decodeAck, encodeAck } from "./packets/acknowledgement.js";
 import type { ConnectFields } from "./packets/connect.js";
 import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./packets/protocol.js";

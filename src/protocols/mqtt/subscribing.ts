@@ -2,7 +2,7 @@
  * Handles SUBSCRIBE. It finds the start of any requested history, checks permissions and quotas for each
  * filter, and sends SUBACK.
  */
-import { isSubscriptionDenied, narrowedBytes } from "../../base/access/rights.js";
+import { isSubscriptionDenied, narrowedBytes } from "../../base/access/permissions.js";
 import { ERROR_CODES, type ErrorCode, JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../base/errors.js";
 import { limits } from "../../base/limits/limits.js";
 import type { UserAccount } from "../../services/security/usage.js";
@@ -10,10 +10,10 @@ import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { DisconnectReason } from "../connection-log.js";
 import { Pause } from "./connection.js";
+import { SubscribeHistoryRequest, withRetainedOnce } from "./history-request.js";
 import { Reason } from "./packets/reason-codes.js";
 import { isTransient, isUnanswerable, reasonFor } from "./packets/refusal.js";
 import { decodeSubscribe, encodeSuback } from "./packets/subscribe.js";
-import { SubscribeHistoryRequest, withRetainedOnce } from "./past-request.js";
 import { clientWarningLogger, logRefused } from "./refusal-notices.js";
 import { fullFilterOf, type SubscribingClient, wantsRetained } from "./subscriptions.js";
 import { isSysFilter } from "./sys/sys-board.js";

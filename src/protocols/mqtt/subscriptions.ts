@@ -6,17 +6,17 @@
  * replicated subscriptions, the acknowledgement waits for the commit. Local subscriptions take effect once
  * the current chunk of input is handled.
  */
-import type { Permissions } from "../../base/access/rights.js";
+import type { Permissions } from "../../base/access/permissions.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel } from "../../base/runtime/clock.js";
 import type { SubscriptionOptions } from "../../state-machine/command.js";
 import { LATE } from "../../state-machine/effects.js";
+import type { ClientAccess } from "./authentication.js";
 import { type Connection, Pause } from "./connection.js";
 import type { ServerContext } from "./context.js";
 import type { ClientSession } from "./delivery/context.js";
 import type { MqttDelivery } from "./delivery/delivery.js";
 import type { RequestedHistory } from "./delivery/retained-source.js";
-import type { ClientAccess } from "./login.js";
 import type { ConnectFields } from "./packets/connect.js";
 import { LEVEL_3_1_1, type ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";

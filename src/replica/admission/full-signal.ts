@@ -8,7 +8,7 @@ import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
 import type { RestartSilencesCommand } from "../../state-machine/alarms/commands.js";
 import { RESTART_AFTER_RATIO, silenceRules, silencesOf } from "../../state-machine/alarms/silences.js";
-import { RESTARTED_SILENCES_SINCE } from "../../state-machine/behaviour.js";
+import { RESTARTED_SILENCES_SINCE } from "../../state-machine/cluster-version.js";
 import type { Candidate, Resources } from "./check.js";
 import { storedBytesOf } from "./disk-checks.js";
 import { THRESHOLDS } from "./thresholds.js";

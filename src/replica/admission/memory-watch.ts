@@ -1,6 +1,6 @@
 /**
  * Tracks the memory usage of this process and of the members, and each user's memory quota
- * (limits/fair-share.ts). Admission control uses it to reject commands, and the protocol servers to reject
+ * (limits/fair-quota.ts). Admission control uses it to reject commands, and the protocol servers to reject
  * clients.
  */
 

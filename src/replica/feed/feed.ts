@@ -11,7 +11,7 @@ import { asError } from "../../../common/errors.js";
 import { JangadaError, PAUSED } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";
-import { EDGES_SINCE } from "../../state-machine/behaviour.js";
+import { EDGES_SINCE } from "../../state-machine/cluster-version.js";
 import type { Command } from "../../state-machine/command.js";
 import { isEdge } from "../../state-machine/effects.js";
 import type {

@@ -19,7 +19,7 @@ import type { ClockReport } from "../../commands/log-clock.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import { decodeOutgoingMessage, encodeOutgoingMessage } from "../../state-machine/topics/message-codec.js";
 import type { NodeStatus } from "../broker.js";
-import type { DiskFreeSpace } from "../disk-shares.js";
+import type { DiskFreeSpace } from "../disk-quotas.js";
 
 /**
  * The version of the protocol between edges and members. A member accepts edges of this version and older

@@ -3,7 +3,7 @@
  * An idle consumer uses no timer.
  */
 import { type Effect, isSameOwner } from "../../state-machine/effects.js";
-import { ConsumerMaintenance } from "./keeper.js";
+import { ConsumerMaintenance } from "./maintenance.js";
 import type { ConsumerParts } from "./parts.js";
 import { Pulls } from "./pulls.js";
 import { Pusher, type RunBridge } from "./pusher.js";

@@ -9,9 +9,9 @@ import {
   isBridgeDestination,
 } from "../../state-machine/consumers/consumer-view.js";
 import { type LagTable, NO_LAG } from "./lags.js";
-import { TopN } from "./leaders.js";
 import { HOUR_MS, problem, SLOW, trendOf } from "./problems.js";
 import type { CONSUMER_STATES, ConsumerRow, Lag, OverviewProblem } from "./report.js";
+import { TopN } from "./top-n.js";
 
 /** The maximum number of consumers listed per kind of problem, since one outage may affect thousands. */
 const NAMED_MAX = 5;

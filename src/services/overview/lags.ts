@@ -4,7 +4,7 @@
  */
 
 import { systemScheduler } from "../../../common/scheduler.js";
-import { ALL_PERMISSIONS } from "../../base/access/rights.js";
+import { ALL_PERMISSIONS } from "../../base/access/permissions.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
@@ -15,11 +15,11 @@ import {
 } from "../../state-machine/consumers/consumer-view.js";
 import type { Session, SessionSubscription } from "../../state-machine/sessions/session-view.js";
 import type { Filter } from "../../topics/filter-set.js";
-import { type NodeLinks, roleOf } from "./inquiry.js";
-import { highest } from "./leaders.js";
 import { type Metered, rounded } from "./meters.js";
+import { type NodeLinks, roleOf } from "./node-query.js";
 import { clientKey, type Lag } from "./report.js";
 import { throttled } from "./throttled.js";
+import { highest } from "./top-n.js";
 import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
 import { UnreadAtMember } from "./unread-at-member.js";
 

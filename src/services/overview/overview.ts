@@ -7,12 +7,11 @@ import { systemScheduler } from "../../../common/scheduler.js";
 import type { MemoryUse } from "../../base/limits/limits.js";
 import { version } from "../../base/runtime/package.js";
 import type { NodeStatus } from "../../replica/broker.js";
-import { NEWEST_CLUSTER_VERSION } from "../../state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../state-machine/cluster-version.js";
 import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, NO_LAG } from "./lags.js";
-import { highest, TopN } from "./leaders.js";
 import { type Metered, STEP_MS } from "./meters.js";
 import {
   catchUpProblems,
@@ -35,6 +34,7 @@ import {
   type OverviewSection,
 } from "./report.js";
 import { StoppedDelays } from "./stopped-delays.js";
+import { highest, TopN } from "./top-n.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;

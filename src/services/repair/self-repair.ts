@@ -20,7 +20,7 @@ import { GROUP, NAMES } from "../../replica/data-directory.js";
 import { EventIds } from "../../replica/event-id.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
-import { COMPRESSION_SINCE, HOLES_SINCE } from "../../state-machine/behaviour.js";
+import { COMPRESSION_SINCE, HOLES_SINCE } from "../../state-machine/cluster-version.js";
 import { messagesDamaged } from "../../store/message-store.js";
 import type { Hole, RepairOutcome, Repairs, Shortfall } from "../../store/repairs.js";
 import {

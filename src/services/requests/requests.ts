@@ -7,7 +7,7 @@ import { assertInvariant } from "../../base/errors.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import { isReplyTopic } from "../../base/topic-names/topic-name.js";
 import type { NodeBroker } from "../../replica/broker.js";
-import { REQUESTS_SINCE } from "../../state-machine/behaviour.js";
+import { REQUESTS_SINCE } from "../../state-machine/cluster-version.js";
 import type { PublishCommand } from "../../state-machine/command.js";
 import type { CommandResult, Failed, Published, Reply, StoredMessage } from "../../state-machine/effects.js";
 import { readMessageProperties } from "../../state-machine/message-properties.js";

@@ -15,7 +15,7 @@ import type { Logger } from "../../base/runtime/logger.js";
 import { createMemberQuery } from "../../replica/ask-members.js";
 import type { Replica } from "../../replica/replica.js";
 import type { Storage } from "../../replica/storage.js";
-import type { ReplicaMaintenance } from "./housekeeping.js";
+import type { ReplicaMaintenance } from "./maintenance.js";
 
 export interface ErasureLimits {
   readonly afterMs: number;

@@ -5,7 +5,7 @@ import { HOUR_MS, problem, whole } from "../overview/problems.js";
 import type { OverviewProblem, RuleRow } from "../overview/report.js";
 import { RULE_STATES } from "../overview/report.js";
 import type { PostponedRemoval, RuleView } from "./control.js";
-import type { EarlyTopic } from "./housekeeping.js";
+import type { EarlyTopic } from "./maintenance.js";
 import { type Overbooked, POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
 /**

@@ -8,7 +8,7 @@ import { JangadaError } from "../../base/errors.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { prefixRange } from "../../base/topic-names/prefix-range.js";
 import { filterMatches } from "../../base/topic-names/topic-name.js";
-import { COMPRESSION_SINCE } from "../../state-machine/behaviour.js";
+import { COMPRESSION_SINCE } from "../../state-machine/cluster-version.js";
 import type {
   BudgetUse,
   Command,
@@ -34,7 +34,7 @@ import type {
   RuleView,
   TopicRetention,
 } from "./control.js";
-import type { Excess, NodeRetentionLimits } from "./postponement.js";
+import type { Excess, NodeRetentionLimits } from "./grace-period.js";
 import {
   diskWarning,
   limitWarnings,

@@ -15,9 +15,9 @@ import type { Submitter } from "../../replica/submitter.js";
 import { limitProblems } from "../overview/problems.js";
 import type { MemberService } from "../service.js";
 import type { RetentionControl, RuleView } from "./control.js";
-import { ReplicaMaintenance, type ReplicaMaintenanceOptions } from "./housekeeping.js";
-import { GracePeriod, type GracePeriodOptions } from "./postponement.js";
-import { postponedByMembers } from "./postponement-peers.js";
+import { GracePeriod, type GracePeriodOptions } from "./grace-period.js";
+import { postponedByMembers } from "./grace-period-peers.js";
+import { ReplicaMaintenance, type ReplicaMaintenanceOptions } from "./maintenance.js";
 import { overbookedProblem, postponedProblem, removalProblems, ruleProblems, ruleRows } from "./problems.js";
 import { RuleKeeper } from "./rule-keeper.js";
 

@@ -7,7 +7,7 @@
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
-import { LATE_OCCURRENCES_SINCE } from "../../state-machine/behaviour.js";
+import { LATE_OCCURRENCES_SINCE } from "../../state-machine/cluster-version.js";
 import type { Command, Occurrence } from "../../state-machine/command.js";
 import { identityIn } from "../../state-machine/delays/delay-records.js";
 import type { RepeatingPublish } from "../../state-machine/delays/delays.js";
@@ -16,7 +16,7 @@ import type { CommandResult } from "../../state-machine/effects.js";
 import type { Machine } from "../../state-machine/machine.js";
 import { hasRates, UsageTracker, type UserAccount } from "../security/usage.js";
 import type { AdjacentOccurrences, CronTimes } from "./cron-times.js";
-import { ScheduleQueue } from "./line.js";
+import { ScheduleQueue } from "./schedule-queue.js";
 
 export interface ScheduleKeeperOptions {
   /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */

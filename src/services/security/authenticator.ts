@@ -17,8 +17,8 @@ import { GroupDigests } from "./group-digests.js";
 import { HashThread } from "./hash-thread.js";
 import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
 import type { LoginQuestion } from "./login-question.js";
+import { loginRequestOf } from "./login-request.js";
 import { PasswordChecker, type Passwords } from "./password-checker.js";
-import { loginRequestOf } from "./questioning.js";
 import { TICKET_PREFIX } from "./tickets.js";
 import { readToken, TokenChecker } from "./token-checker.js";
 

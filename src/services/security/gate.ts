@@ -3,7 +3,7 @@
  * notifications.
  */
 import { ANONYMOUS_IDENTITY, type Identity, OPEN_IDENTITY } from "../../base/access/model.js";
-import { NO_PERMISSIONS, type Permissions } from "../../base/access/rights.js";
+import { NO_PERMISSIONS, type Permissions } from "../../base/access/permissions.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { AccessListener, NodeBroker } from "../../replica/broker.js";
 import type { Authenticator, Credentials } from "./credentials.js";

@@ -7,9 +7,9 @@ import { JangadaError } from "../../base/errors.js";
 import { authenticationLimits } from "../../base/limits/limits.js";
 import type { Clock } from "../../base/runtime/clock.js";
 import { createAuthCache } from "./auth-cache.js";
-import { GuessLimiter, sourceOf } from "./guesses.js";
+import { AuthenticationQueue, tooManyAuthentications } from "./authentication-queue.js";
+import { GuessLimiter, sourceOf } from "./guess-limiter.js";
 import type { HashThread } from "./hash-thread.js";
-import { AuthenticationQueue, tooManyAuthentications } from "./login-queue.js";
 import {
   chosenHash,
   costMsOf,

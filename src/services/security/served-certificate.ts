@@ -4,7 +4,7 @@ import { type FSWatcher, watch } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import type { SecureContextOptions } from "node:tls";
 import { asError } from "../../../common/errors.js";
-import { IdleAwareTimer } from "../../../common/resting-timer.js";
+import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
 import { limits } from "../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
 import type { Logger } from "../../base/runtime/logger.js";

@@ -13,10 +13,10 @@ import type { Logger } from "../../base/runtime/logger.js";
 import type { Metrics } from "../../base/runtime/metrics.js";
 import type { AccessListener } from "../../replica/broker.js";
 import { createAuthCache } from "./auth-cache.js";
-import { sourceOf } from "./guesses.js";
+import { AuthenticationQueue } from "./authentication-queue.js";
+import { sourceOf } from "./guess-limiter.js";
 import { checkIssuer, type IssuerSettings } from "./issuers.js";
 import { Jwks } from "./jwks.js";
-import { AuthenticationQueue } from "./login-queue.js";
 import {
   type Bearer,
   badToken,

@@ -27,7 +27,7 @@ import {
 import type { ByteReader } from "../../base/codec/byte-reader.js";
 import type { ByteWriter } from "../../base/codec/byte-writer.js";
 import type { CommandCodec } from "../../base/codec/command-codec.js";
-import { LOGIN_SERVICES_SINCE, REVOCATIONS_SINCE } from "../behaviour.js";
+import { LOGIN_SERVICES_SINCE, REVOCATIONS_SINCE } from "../cluster-version.js";
 import type { ChangeAccessCommand, CommandActor, LogOutCommand } from "./commands.js";
 
 const OPS = [

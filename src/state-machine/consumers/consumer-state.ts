@@ -7,7 +7,7 @@
  * due. When a topic's job queue (lane) is full, a bookmark records the position, and the leader resumes
  * reading that topic from there when the queue is nearly empty.
  */
-import { ALL_PERMISSIONS, type Permissions } from "../../base/access/rights.js";
+import { ALL_PERMISSIONS, type Permissions } from "../../base/access/permissions.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
 import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../base/topic-names/topic-name.js";

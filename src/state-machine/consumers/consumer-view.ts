@@ -4,7 +4,7 @@
  */
 
 import { ADMINS, type Identity } from "../../base/access/model.js";
-import type { Permissions } from "../../base/access/rights.js";
+import type { Permissions } from "../../base/access/permissions.js";
 import type { AccessRules } from "../../base/access/rules.js";
 import { limits } from "../../base/limits/limits.js";
 import {

@@ -6,7 +6,7 @@
 
 import { limits } from "../../base/limits/limits.js";
 import { TopicTrie } from "../../base/topic-names/topic-trie.js";
-import { LASTING_PROBES_SINCE, SET_ASIDE_SINCE } from "../behaviour.js";
+import { LASTING_PROBES_SINCE, SET_ASIDE_SINCE } from "../cluster-version.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";
 import type { BacklogCursor } from "../holdings.js";

@@ -29,7 +29,7 @@ export interface TickCommand {
 }
 
 /**
- * Raises the cluster version (see behaviour.ts). It may be proposed only when every member supports the new
+ * Raises the cluster version (see cluster-version.ts). It may be proposed only when every member supports the new
  * version.
  */
 export interface AdoptClusterVersionCommand {

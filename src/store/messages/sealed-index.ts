@@ -7,7 +7,7 @@ import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, type Pace, readFully, unlessMissing } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
 import { type BlockEntry, ROW_BYTES, scratch } from "./block.js";
-import { COMPRESSED_ROW_BYTES, ROWS_PER_PAGE, RowPage } from "./packed-rows.js";
+import { COMPRESSED_ROW_BYTES, ROWS_PER_PAGE, RowPage } from "./compressed-rows.js";
 import { storeCorrupt } from "./segment-format.js";
 import type { SegmentIndex, TopicSummary } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";

@@ -7,7 +7,7 @@ import type { StoredMessage } from "../../state-machine/effects.js";
 import type { ReadPage, ReadQuery } from "../message-store.js";
 import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "./block.js";
 import { openGroup, readBlocks, readSegmentBytes } from "./block-reader.js";
-import type { CompressedScan } from "./packed-scan.js";
+import type { CompressedScan } from "./compressed-scan.js";
 import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "./recent-messages.js";
 import { NOTHING_VISIBLE, type PageReadState, RecentReader, waitingTopics } from "./recent-reader.js";
 import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";

@@ -13,7 +13,7 @@
  *     row     topic id | offset | length | messages | bytes | first, last position (minus base) |
  *             checksum | newest timestamp (f64)
  *
- * Version 2 is the index of a compressed segment. Its rows are stored in pages (packed-rows.ts), which are
+ * Version 2 is the index of a compressed segment. Its rows are stored in pages (compressed-rows.ts), which are
  * listed after the groups. In place of the 0 fields, the header has the total size of the pages, and a topic
  * has the compressed size of its blocks.
  *
@@ -23,7 +23,7 @@
 import { crc32 } from "node:zlib";
 import type { Scheduler } from "../../../common/scheduler.js";
 import { type BlockEntry, ROW_BYTES, scratch } from "./block.js";
-import { encodeRowPage, ROWS_PER_PAGE } from "./packed-rows.js";
+import { encodeRowPage, ROWS_PER_PAGE } from "./compressed-rows.js";
 import type { GrowingIndex, TopicSummary } from "./segment-index.js";
 
 export const SIDECAR_HEADER_BYTES = 56;

@@ -38,8 +38,8 @@ import {
   type Shortfall,
   UNKNOWN_TOPIC,
 } from "../repairs.js";
+import { type CompressionSizes, SegmentCompressor } from "../retention/compressor.js";
 import { type Copy, removeCopy, writeCopy } from "../retention/copy.js";
-import { type CompressionSizes, SegmentCompressor } from "../retention/packer.js";
 import type { Reclaimer } from "../retention/reclaimer.js";
 import { holeOf, Refill } from "./refill.js";
 import { isIntactMessageSegment, type SegmentFiles, withSalvage } from "./segment-check.js";

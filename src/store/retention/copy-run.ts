@@ -7,7 +7,7 @@ import type { Pace } from "../../../common/disk.js";
 import { asError } from "../../../common/errors.js";
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
-import { type DeletedNames, eraseDeadLetterIfDeleted } from "../erased-letters.js";
+import { type DeletedNames, eraseDeadLetterIfDeleted } from "../erased-dead-letters.js";
 import { decodeBlockEntry } from "../messages/block.js";
 import { openGroup, readSegmentBytes } from "../messages/block-reader.js";
 import {
@@ -19,8 +19,8 @@ import {
 import type { MessageSegmentHeader } from "../messages/segment-format.js";
 import type { SegmentIndex } from "../messages/segment-index.js";
 import { SuspectSegments } from "../messages/suspects.js";
+import { type CompressionSizes, type Edit, SegmentCompressor, type SourceGroup } from "./compressor.js";
 import { type Copy, writeCopy } from "./copy.js";
-import { type CompressionSizes, type Edit, SegmentCompressor, type SourceGroup } from "./packer.js";
 import { visitTopics } from "./segment-usage.js";
 
 /** Bytes read at a time. */

@@ -21,9 +21,9 @@ import {
 } from "../messages/segment-catalog.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import type { Hole } from "../repairs.js";
+import { type CompressionSizes, isWorthCompressing } from "./compressor.js";
 import { removeCopy } from "./copy.js";
 import type { Copied, CopyJob } from "./copy-run.js";
-import { type CompressionSizes, isWorthCompressing } from "./packer.js";
 import type { Segments, UnneededQos0 } from "./retention.js";
 import { chooseRuns, isIntactRun, isWasteful, runOf, type SegmentRun } from "./rewrite-choice.js";
 import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";

@@ -6,7 +6,7 @@
 import { FatalError } from "../../../src/base/errors.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.js";

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { formatAccessFile, parseAccessFile } from "../../../src/cli/access/access-file.js";
-import { fileText } from "../../../src/cli/access/given-input.js";
+import { fileText } from "../../../src/cli/access/read-input.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
 import { assertParsable, entryLimit } from "../../../src/protocols/http/request/json-body.js";
 import { closedHost, HASH, PASSWORD } from "../http/access/closed-host.js";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { commandNamed } from "../../../src/cli/program.js";
-import { nodeOptions } from "../../../src/cli/remote/log-in.js";
+import { nodeOptions } from "../../../src/cli/remote/select-node.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "./in-process.js";
 import { problem, type StandIn, standIn } from "./support.js";

@@ -2,7 +2,7 @@
 import { Readable } from "node:stream";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { readAll } from "../../../src/cli/base/input.js";
-import { normalizeLines } from "../../../src/cli/pub/saved-lines.js";
+import { normalizeLines } from "../../../src/cli/pub/normalize-lines.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "./support.js";
 

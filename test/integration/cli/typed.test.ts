@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
-import { resolveNodeTarget } from "../../../src/cli/remote/log-in.js";
+import { resolveNodeTarget } from "../../../src/cli/remote/select-node.js";
 import { run } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { json, node, outcomeOf, saying, start } from "./support.js";

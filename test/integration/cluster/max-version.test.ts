@@ -1,7 +1,7 @@
 /** --max-cluster-version. `campaign upgrade` tests the rollback with the real 1.0.0. */
 import { expect, it, vi } from "vitest";
-import { ClusterVersions } from "../../../cluster/behaviours.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { ClusterVersions } from "../../../cluster/cluster-versions.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { overviewAt, publishTo } from "../retention/support.js";
 import { GrownCluster } from "./grown-cluster.js";
 

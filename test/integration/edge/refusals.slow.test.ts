@@ -8,7 +8,7 @@ import { Link } from "../../../src/replica/feed/link.js";
 import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.js";
 import { FEED_VERSION, type Notice } from "../../../src/replica/feed/protocol.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { eventually } from "../../support/eventually.js";
 import { asLocalAdministrator, clientAt, edgeOf, post, secretFile, started } from "./stage.js";
 

@@ -12,7 +12,7 @@ import { Link } from "../../../src/replica/feed/link.js";
 import { dialMember } from "../../../src/replica/feed/net/dial-member.js";
 import { feedSocketOf } from "../../../src/replica/feed/net/feed-socket.js";
 import { FEED_VERSION } from "../../../src/replica/feed/protocol.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { eventually } from "../../support/eventually.js";
 import { Admin } from "../clients/closed-node.js";
 import { certify, root } from "../tls/certificates.js";

@@ -3,7 +3,7 @@ import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
 import { beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { ResponseBudget } from "../../../src/protocols/http/answer-budget.js";
+import { ResponseBudget } from "../../../src/protocols/http/response-budget.js";
 import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";

@@ -1,7 +1,7 @@
 /** QoS 2 towards the server (MQTT 3.1.1 and 5.0, 4.3.3): once per packet identifier until PUBREL, byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../../src/base/limits/limits.js";
-import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { FIRST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { until } from "../../support/until.js";
 import { RawClient } from "./support/raw-client.js";

@@ -3,7 +3,7 @@ import { EventSource } from "eventsource";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { follow } from "../../../clients/js/src/follow.js";
 import { Nodes } from "../../../clients/js/src/nodes.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { startHttpHost } from "../../support/http-host.js";

@@ -10,7 +10,7 @@ import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import type { HttpServerOptions } from "../../../src/protocols/http/server/server.js";
 import { TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { pairOf } from "../../../src/services/security/certificate-files.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { proxyTo } from "../../support/endpoints.js";
 import { type HttpHost, startHttpHost } from "../../support/http-host.js";
 import { ManualClock } from "../../support/manual-clock.js";

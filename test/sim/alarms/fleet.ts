@@ -4,7 +4,7 @@
  */
 
 import { filterMatches } from "../../../src/base/topic-names/topic-name.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
 import { MISHAPS, type Stage, strike } from "../lull/mishaps.js";

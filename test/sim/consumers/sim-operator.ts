@@ -1,6 +1,6 @@
 /** Adds, changes, pauses, seeks, redrives and deletes consumers at any node. When the faults are over, it resumes them all. */
 
-import { SET_ASIDE_SINCE } from "../../../src/state-machine/behaviour.js";
+import { SET_ASIDE_SINCE } from "../../../src/state-machine/cluster-version.js";
 import {
   type Command,
   type ConsumerSettings,

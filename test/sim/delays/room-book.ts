@@ -1,6 +1,6 @@
 /** The leader's word on room, against the disks. The other books hold the machine to that word. */
 
-import { ADMISSION_SINCE } from "../../../src/state-machine/behaviour.js";
+import { ADMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Envelope } from "../../../src/state-machine/command.js";
 import type { Proposal } from "../order/proposals.js";
 import type { World } from "../world.js";

@@ -12,7 +12,7 @@ import type { Done } from "../../../src/replica/submitter.js";
 import type { ConsumerPort } from "../../../src/services/consumers/consumers.js";
 import type { PresenceService } from "../../../src/services/presences.js";
 import type { Requests } from "../../../src/services/requests/requests.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import type { Chance } from "../chance.js";

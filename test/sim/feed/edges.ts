@@ -1,5 +1,5 @@
 /** The edges and workers of a run. One that ends is replaced under another name, and a worker lives no longer than its node. */
-import { EDGES_SINCE } from "../../../src/state-machine/behaviour.js";
+import { EDGES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Chance } from "../chance.js";
 import type { Group } from "../group.js";
 import type { Life } from "../life.js";

@@ -4,7 +4,7 @@
  * written for seconds or minutes, and then one mishap strikes. Some clients go on elsewhere, and others wait for the healing.
  */
 
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Chance } from "../chance.js";
 import { SimScheduler } from "../delays/sim-scheduler.js";

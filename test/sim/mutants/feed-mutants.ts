@@ -88,7 +88,7 @@ export const FEED: readonly Mutant[] = [
     rule: "the wills and presences of a dead edge end",
     nodes: 1,
     conditions: withEdges(),
-    edits: edit("dist/src/node/upkeep.js", "group.edges.isVouchedFor(node)", "true"),
+    edits: edit("dist/src/node/maintenance.js", "group.edges.isVouchedFor(node)", "true"),
     shows: /does not forget/,
   },
   {

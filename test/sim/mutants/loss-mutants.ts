@@ -56,7 +56,7 @@ export const LOSSES: readonly Mutant[] = [
     nodes: 1,
     conditions: withBacklog(5_000),
     edits: edit(
-      "dist/src/services/retention/housekeeping.js",
+      "dist/src/services/retention/maintenance.js",
       "needed.above(topicId, qos)",
       "needed.above(topicId, 1)",
     ),
@@ -67,7 +67,7 @@ export const LOSSES: readonly Mutant[] = [
     rule: "a topic ends only when no member has messages in it",
     nodes: 3,
     conditions: MIXED_MEMBERS,
-    edits: edit("dist/src/replica/topic-keeper.js", "await this.#options.emptyEverywhere(", "("),
+    edits: edit("dist/src/replica/empty-topic-remover.js", "await this.#options.emptyEverywhere(", "("),
     shows: /ends while node \d+ keeps/,
   },
 ];

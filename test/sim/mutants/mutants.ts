@@ -456,7 +456,7 @@ const SHARES: readonly Mutant[] = [
     rule: "MQTT 5.0, 4.8.2: to one of the sessions",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shares/shared-group.js`,
+      `${MACHINE}/shared-subscriptions/shared-group.js`,
       "if (this.#give(item, position, false, effects))\n            return;",
       "if (this.#give(item, position, false, effects)) {\n            this.#give(item, position, false, effects);\n            return;\n        }",
     ),
@@ -467,7 +467,7 @@ const SHARES: readonly Mutant[] = [
     rule: "reliability 12; ARCHITECTURE: QoS 1 of a member that leaves goes to others",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shares/shared-group.js`,
+      `${MACHINE}/shared-subscriptions/shared-group.js`,
       "const items = member.takeReturnable();",
       "const items = [];",
     ),
@@ -478,7 +478,7 @@ const SHARES: readonly Mutant[] = [
     rule: "MQTT-3.10.4-2",
     nodes: 1,
     edits: edit(
-      `${MACHINE}/shares/shared-group.js`,
+      `${MACHINE}/shared-subscriptions/shared-group.js`,
       "unsubscribe(member) {\n        this.#setTerms(member, false, 0);",
       "unsubscribe(member) {",
     ),
@@ -540,7 +540,7 @@ const UPKEEP: readonly Mutant[] = [
     rule: "ARCHITECTURE: what all nodes decide alike changes for all at one entry",
     nodes: 3,
     edits: edit(
-      "dist/cluster/behaviours.js",
+      "dist/cluster/cluster-versions.js",
       "return answers.includes(null) ? null : Math.min(this.limit, ...answers.map(Number));",
       "return this.limit;",
     ),

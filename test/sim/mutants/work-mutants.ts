@@ -217,7 +217,7 @@ const DELAYS: readonly Mutant[] = [
     rule: "what is due waits for room",
     nodes: 1,
     conditions: delaying({ hasFullDisks: true }),
-    edits: edit("dist/src/replica/due-room.js", "return withoutRoom(payload)", "return payload"),
+    edits: edit("dist/src/replica/due-message-gate.js", "return withoutRoom(payload)", "return payload"),
     shows: /every disk is full/,
   },
   {
@@ -355,7 +355,7 @@ const SCHEDULES: readonly Mutant[] = [
     rule: "an occurrence is published when it is due",
     nodes: 1,
     conditions: delaying({ hasSchedules: true }),
-    edits: edit("dist/src/node/upkeep.js", "schedules.wake();", ""),
+    edits: edit("dist/src/node/maintenance.js", "schedules.wake();", ""),
     shows: /comes by itself/,
   },
 ];

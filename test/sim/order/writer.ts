@@ -4,7 +4,7 @@
  */
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { limits } from "../../../src/base/limits/limits.js";
-import { DEADLINES_SINCE } from "../../../src/state-machine/behaviour.js";
+import { DEADLINES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import { type Command, NO_PROPERTIES } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import type { Chance } from "../chance.js";

@@ -4,7 +4,7 @@
  */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
 import type { Hold } from "../../../src/services/presences.js";
-import { PRESENCE_SINCE } from "../../../src/state-machine/behaviour.js";
+import { PRESENCE_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";

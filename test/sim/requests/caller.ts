@@ -6,7 +6,7 @@
 import { ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
 import { replyTopicOf } from "../../../src/services/requests/reply-topic.js";
 import type { RequestOutcome } from "../../../src/services/requests/requests.js";
-import { REQUESTS_SINCE } from "../../../src/state-machine/behaviour.js";
+import { REQUESTS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { PublishCommand } from "../../../src/state-machine/command.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/state-machine/message-properties.js";
 import type { Chance } from "../chance.js";

@@ -3,7 +3,7 @@
  * removed, and none of the limits that the product has computed.
  */
 import type { Clock } from "../../../src/base/runtime/clock.js";
-import { COMPRESSION_SINCE } from "../../../src/state-machine/behaviour.js";
+import { COMPRESSION_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import { intercept } from "../life.js";
 import type { MemberLife } from "../member-life.js";

@@ -4,7 +4,7 @@
  * Some runs first boot with the time that was saved at the stop, as computers without a battery clock do.
  */
 
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import type { Life } from "../life.js";

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { covers, expand, overlap } from "../../../src/base/access/filters.js";
 import { type AccessChange, ANONYMOUS_IDENTITY, OPEN_IDENTITY } from "../../../src/base/access/model.js";
-import { Permissions } from "../../../src/base/access/rights.js";
+import { Permissions } from "../../../src/base/access/permissions.js";
 import { AccessRules } from "../../../src/base/access/rules.js";
 import { filterMatches, isTopicFilter } from "../../../src/base/topic-names/topic-name.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";

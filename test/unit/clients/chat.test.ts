@@ -1,6 +1,6 @@
 /** What every reader of a chat works out for itself: who is here, and what it has been told already. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { DuplicateFilter, People } from "../../../clients/chat/words.js";
+import { DuplicateFilter, People } from "../../../clients/chat/protocol.js";
 
 const HERE = "here";
 const hereFor = (seconds: number): string => `here ${seconds}`;

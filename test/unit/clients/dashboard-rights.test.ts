@@ -1,7 +1,7 @@
 /** The dashboard offers a button only where the node would allow its action. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { mayReadTopic, mayWriteTopic } from "../../../clients/dashboard/src/rights.js";
+import { mayReadTopic, mayWriteTopic } from "../../../clients/dashboard/src/permissions.js";
 import type { Identity } from "../../../clients/js/src/index.js";
 import { filterMatches, isTopicFilter, isTopicName } from "../../../src/base/topic-names/topic-name.js";
 

@@ -5,7 +5,7 @@ import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.js
 import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.js";
 import { shownPayload } from "../../../clients/dashboard/src/payload.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
-import { parseMetrics, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
+import { parseMetrics, quantileOf, rateOf, sumOf } from "../../../clients/metrics-sample.js";
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
 
 describe("an address", () => {

@@ -1,7 +1,7 @@
 /** What the topic's page works out: fields, differences, rights, and which pages of history it reads. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { overlaps } from "../../../clients/dashboard/src/rights.js";
+import { overlaps } from "../../../clients/dashboard/src/permissions.js";
 import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.js";
 import { MessageList } from "../../../clients/dashboard/src/topic/feed.js";
 import { topicWithin } from "../../../clients/dashboard/src/topic/filters.js";

@@ -1,7 +1,7 @@
 /** Writers that compete for one value, against a played node in simulated time. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { ContentionBackoff } from "../../../clients/js/src/contention-backoff.js";
 import { JangadaError } from "../../../clients/js/src/errors.js";
-import { ContentionBackoff } from "../../../clients/js/src/pace.js";
 import type { Ask } from "../../../clients/js/src/transactions.js";
 import { update } from "../../../clients/js/src/values.js";
 

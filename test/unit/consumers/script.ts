@@ -1,6 +1,6 @@
 /** Commands about consumers, written short. */
 
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import {
   type Command,
   type ConsumerSettings,

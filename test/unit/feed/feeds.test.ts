@@ -5,7 +5,7 @@ import { silentLogger } from "../../../src/base/runtime/logger.js";
 import { Feeds } from "../../../src/replica/feed/feeds.js";
 import { FEED_VERSION, type Hello } from "../../../src/replica/feed/protocol.js";
 import { Replica } from "../../../src/replica/replica.js";
-import { EDGES_SINCE } from "../../../src/state-machine/behaviour.js";
+import { EDGES_SINCE } from "../../../src/state-machine/cluster-version.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";

@@ -8,7 +8,7 @@ import { MirrorStore } from "../../../src/replica/feed/mirror-store.js";
 import { entriesFrame } from "../../../src/replica/feed/protocol.js";
 import { Uplink } from "../../../src/replica/feed/uplink.js";
 import { encodeRecords } from "../../../src/replica/state-file.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { documentOf, patchOf } from "../../support/patches.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";

@@ -6,10 +6,10 @@ import type { FastifyRequest } from "fastify";
 import { expect, it } from "vitest";
 import * as z from "zod";
 import { limits } from "../../../src/base/limits/limits.js";
-import { ResponseText } from "../../../src/protocols/http/answer-text.js";
 import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { parseJsonBody } from "../../../src/protocols/http/request/json-body.js";
 import { RequestQueue } from "../../../src/protocols/http/request-queue.js";
+import { ResponseText } from "../../../src/protocols/http/response-text.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));

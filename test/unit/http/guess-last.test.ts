@@ -1,7 +1,7 @@
 /** The last messages of a topic, found by the pace of the newest few. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { guessLast } from "../../../src/protocols/http/past/guess-last.js";
+import { guessLast } from "../../../src/protocols/http/history/guess-last.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 
 const EMPTY = new Uint8Array();

@@ -1,7 +1,7 @@
 /** The tree over a sorted list, compared with one that is built level by level; and the reuse of large selections. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/rights.js";
+import { ALL_PERMISSIONS, Permissions } from "../../../src/base/access/permissions.js";
 import { outlineOf } from "../../../src/protocols/http/tree/outline.js";
 import { TopicSelection } from "../../../src/protocols/http/tree/selection.js";
 import { Selections } from "../../../src/protocols/http/tree/selections.js";

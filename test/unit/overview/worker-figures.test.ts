@@ -1,8 +1,8 @@
 /** How a node adds up the figures of its workers, also of those that are slow, frozen or dead. */
 import { expect, it } from "vitest";
 import { createMetrics } from "../../../src/base/runtime/metrics.js";
-import type { NodeLinks } from "../../../src/services/overview/inquiry.js";
 import { NodeMetrics } from "../../../src/services/overview/node-metrics.js";
+import type { NodeLinks } from "../../../src/services/overview/node-query.js";
 import { silenceProblems } from "../../../src/services/overview/problems.js";
 import { type ProcessStats, WorkerTally } from "../../../src/services/overview/worker-tally.js";
 import { ManualClock } from "../../support/manual-clock.js";

@@ -4,7 +4,7 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { DiskStatus } from "../../../src/replica/admission/check.js";
 import type { Reservation } from "../../../src/replica/admission/ledger.js";
-import { DiskQuotas } from "../../../src/replica/disk-shares.js";
+import { DiskQuotas } from "../../../src/replica/disk-quotas.js";
 import { Submitter } from "../../../src/replica/submitter.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import type { Failed } from "../../../src/state-machine/effects.js";

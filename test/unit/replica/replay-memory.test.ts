@@ -1,7 +1,7 @@
 /** The messages that a replay holds in memory before the store has written them. */
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Replica } from "../../../src/replica/replica.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";

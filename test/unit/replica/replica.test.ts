@@ -2,7 +2,7 @@
 import { beforeEach, expect, it } from "vitest";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
 import { Replica } from "../../../src/replica/replica.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { MemoryStateStore } from "../../support/memory-state-store.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";

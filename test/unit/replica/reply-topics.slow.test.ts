@@ -3,7 +3,7 @@
  * number. The machine, the leader's keeper and retention by age, with a clock that runs as fast as they do.
  */
 import { expect, it } from "vitest";
-import { EmptyTopicRemover } from "../../../src/replica/topic-keeper.js";
+import { EmptyTopicRemover } from "../../../src/replica/empty-topic-remover.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "../state-machine/driver.js";

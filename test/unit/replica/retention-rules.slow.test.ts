@@ -2,10 +2,10 @@
 import { createHash } from "node:crypto";
 import { describe, expect, it, vi } from "vitest";
 import { systemClock } from "../../../src/base/runtime/clock.js";
-import { ReplicaMaintenance } from "../../../src/services/retention/housekeeping.js";
+import { ReplicaMaintenance } from "../../../src/services/retention/maintenance.js";
 import { ruleProblems } from "../../../src/services/retention/problems.js";
 import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command, RetentionChange } from "../../../src/state-machine/command.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";

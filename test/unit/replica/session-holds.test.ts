@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { Scheduler, systemScheduler } from "../../../common/scheduler.js";
 import { NeededMessages } from "../../../src/services/retention/needed-messages.js";
-import { HISTORY_SINCE, NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { HISTORY_SINCE, NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command, SubscriptionOptions } from "../../../src/state-machine/command.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { put } from "../consumers/script.js";

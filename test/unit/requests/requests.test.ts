@@ -3,7 +3,7 @@ import { limits } from "../../../src/base/limits/limits.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { RecentReplies } from "../../../src/services/requests/recent-replies.js";
 import { Requests } from "../../../src/services/requests/requests.js";
-import { REQUESTS_SINCE } from "../../../src/state-machine/behaviour.js";
+import { REQUESTS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import { replyCommand } from "../../../src/state-machine/command.js";
 import { call, said } from "../../integration/requests/stage.js";
 import { HttpTestBroker, startHttpHost } from "../../support/http-host.js";

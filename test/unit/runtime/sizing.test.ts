@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { memoryBounds, memoryLimitOf } from "../../../src/base/limits/limits.js";
 import { guardMemory } from "../../../src/base/runtime/memory-guard.js";
-import { tuneStartupOptions } from "../../../src/base/runtime/sized-start.js";
+import { tuneStartupOptions } from "../../../src/base/runtime/startup-options.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const MIB = 2 ** 20;

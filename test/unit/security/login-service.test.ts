@@ -11,7 +11,7 @@ import {
   LoginService,
   type LoginServiceOptions,
 } from "../../../src/services/security/service/login-service.js";
-import { ServiceAuthenticator } from "../../../src/services/security/service/service-logins.js";
+import { ServiceAuthenticator } from "../../../src/services/security/service/service-authenticator.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { chargedBytesOf } from "../../../src/base/limits/limits.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { needsDiskSpace } from "../../../src/state-machine/disk-space.js";
 import { type Applied, bodyBytes } from "../../../src/state-machine/effects.js";

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, it, vi } from "vitest";
 import { parseCondition } from "../../../src/base/fields/syntax.js";
 import { AlarmRule, compareWatches, PHASES, Watch } from "../../../src/state-machine/alarms/alarm-rule.js";
-import { ALARMS_SINCE } from "../../../src/state-machine/behaviour.js";
+import { ALARMS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import { countedPayload } from "../../support/counted-payload.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { holds } from "../fields/reference-scanner.js";

@@ -3,7 +3,7 @@
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { ALARM_LIMITS } from "../../../src/state-machine/alarms/commands.js";
-import { ALARMS_SINCE } from "../../../src/state-machine/behaviour.js";
+import { ALARMS_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { AlarmSettings, Command, LastReading } from "../../../src/state-machine/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { Chance } from "../../sim/chance.js";

@@ -4,7 +4,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { codeTable } from "../../../src/commands/code-table.js";
 import { ACTOR, envelopeVersionOf, NEWEST_VERSION } from "../../../src/commands/format.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { COMMAND_RULES, rulesOf } from "../../../src/state-machine/features.js";
 import { anyCommand, encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";

@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/encode.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import { type Command, immediateWrite } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";

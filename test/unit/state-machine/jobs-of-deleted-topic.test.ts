@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { publishOf } from "../commands/arbitrary-command.js";

@@ -1,7 +1,7 @@
 /** Subscriptions of kept sessions that begin in the past: their passes, and the bytes of command and record. */
 import { expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
-import { HISTORY_SINCE } from "../../../src/state-machine/behaviour.js";
+import { HISTORY_SINCE } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { decodeProgress } from "../../../src/state-machine/sessions/session-records.js";
 import { encodeEnvelope, publishOf } from "../commands/arbitrary-command.js";

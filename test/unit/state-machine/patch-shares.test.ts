@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { ANONYMOUS_IDENTITY } from "../../../src/base/access/model.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command } from "../../../src/state-machine/command.js";
 import { bodyBytes } from "../../../src/state-machine/effects.js";
 import { documentOf, patchOf } from "../../support/patches.js";

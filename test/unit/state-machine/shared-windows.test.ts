@@ -3,7 +3,10 @@ import { expect, test } from "vitest";
 import { ByteWriter } from "../../../src/base/codec/byte-writer.js";
 import { decodeEnvelope } from "../../../src/commands/decode.js";
 import type { SessionProgress } from "../../../src/state-machine/command.js";
-import { decodeMember, encodeMember } from "../../../src/state-machine/shares/shared-records.js";
+import {
+  decodeMember,
+  encodeMember,
+} from "../../../src/state-machine/shared-subscriptions/shared-records.js";
 import { encodeEnvelope } from "../commands/arbitrary-command.js";
 import { progress } from "./session-script.js";
 import { ShareScript } from "./share-script.js";

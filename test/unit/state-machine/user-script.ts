@@ -1,6 +1,6 @@
 /** A machine with users, and their commands in short. */
 import { ANONYMOUS_IDENTITY, type Identity } from "../../../src/base/access/model.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
 import type { Command, ConsumerSettings } from "../../../src/state-machine/command.js";
 import type { MachineOptions } from "../../../src/state-machine/machine.js";
 import { delayOf } from "./delay-script.js";

@@ -1,6 +1,6 @@
 /** Power cuts while segments are packed and merged, and damage in packed files. */
 import { describe, expect, it } from "vitest";
-import { COMPRESSION_SIZES } from "../../../src/store/retention/packer.js";
+import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
 import { sample } from "../../support/effort.js";
 import { FOREVER, policy, readAll } from "../contracts/message-store.stream.js";
 import { fleet, PackedStore } from "./packed-store.js";

@@ -1,7 +1,7 @@
 /** Packing changes the files, and nothing that a reader can see. */
 import { describe, expect, it } from "vitest";
 import type { MessageStore, TopicSelection } from "../../../src/store/message-store.js";
-import { COMPRESSION_SIZES } from "../../../src/store/retention/packer.js";
+import { COMPRESSION_SIZES } from "../../../src/store/retention/compressor.js";
 import { Chance } from "../../sim/chance.js";
 import { sample } from "../../support/effort.js";
 import { FOREVER, policy, query, readAll, Stream, show } from "../contracts/message-store.stream.js";

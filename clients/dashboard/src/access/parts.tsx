@@ -5,7 +5,7 @@ import { formatNumber } from "../../../../common/format.js";
 import { Grid, type GridProps } from "../grid.js";
 import { useRunAction } from "../notice.js";
 import { Prose } from "../prose.js";
-import { refreshIdentity } from "../use-login.js";
+import { refreshIdentity } from "../use-authentication.js";
 import { PAGE_ROWS } from "./api.js";
 
 /**

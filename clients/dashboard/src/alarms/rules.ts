@@ -4,8 +4,8 @@
  */
 import { parseNumericValue, WHOLE } from "../../../../common/fields.js";
 import type { AlarmRule, AlarmSettings } from "../../../js/src/wire.js";
+import { overlaps } from "../permissions.js";
 import type { ChartSpec } from "../pins.js";
-import { overlaps } from "../rights.js";
 
 export const ALARMS_PREFIX = "$alarms/";
 

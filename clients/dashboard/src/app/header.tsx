@@ -8,9 +8,9 @@ import { useEffect, useState } from "preact/hooks";
 import { Account } from "../login.js";
 import { countOfProblems, Sentence } from "../overview/problems.js";
 import type { Problem, Report } from "../overview/use-report.js";
-import { mayView } from "../rights.js";
+import { mayView } from "../permissions.js";
 import { hashOf, VIEWS, type View } from "../route.js";
-import type { AuthenticationState } from "../use-login.js";
+import type { AuthenticationState } from "../use-authentication.js";
 
 export const TITLES: Readonly<Record<View, string>> = {
   topics: "Topics",

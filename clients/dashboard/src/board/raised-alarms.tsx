@@ -5,8 +5,8 @@
 import type { AlarmMessage, Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { ALARMS_PREFIX } from "../alarms/rules.js";
+import { mayManage, mayReadTopic } from "../permissions.js";
 import { Prose } from "../prose.js";
-import { mayManage, mayReadTopic } from "../rights.js";
 import { hashOf } from "../route.js";
 import { inTurn, pagesOf } from "../topic/requests.js";
 import { usePolled } from "../use-polled.js";

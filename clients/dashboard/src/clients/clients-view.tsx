@@ -1,6 +1,6 @@
 /** The Clients tab, which shows the client list, or the detail page of the client selected in the URL. */
 import type { VNode } from "preact";
-import { mayManage } from "../rights.js";
+import { mayManage } from "../permissions.js";
 import type { ViewProps } from "../view.js";
 import { ClientList } from "./client-list.js";
 import { ClientPage } from "./client-page.js";

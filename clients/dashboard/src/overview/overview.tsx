@@ -10,7 +10,7 @@ import { type Column, Grid, type GridProps } from "../grid.js";
 import { Name } from "../name.js";
 import { hashOf } from "../route.js";
 import type { Polled } from "../use-polled.js";
-import { NodeCharts } from "./node-figures.js";
+import { NodeCharts } from "./node-charts.js";
 import { Problems } from "./problems.js";
 import { RetentionRules } from "./retention-rules.js";
 import type { ClientOfNode, Report } from "./use-report.js";

@@ -7,7 +7,7 @@ import type { Identity } from "@jangada/client";
 import { useMemo } from "preact/hooks";
 import type { Overview } from "../../../js/src/wire.js";
 import { read } from "../api.js";
-import { mayMonitor } from "../rights.js";
+import { mayMonitor } from "../permissions.js";
 import { type Polled, usePolled } from "../use-polled.js";
 
 export type Problem = Report["problems"][number];

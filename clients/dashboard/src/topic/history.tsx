@@ -6,13 +6,13 @@ import { Name } from "../name.js";
 import type { PayloadForm } from "../payload.js";
 import { hashOf, type Route } from "../route.js";
 import { messageOf, usePolled } from "../use-polled.js";
-import { summariesOf } from "./briefs.js";
 import { Changes } from "./changes.js";
 import { type Line, MessageList, type MessageListState } from "./feed.js";
 import { Moment, Payload } from "./message.js";
 import type { Stored } from "./pages.js";
 import { inTurn, POLL_INTERVAL_MS, pagesOf } from "./requests.js";
 import { bytesOf, clearsRetained, lineOf } from "./stored.js";
+import { summariesOf } from "./summaries.js";
 
 type Turning = "older" | "newer" | "moreRetained";
 

@@ -4,7 +4,7 @@
  */
 import { JangadaError } from "@jangada/client";
 import { type RatedTopic, request } from "../api.js";
-import { refreshIdentity } from "../use-login.js";
+import { refreshIdentity } from "../use-authentication.js";
 import { newestPage, type Page, type ReadPage, type Stored } from "./pages.js";
 
 export const POLL_INTERVAL_MS = 1_000;

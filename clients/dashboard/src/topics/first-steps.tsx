@@ -8,8 +8,8 @@ import { HOME, node } from "../api.js";
 import { publishLines } from "../command-lines.js";
 import { copy } from "../commands.js";
 import { useRunAction } from "../notice.js";
+import { mayFollow, mayManage, topicToWrite } from "../permissions.js";
 import { Prose } from "../prose.js";
-import { mayFollow, mayManage, topicToWrite } from "../rights.js";
 import { hashOf } from "../route.js";
 import { usePolled } from "../use-polled.js";
 

@@ -7,7 +7,7 @@ import { useEffect, useRef } from "preact/hooks";
 import { ChartRules } from "../alarms/chart-rules.js";
 import { Board } from "../board/board.js";
 import { RaisedAlarms } from "../board/raised-alarms.js";
-import { mayManage } from "../rights.js";
+import { mayManage } from "../permissions.js";
 import { hashOf, type Route } from "../route.js";
 import { Pins } from "../topic/pinning.js";
 import { TopicPage } from "../topic/topic-page.js";

@@ -4,7 +4,7 @@ import type { VNode } from "preact";
 import { formatNumber } from "../../../../common/format.js";
 import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
-import { mayManage } from "../rights.js";
+import { mayManage } from "../permissions.js";
 import { hashOf } from "../route.js";
 import { AddWebhook } from "./add-webhook.js";
 import { type Consumer, HIDDEN, work } from "./api.js";

@@ -7,7 +7,7 @@ import { ConfirmButton } from "../confirm-button.js";
 import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
 import { useRunAction } from "../notice.js";
-import { mayWriteTopic, topicToWrite } from "../rights.js";
+import { mayWriteTopic, topicToWrite } from "../permissions.js";
 import { hashOf } from "../route.js";
 import { type Delayed, work } from "./api.js";
 import { LookUp } from "./look-up.js";

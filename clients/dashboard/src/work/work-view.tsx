@@ -1,6 +1,6 @@
 /** The Work tab: the lists of consumers, alarm rules and delayed messages, or the page of one consumer. */
 import type { VNode } from "preact";
-import { mayManage, mayMonitor } from "../rights.js";
+import { mayManage, mayMonitor } from "../permissions.js";
 import type { ViewProps } from "../view.js";
 import { AlarmRules } from "./alarm-rules.js";
 import { ConsumerPage } from "./consumer-page.js";

@@ -5,9 +5,9 @@
 import { isLoopback } from "../../../config/hosts.js";
 import type { ConfLine, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
+import type { AuthPlan } from "./auth.js";
 import type { Draft } from "./draft.js";
 import type { Listener } from "./listeners.js";
-import type { AuthPlan } from "./logins.js";
 
 const SPARE_PORT = 1884;
 

@@ -6,12 +6,12 @@ import type { ServeConfig } from "../../../config/serve-config.js";
 import type { Imported } from "../../../services/security/mosquitto-files.js";
 import type { Verdict } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
+import { type AuthPlan, planAuth } from "./auth.js";
 import { type PlannedBridge, planBridges } from "./bridges.js";
 import { Draft, type SettingValue } from "./draft.js";
 import { planLimits } from "./limits.js";
 import { type Listener, planListeners } from "./listeners.js";
 import { planLocalClients } from "./local-clients.js";
-import { type AuthPlan, planAuth } from "./logins.js";
 import { addDefaultVerdict } from "./other-options.js";
 import { checkRules } from "./rules.js";
 

@@ -8,7 +8,7 @@ import {
   importOfMosquitto,
   type MosquittoFiles,
 } from "../../../services/security/mosquitto-files.js";
-import type { AuthPlan, RulesFile } from "./logins.js";
+import type { AuthPlan, RulesFile } from "./auth.js";
 
 /**
  * The administrator that the import adds if there are no other users. Nobody can act as this administrator

@@ -2,7 +2,7 @@
  * Lists only the topics that a client may read. Pages are filled after filtering, so neither their size nor
  * their cursors reveal other topics.
  */
-import type { Permissions } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/permissions.js";
 import { stemsOf } from "../../../base/topic-names/topic-name.js";
 import type { NodeBroker, TopicView } from "../../../replica/broker.js";
 

@@ -7,7 +7,7 @@ import { invalid, JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { NodeBroker } from "../../../replica/broker.js";
 import { readBridge, writeBridge } from "../../../services/consumers/bridge/bridge-settings.js";
-import { SET_ASIDE_SINCE } from "../../../state-machine/behaviour.js";
+import { SET_ASIDE_SINCE } from "../../../state-machine/cluster-version.js";
 import { type ConsumerSettings, SEEK_LATEST } from "../../../state-machine/command.js";
 import {
   DEFAULT_RETRIES,

@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Identity } from "../../../base/access/model.js";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { fieldValueAt } from "../../../base/fields/scanner.js";
-import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/fair-share.js";
+import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/fair-quota.js";
 import { limits } from "../../../base/limits/limits.js";
 import { clientTopicOf, isWildcard } from "../../../base/topic-names/topic-name.js";
 import { replyTopicOf } from "../../../services/requests/reply-topic.js";

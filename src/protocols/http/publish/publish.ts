@@ -34,7 +34,7 @@ import { scheduleJson, toDelayCommand } from "../request/delay.js";
 import { checkedKey, digestOf, storedIdempotencyKey } from "../request/idempotency-key.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import type { Operation } from "../routes/route.js";
-import { assertNoUndeclaredInput } from "../routes/unheeded.js";
+import { assertNoUndeclaredInput } from "../routes/undeclared-input.js";
 import { conditionalWrite, conditionsOf, errorOf, warnOfLostExpiry } from "./conditions.js";
 import { OpenRequests } from "./open-requests.js";
 import { PUBLISH, PUBLISH_RECORDS, REQUEST } from "./operations.js";

@@ -18,7 +18,7 @@ import {
   scheduleOf,
   timingAt,
 } from "../../delay-rules.js";
-import { TIME_RULE, timeOf } from "../../past-rules.js";
+import { TIME_RULE, timeOf } from "../../replay-rules.js";
 import type { Query } from "./query.js";
 
 /** The timing and key of a delayed publish. At most one of `delayMs` and `atMs` is nonzero. */

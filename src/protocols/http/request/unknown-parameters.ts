@@ -1,7 +1,7 @@
 /**
  * Reports query parameters that a route does not declare, in a response header and in the log, so that a
  * mistake such as `?ttl=5` for `?expires=5` is noticed. Values are never reported, because they may be
- * secrets. routes/unheeded.ts rejects the parameters that a write must not ignore.
+ * secrets. routes/undeclared-input.ts rejects the parameters that a write must not ignore.
  */
 import { unescape as unescaped } from "node:querystring";
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";

@@ -30,7 +30,7 @@ import {
   subject,
   withLimits,
 } from "../access/document.js";
-import { explain } from "../access/why.js";
+import { explain } from "../access/explain.js";
 import { type HttpContext, submitAsAdmin } from "../context.js";
 import { entryLimit } from "../request/json-body.js";
 import { flag } from "../request/query.js";

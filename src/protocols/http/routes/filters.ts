@@ -7,12 +7,12 @@ import * as z from "zod";
 import { limits } from "../../../base/limits/limits.js";
 import { isStoredName } from "../../../base/topic-names/topic-name.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
-import { readableFilters } from "../access/stream-rights.js";
+import { readableFilters } from "../access/stream-permissions.js";
 import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";
 import { type HttpContext, identityOf } from "../context.js";
+import { findPage } from "../history/find-page.js";
+import type { HistorySource } from "../history/source.js";
 import { envelopeSchema } from "../message/envelope.js";
-import { findPage } from "../past/find-page.js";
-import type { HistorySource } from "../past/source.js";
 import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
 import { filtersOf } from "../stream/stream-plan.js";
 import {

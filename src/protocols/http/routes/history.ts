@@ -3,7 +3,7 @@
 import type { IncomingMessage } from "node:http";
 import { caughtUp } from "../consistency.js";
 import { identityOf } from "../context.js";
-import { findPage } from "../past/find-page.js";
+import { findPage } from "../history/find-page.js";
 import { Query } from "../request/query.js";
 import { pathOf, publicPath, topicParams } from "../request/topic-path.js";
 import {

@@ -10,7 +10,7 @@ import { ANONYMOUS_IDENTITY, type Identity } from "../../../base/access/model.js
 import { JangadaError } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { readCookie } from "../../../services/security/cookies.js";
-import { REVOCATIONS_SINCE } from "../../../state-machine/behaviour.js";
+import { REVOCATIONS_SINCE } from "../../../state-machine/cluster-version.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import { cookieName, cookieValue, setCookie } from "../access/headers.js";
 import { isAccessError } from "../access/requirement.js";

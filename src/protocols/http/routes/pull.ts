@@ -6,12 +6,12 @@ import { readDuration } from "../../../config/units.js";
 import type { AckRequest, JobDelivery } from "../../../services/consumers/consumers.js";
 import type { Dates } from "../../../state-machine/stream/calendar.js";
 import { refuseAmbiguous } from "../../duration-rules.js";
-import { ResponseText } from "../answer-text.js";
 import { asWorker, consumerParams } from "../consumers/consumer-access.js";
 import { millisecondsOf, seconds } from "../consumers/consumer-settings.js";
 import { identityOf } from "../context.js";
 import { envelopeJson, envelopeSchema } from "../message/envelope.js";
 import { paramsOf } from "../request/topic-path.js";
+import { ResponseText } from "../response-text.js";
 import { JSON_RESPONSE_TYPE, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const JSON_TYPE = "application/json";

@@ -11,20 +11,20 @@ import { consumerOfDeadTopic, isWildcard } from "../../../base/topic-names/topic
 import type { PresenceRequest } from "../../../services/presences.js";
 import { hasRates, type UserAccount } from "../../../services/security/usage.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
-import { findReplayStart } from "../../past-rules.js";
+import { findReplayStart } from "../../replay-rules.js";
 import { assertMet } from "../access/requirement.js";
 import {
   checkStreamQuota,
   readableFilters,
   reserveStreamQuota,
   withStreamQuota,
-} from "../access/stream-rights.js";
+} from "../access/stream-permissions.js";
 import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
 import type { CorsHeaders } from "../request/origins.js";
-import { replayQuery } from "../request/past.js";
 import { flagAlias } from "../request/query.js";
+import { replayQuery } from "../request/replay.js";
 import { isTicketAddress } from "../request/ticket-address.js";
 import { topicParams } from "../request/topic-path.js";
 import { withEndToCome } from "../stream/cursor.js";

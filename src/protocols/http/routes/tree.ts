@@ -1,6 +1,6 @@
 /** GET /tree lists the topics as a paginated tree with their last values, or searches their names. */
 import * as z from "zod";
-import type { Permissions } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/permissions.js";
 import { limits } from "../../../base/limits/limits.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { requestPermissionsOf } from "../context.js";

@@ -16,13 +16,13 @@ import { isStoredName, isTopicFilter, isWildcard } from "../../../base/topic-nam
 import type { Warn } from "../../../config/units.js";
 import type { PresenceRequest } from "../../../services/presences.js";
 import { FilterSet } from "../../../topics/filter-set.js";
-import type { ReplayWindow } from "../../past-rules.js";
 import { presenceOf } from "../../presence-rules.js";
+import type { ReplayWindow } from "../../replay-rules.js";
 import { isLost } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { preferredType } from "../request/accept.js";
-import { parseReplayQuery } from "../request/past.js";
 import { Query } from "../request/query.js";
+import { parseReplayQuery } from "../request/replay.js";
 import { topicFilterOf } from "../request/topic-path.js";
 import { type Cursor, readCursor } from "./cursor.js";
 import {

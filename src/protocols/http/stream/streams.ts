@@ -24,7 +24,7 @@ import {
   readableFilters,
   reauthorizeFilters,
   reserveStreamQuota,
-} from "../access/stream-rights.js";
+} from "../access/stream-permissions.js";
 import type { HttpContext } from "../context.js";
 import { outletOf } from "./outlet.js";
 import { PresenceWatch, type WatchedStream } from "./presence-watch.js";

@@ -5,7 +5,7 @@
 import * as z from "zod";
 import { invalid, JangadaError } from "../../../base/errors.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
-import { PINS_SINCE } from "../../../state-machine/behaviour.js";
+import { PINS_SINCE } from "../../../state-machine/cluster-version.js";
 import { NO_PROPERTIES } from "../../../state-machine/command.js";
 import { accessError } from "../access/requirement.js";
 import { identityOf, submitted } from "../context.js";

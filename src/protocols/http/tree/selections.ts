@@ -3,7 +3,7 @@
  * later requests.
  */
 import { systemScheduler } from "../../../../common/scheduler.js";
-import type { Permissions } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/permissions.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";
 import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../base/topic-names/topic-name.js";
 import type { ListedTopic, NodeBroker } from "../../../replica/broker.js";

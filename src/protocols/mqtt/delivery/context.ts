@@ -2,7 +2,7 @@
  * The inputs of message delivery: the components that all clients of an MQTT server share, and the options of
  * one connection.
  */
-import type { Permissions } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/permissions.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Logger } from "../../../base/runtime/logger.js";
 import type { ProtocolMetrics } from "../../../base/runtime/metrics.js";

@@ -4,12 +4,12 @@
  * - delivery.ts chooses which source sends next.
  * - live-source.ts, retained-source.ts and shared-source.ts are the three sources. Each finds its next
  *   message and offers it to the sender.
- * - past-reader.ts and stamp.ts replay the history that a SUBSCRIBE requests, as part of its retained pass
+ * - replay-reader.ts and stamp.ts replay the history that a SUBSCRIBE requests, as part of its retained pass
  *   (the iteration over the matching retained messages).
  * - sender.ts decides whether, when and how an offered message is sent.
  * - outbox.ts writes packets to the socket, as far as flow control allows.
  * - exchanges.ts and progress.ts handle acknowledgements and record them in the replicated state.
- * - share-windows.ts limits how many messages each shared subscription may assign to the client.
+ * - shared-subscription-windows.ts limits how many messages each shared subscription may assign to the client.
  *
  * Each shared subscription takes turns with the others and with the client's non-shared subscriptions. For
  * non-shared subscriptions, retained messages are sent before later live messages, because clients treat the

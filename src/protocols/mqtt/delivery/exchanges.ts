@@ -4,7 +4,7 @@
  */
 
 import { limits } from "../../../base/limits/limits.js";
-import { INFLIGHT_TABLE_SINCE } from "../../../state-machine/behaviour.js";
+import { INFLIGHT_TABLE_SINCE } from "../../../state-machine/cluster-version.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
 import { PacketRefused } from "../packets/refusal.js";

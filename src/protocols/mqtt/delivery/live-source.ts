@@ -17,6 +17,7 @@ import type { DeliveryOptions } from "./context.js";
 import { LIVE } from "./exchange-table.js";
 import { reportGap } from "./lost.js";
 import { SourceProgress } from "./progress.js";
+import type { DeliveryOffer, Sender } from "./sender.js";
 import {
   boundaries,
   filterSequenceOf,
@@ -24,8 +25,7 @@ import {
   pendingRanges,
   removedThrough,
   type SubscriptionRange,
-} from "./schedule.js";
-import type { DeliveryOffer, Sender } from "./sender.js";
+} from "./subscription-ranges.js";
 
 /** The part of `Delivery` that the live source calls. */
 export interface LiveOwner {

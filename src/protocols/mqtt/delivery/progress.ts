@@ -15,7 +15,7 @@ import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
 import { LIVE, Stage } from "./exchange-table.js";
 import type { Outbox } from "./outbox.js";
 import type { ProgressReporter } from "./progress-gatherer.js";
-import { SharedSubscriptionWindows } from "./share-windows.js";
+import { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
 
 /**
  * Describes a message source that is read in position order: the live stream, or the retained messages for

@@ -20,9 +20,9 @@ import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.j
 import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
 import type { LiveSource } from "./live-source.js";
 import { PassPlan } from "./pass-plan.js";
-import { ReplayReader } from "./past-reader.js";
 import { SourceProgress } from "./progress.js";
 import { deliveryQosOf } from "./publish-packet.js";
+import { ReplayReader } from "./replay-reader.js";
 import type { DeliveryOffer, Sender } from "./sender.js";
 import { stamped } from "./stamp.js";
 

@@ -2,7 +2,7 @@
  * Decides whether and when each message is sent to the client, in how many copies, and with which packet
  * identifiers.
  */
-import type { Permissions } from "../../../base/access/rights.js";
+import type { Permissions } from "../../../base/access/permissions.js";
 import { limits } from "../../../base/limits/limits.js";
 import type { OpenExchange } from "../../../state-machine/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";

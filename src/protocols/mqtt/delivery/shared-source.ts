@@ -11,7 +11,7 @@ import type { Match } from "../../../topics/filter-set.js";
 import { currentSession, type DeliveryOptions, type Pump } from "./context.js";
 import type { LiveSource } from "./live-source.js";
 import type { DeliveryOffer, Sender } from "./sender.js";
-import type { SharedSubscriptionWindow, SharedSubscriptionWindows } from "./share-windows.js";
+import type { SharedSubscriptionWindow, SharedSubscriptionWindows } from "./shared-subscription-windows.js";
 
 type Terms = Pick<Match, "retainAsPublished" | "subscriptionIds">;
 

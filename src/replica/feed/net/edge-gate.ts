@@ -21,7 +21,7 @@ import {
   readProof,
   SECRET_HEADER,
 } from "./proof.js";
-import { UnauthenticatedSockets } from "./waiting-room.js";
+import { UnauthenticatedSockets } from "./unauthenticated-sockets.js";
 
 export interface MemberEdgeGateOptions {
   readonly secret: Uint8Array | null;

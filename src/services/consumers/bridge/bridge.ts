@@ -8,15 +8,15 @@ import type { ReportPushCommand } from "../../../state-machine/command.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import { ackOf, beforeRetry, type ConsumerParts, pushReportOf, sanitizeReason, submit } from "../parts.js";
 import type { RunBridge, Running } from "../pusher.js";
-import { AckBatcher } from "./answers.js";
+import { AckBatcher } from "./ack-batcher.js";
 import { type BridgeSettings, readBridge } from "./bridge-settings.js";
 import { Inbound } from "./inbound.js";
 import type { BridgeLink, Dialer, LinkEnd, LinkTerms } from "./link.js";
 import { remoteFiltersOf, TopicMap } from "./mapping.js";
 import { Notifier } from "./notifier.js";
 import { Outbound, pauseMs } from "./outbound.js";
+import { type HangUp, PoisonMessageDetector } from "./poison-message-detector.js";
 import { Resend } from "./resend.js";
-import { type HangUp, PoisonMessageDetector } from "./suspects.js";
 
 /** How long a connection must last to count as successful, which resets the reconnect backoff. */
 const STEADY_MS = 10_000;

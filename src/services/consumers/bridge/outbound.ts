@@ -11,13 +11,13 @@ import { type Lease, leaseOf, type StoredMessage } from "../../../state-machine/
 import { evaluateLease, readJobs } from "../job-reader.js";
 import { ackOf, type ConsumerParts } from "../parts.js";
 import { Throttle } from "../throttle.js";
-import type { AckBatcher } from "./answers.js";
+import type { AckBatcher } from "./ack-batcher.js";
 import { InFlight } from "./in-flight.js";
 import type { BridgeLink, LinkEnd, LinkMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
+import type { Probing } from "./poison-message-detector.js";
 import { Refusals } from "./refusals.js";
 import type { Resend } from "./resend.js";
-import type { Probing } from "./suspects.js";
 
 export interface OutboundParts {
   readonly parts: ConsumerParts;

@@ -5,12 +5,12 @@ import type { Clock } from "../../../base/runtime/clock.js";
 import { SESSION_NEVER_EXPIRES, type Will } from "../../../state-machine/command.js";
 import { nodeOfProcess } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/sessions/session-view.js";
-import { type NodeLinks, NodeQuery } from "../inquiry.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
-import { TopN } from "../leaders.js";
+import { type NodeLinks, NodeQuery } from "../node-query.js";
 import { addedRates, type ClientName, clientKey } from "../report.js";
 import { activeFilters, inFlightOf } from "../sessions.js";
 import { throttled } from "../throttled.js";
+import { TopN } from "../top-n.js";
 import { adviceOn, diagnose } from "./advice.js";
 import { withoutPort } from "./events.js";
 import {

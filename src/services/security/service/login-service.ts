@@ -8,11 +8,11 @@ import { authenticationLimits } from "../../../base/limits/limits.js";
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { Metrics } from "../../../base/runtime/metrics.js";
 import { createAuthCache } from "../auth-cache.js";
-import { GuessLimiter, sourceOf } from "../guesses.js";
+import { AuthenticationQueue, tooManyAuthentications } from "../authentication-queue.js";
+import { GuessLimiter, sourceOf } from "../guess-limiter.js";
 import type { LoginQuestion } from "../login-question.js";
-import { AuthenticationQueue, tooManyAuthentications } from "../login-queue.js";
-import type { ServiceIdentity } from "./answer.js";
-import { LoginServiceClient, type LoginServiceClientOptions, type ServiceFailure } from "./asker.js";
+import { LoginServiceClient, type LoginServiceClientOptions, type ServiceFailure } from "./client.js";
+import type { ServiceIdentity } from "./response.js";
 
 export interface Verdicts {
   /**

@@ -13,7 +13,7 @@ import { readLoginSecret } from "../../../config/secret-file.js";
 import type { ServeConfig } from "../../../config/serve-config.js";
 import { trustedPems } from "../authorities.js";
 import type { LoginQuestion } from "../login-question.js";
-import { InvalidResponse } from "./answer.js";
+import { InvalidResponse } from "./response.js";
 
 /**
  * The idle timeout for keep-alive connections to the login service. Servers close idle connections after 5 s

@@ -9,7 +9,7 @@ import { systemClock } from "../../../base/runtime/clock.js";
 import { givenMemory } from "../../../base/runtime/given-memory.js";
 import type { ServeConfig } from "../../../config/serve-config.js";
 import type { Authenticate } from "../login-question.js";
-import type { LoginServiceClientOptions } from "./asker.js";
+import type { LoginServiceClientOptions } from "./client.js";
 import { LoginService } from "./login-service.js";
 import { LoginUrl } from "./login-url.js";
 

@@ -4,7 +4,7 @@
  * a cache hit would tell a throttled client that its guess was correct.
  */
 import { isGeneratedPassword, type Passwords } from "../password-checker.js";
-import { type AuthenticationResponse, NodeRequests, toAuthenticationResponse } from "./node-questions.js";
+import { type AuthenticationResponse, NodeRequests, toAuthenticationResponse } from "./node-requests.js";
 
 export interface PasswordCheckRequest {
   readonly user: string;

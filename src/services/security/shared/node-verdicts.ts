@@ -3,9 +3,9 @@
  * `authenticate` function, and the cache, rate limits and concurrency limit then apply to the whole node.
  */
 import type { LoginQuestion } from "../login-question.js";
-import type { ServiceIdentity } from "../service/answer.js";
 import type { Verdicts } from "../service/login-service.js";
-import { type AuthenticationResponse, NodeRequests } from "./node-questions.js";
+import type { ServiceIdentity } from "../service/response.js";
+import { type AuthenticationResponse, NodeRequests } from "./node-requests.js";
 
 export function nodeVerdicts(
   ask: (question: LoginQuestion) => Promise<AuthenticationResponse<ServiceIdentity | null>>,

@@ -13,7 +13,7 @@ import {
   ADMIN_GROUPS_SINCE,
   LATEST_PINS_SINCE,
   LOGIN_SERVICES_SINCE,
-} from "../../behaviour.js";
+} from "../../cluster-version.js";
 import { refreshConsumerPermissions } from "../../consumers/rules/consumer-changes.js";
 import { dropDelaysOf } from "../../delays/rules/delay-commands.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";

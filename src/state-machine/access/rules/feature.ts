@@ -5,7 +5,7 @@
 
 import { addsRule } from "../../../base/access/check.js";
 import type { AccessRules } from "../../../base/access/rules.js";
-import { REVOCATIONS_SINCE } from "../../behaviour.js";
+import { REVOCATIONS_SINCE } from "../../cluster-version.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { COSTS } from "../../footprint.js";
 import { CHANGE_ACCESS_CODEC, LOG_OUT_CODEC } from "../codec.js";

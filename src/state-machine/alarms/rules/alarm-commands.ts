@@ -1,7 +1,7 @@
 /** Applies the commands that change alarm rules, and publishes alarm messages. */
 
 import { filterMatches, isStoredName } from "../../../base/topic-names/topic-name.js";
-import { ALARMS_SINCE } from "../../behaviour.js";
+import { ALARMS_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
 import { NO_PROPERTIES } from "../../topics/commands.js";

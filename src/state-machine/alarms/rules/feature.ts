@@ -1,6 +1,6 @@
 /** Declares the alarms feature: its commands, timers and metrics. */
 
-import { ALARMS_SINCE, RESTARTED_SILENCES_SINCE } from "../../behaviour.js";
+import { ALARMS_SINCE, RESTARTED_SILENCES_SINCE } from "../../cluster-version.js";
 import { DONE, UPGRADE_PENDING } from "../../effects.js";
 import { type Feature, type GrowthRules, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { AlarmRule } from "../alarm-rule.js";

@@ -2,7 +2,7 @@
 
 import { limits } from "../../../base/limits/limits.js";
 import { ALARMS_PREFIX } from "../../../base/topic-names/topic-name.js";
-import { ALARMS_SINCE, CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
+import { ALARMS_SINCE, CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../../cluster-version.js";
 import {
   type CommandResult,
   DONE,

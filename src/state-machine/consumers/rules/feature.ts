@@ -5,7 +5,7 @@
 
 import type { Identity } from "../../../base/access/model.js";
 import { limits } from "../../../base/limits/limits.js";
-import { CONSUMERS_SINCE, FAIR_QUOTAS_SINCE, SET_ASIDE_SINCE } from "../../behaviour.js";
+import { CONSUMERS_SINCE, FAIR_QUOTAS_SINCE, SET_ASIDE_SINCE } from "../../cluster-version.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";
 import {

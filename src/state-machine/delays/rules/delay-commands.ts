@@ -8,15 +8,15 @@ import {
   DELAYS_SINCE,
   LATE_OCCURRENCES_SINCE,
   SCHEDULES_SINCE,
-} from "../../behaviour.js";
+} from "../../cluster-version.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { DUE_PROPERTY, withUserProperty } from "../../message-properties.js";
 import { DUE_BYTES_PER_ENVELOPE_MAX, Needs } from "../../needs.js";
 import type { State } from "../../state.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
+import { checkCapacity } from "../../topics/rules/capacity.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
 import { acceptInOrder, applyPublish, type Publishing, withReceipt } from "../../topics/rules/publish.js";
-import { checkCapacity } from "../../topics/rules/room.js";
 import { type CancelDelayCommand, DELAY_CORRECTION_MS_MAX, type DelayCommand } from "../commands.js";
 import { decodeBody, encodeBody, identityIn } from "../delay-records.js";
 import { type PendingPublish, RepeatingPublish } from "../delays.js";

@@ -1,6 +1,6 @@
 /** Declares the feature for delayed publishes and schedules (delayed publishes that repeat). */
 import { limits } from "../../../base/limits/limits.js";
-import { DELAYS_SINCE } from "../../behaviour.js";
+import { DELAYS_SINCE } from "../../cluster-version.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { isOfSession } from "../../topics/rules/publish.js";
 import { CANCEL_DELAY_CODEC, DELAY_CODEC, RECUR_CODEC } from "../codec.js";

@@ -1,5 +1,5 @@
 /** Publishes the occurrences of schedules. The leader proposes them in schedules/schedule-keeper.ts. */
-import { LAST_OCCURRENCE_SINCE, LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../behaviour.js";
+import { LAST_OCCURRENCE_SINCE, LATE_OCCURRENCES_SINCE, SCHEDULES_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DONE, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { Occurrence, RecurCommand } from "../commands.js";

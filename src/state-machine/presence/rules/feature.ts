@@ -1,6 +1,6 @@
 /** Declares the presence feature, which also publishes client connect and disconnect events. */
 
-import { PRESENCE_SINCE } from "../../behaviour.js";
+import { PRESENCE_SINCE } from "../../cluster-version.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import { ANNOUNCE_CLIENTS_CODEC, HOLD_PRESENCE_CODEC, RELEASE_PRESENCE_CODEC } from "../codec.js";
 import type { PresenceCommand } from "../commands.js";

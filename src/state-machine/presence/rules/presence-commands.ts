@@ -6,7 +6,7 @@
 import { limits } from "../../../base/limits/limits.js";
 import { CLIENTS_PREFIX, clientTopicOf } from "../../../base/topic-names/topic-name.js";
 import type { CommandActor } from "../../access/commands.js";
-import { PRESENCE_SINCE } from "../../behaviour.js";
+import { PRESENCE_SINCE } from "../../cluster-version.js";
 import type { Envelope } from "../../command.js";
 import { type CommandResult, DONE, type EffectList, ownerOf, UPGRADE_PENDING } from "../../effects.js";
 import { ensureNode } from "../../sessions/rules/node-commands.js";

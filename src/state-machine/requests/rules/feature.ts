@@ -2,7 +2,7 @@
  * Declares the request-reply feature. It has no state: the log only carries each reply from the responder's
  * process to the requester's.
  */
-import { REQUESTS_SINCE } from "../../behaviour.js";
+import { REQUESTS_SINCE } from "../../cluster-version.js";
 import { type CommandResult, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { type Feature, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";

@@ -1,6 +1,6 @@
 /** Declares the retention rules feature and its commands. */
 
-import { RETENTION_RULES_SINCE } from "../../behaviour.js";
+import { RETENTION_RULES_SINCE } from "../../cluster-version.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import { MEASURE_BUDGETS_CODEC, REMOVE_RETENTION_CODEC, SET_RETENTION_CODEC } from "../codec.js";
 import type { RetentionCommand } from "../commands.js";

@@ -6,7 +6,7 @@ import {
   DEAD_PREFIX,
   isTopicFilter,
 } from "../../../base/topic-names/topic-name.js";
-import { ALARMS_SINCE, RETENTION_RULES_SINCE } from "../../behaviour.js";
+import { ALARMS_SINCE, RETENTION_RULES_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";
 import type { State } from "../../state.js";
 import type {

@@ -13,7 +13,7 @@ import {
   LOGIN_SERVICES_SINCE,
   PRESENCE_SINCE,
   SHARED_WINDOWS_SINCE,
-} from "../../behaviour.js";
+} from "../../cluster-version.js";
 import type { SessionOwner } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";

@@ -5,7 +5,7 @@ import {
   CORRECTIONS_SINCE,
   INFLIGHT_TABLE_SINCE,
   REVOCATIONS_SINCE,
-} from "../../behaviour.js";
+} from "../../cluster-version.js";
 import type { Envelope } from "../../command.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { publishOnce } from "../../delays/rules/delay-commands.js";

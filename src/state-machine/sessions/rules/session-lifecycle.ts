@@ -2,7 +2,7 @@
  * Ends connections and sessions, whatever the cause. It handles will messages and session expiry, and
  * notifies the node that has the connection.
  */
-import { ADMISSION_SINCE, DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../behaviour.js";
+import { ADMISSION_SINCE, DEADLINES_SINCE, REVOCATIONS_SINCE } from "../../cluster-version.js";
 import { encodeBody } from "../../delays/delay-records.js";
 import { willKeyOf } from "../../delays/delays.js";
 import { bodyBytes, type DisplacedReason, type EffectList } from "../../effects.js";

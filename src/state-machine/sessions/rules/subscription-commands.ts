@@ -4,11 +4,11 @@
  */
 
 import { areSameParts } from "../../../base/access/filters.js";
-import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../base/access/rights.js";
+import { isSubscriptionDenied, narrowedBytes, type Permissions } from "../../../base/access/permissions.js";
 import type { ErrorCode } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isShareName, isTopicFilter, isWildcard } from "../../../base/topic-names/topic-name.js";
-import { HIGHER_LIMITS_SINCE, HISTORY_SINCE } from "../../behaviour.js";
+import { HIGHER_LIMITS_SINCE, HISTORY_SINCE } from "../../cluster-version.js";
 import { type CommandResult, DISPLACED, type EffectList, UPGRADE_PENDING } from "../../effects.js";
 import { connectedSession, type State } from "../../state.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands.js";

@@ -1,5 +1,5 @@
 /** Counts missed downtime against the expiries and delays that were running when the cluster stopped. */
-import { MAJORITY_TIME_SINCE } from "../../behaviour.js";
+import { MAJORITY_TIME_SINCE } from "../../cluster-version.js";
 import { type PendingPublish, RepeatingPublish } from "../../delays/delays.js";
 import { waitsForDate } from "../../delays/rules/follow-dates.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";

@@ -8,7 +8,7 @@ import {
   FIRST_CLUSTER_VERSION,
   MAJORITY_TIME_SINCE,
   TRANSACTIONS_SINCE,
-} from "../../behaviour.js";
+} from "../../cluster-version.js";
 import { DONE } from "../../effects.js";
 import { type Feature, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { CalendarView } from "../calendar.js";

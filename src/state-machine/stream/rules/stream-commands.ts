@@ -4,7 +4,7 @@ import {
   DEADLINES_SINCE,
   NEWEST_CLUSTER_VERSION,
   unknownClusterVersion,
-} from "../../behaviour.js";
+} from "../../cluster-version.js";
 import { pausePushes } from "../../consumers/rules/consumer-changes.js";
 import { followDates } from "../../delays/rules/follow-dates.js";
 import { type CommandResult, DONE, UPGRADE_PENDING } from "../../effects.js";

@@ -2,7 +2,7 @@
  * Determines which user is charged for the topic, retained message or idempotency key that a command creates.
  */
 import type { CommandActor } from "../../access/commands.js";
-import { FAIR_QUOTAS_SINCE } from "../../behaviour.js";
+import { FAIR_QUOTAS_SINCE } from "../../cluster-version.js";
 import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
 import type { State } from "../../state.js";
 

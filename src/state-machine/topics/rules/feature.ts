@@ -1,7 +1,7 @@
 /** Declares the topics feature: topics, publishing, retained messages and idempotency keys. */
 import { limits } from "../../../base/limits/limits.js";
 import { pinsTopicOf } from "../../../base/topic-names/topic-name.js";
-import { ENDING_TOPICS_SINCE, FAIR_QUOTAS_SINCE, FIRST_CLUSTER_VERSION } from "../../behaviour.js";
+import { ENDING_TOPICS_SINCE, FAIR_QUOTAS_SINCE, FIRST_CLUSTER_VERSION } from "../../cluster-version.js";
 import type { StoredMessage } from "../../effects.js";
 import { type Feature, FREES_DISK, isAdmin, NO_GROWTH } from "../../feature.js";
 import type { State } from "../../state.js";

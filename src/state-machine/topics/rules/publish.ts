@@ -6,7 +6,7 @@
 import { assertInvariant } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";
 import { isPinsTopic } from "../../../base/topic-names/topic-name.js";
-import { HIGHER_LIMITS_SINCE, LATEST_PINS_SINCE } from "../../behaviour.js";
+import { HIGHER_LIMITS_SINCE, LATEST_PINS_SINCE } from "../../cluster-version.js";
 import { BRIDGE_PUBLISHERS } from "../../consumers/consumer-view.js";
 import {
   bodyBytes,
@@ -25,9 +25,9 @@ import { connectedSession, type State } from "../../state.js";
 import type { OutgoingMessage, PublishCommand } from "../commands.js";
 import { type IdempotencyRecord, NO_RETENTION } from "../topic-records.js";
 import type { MutableTopic } from "../topics.js";
+import { checkCapacity, checkRetentionBudgets } from "./capacity.js";
 import { type Charged, chargedUser } from "./charged-user.js";
 import { checkPublish, lastRetained } from "./growth.js";
-import { checkCapacity, checkRetentionBudgets } from "./room.js";
 import { createTopic, endTopic } from "./topic-commands.js";
 
 /** The approximate disk overhead of one stored message, in addition to its body. */

@@ -10,7 +10,7 @@ import {
   ENDED_TOPIC_ERASURE_SINCE,
   ENDING_TOPICS_SINCE,
   FORGOTTEN_NAMES_SINCE,
-} from "../../behaviour.js";
+} from "../../cluster-version.js";
 import { forgetDeadLetters } from "../../consumers/discard-letters.js";
 import { type CommandResult, DONE, type EffectList } from "../../effects.js";
 import type { State } from "../../state.js";

@@ -1,6 +1,6 @@
 /** Declares the feature for transactions, conditional publishes and patches. It has no state of its own. */
 import type { Identity } from "../../../base/access/model.js";
-import { TRANSACTIONS_SINCE } from "../../behaviour.js";
+import { TRANSACTIONS_SINCE } from "../../cluster-version.js";
 import { mayWorkOnConsumer } from "../../consumers/rules/feature.js";
 import type { Feature } from "../../feature.js";
 import type { State } from "../../state.js";

@@ -1,6 +1,6 @@
 /** Applies a JSON merge patch to a retained message, producing the complete message to publish. */
 import { GROWTH_QUOTA, remainingQuota } from "../../../base/limits/limits.js";
-import { ADMISSION_SINCE } from "../../behaviour.js";
+import { ADMISSION_SINCE } from "../../cluster-version.js";
 import type { EffectList, Failed } from "../../effects.js";
 import type { State } from "../../state.js";
 import type { OutgoingMessage } from "../../topics/commands.js";

@@ -3,7 +3,7 @@
  * it changes anything.
  */
 
-import { ADMISSION_SINCE, TRANSACTIONS_SINCE } from "../../behaviour.js";
+import { ADMISSION_SINCE, TRANSACTIONS_SINCE } from "../../cluster-version.js";
 import type { Envelope } from "../../command.js";
 import { CONSUMERS } from "../../consumers/rules/feature.js";
 import { storeDelay } from "../../delays/rules/delay-commands.js";
@@ -19,9 +19,9 @@ import { applyReply } from "../../requests/rules/feature.js";
 import type { State } from "../../state.js";
 import type { OutgoingMessage } from "../../topics/commands.js";
 import { NO_TOPIC_ID } from "../../topics/idempotency.js";
+import { checkCapacity } from "../../topics/rules/capacity.js";
 import { chargedUser } from "../../topics/rules/charged-user.js";
 import { acceptInOrder, published, repeated, storePublish, withReceipt } from "../../topics/rules/publish.js";
-import { checkCapacity } from "../../topics/rules/room.js";
 import { isPatch, type Write } from "../commands.js";
 import { firstUnmet } from "./conditions.js";
 import { checkWrites, isReply, originalTransactionResult, type TransactionWithActor } from "./growth.js";

@@ -7,7 +7,7 @@
 import { expect, test, vi } from "vitest";
 import { limits } from "../../../../src/base/limits/limits.js";
 import { filterMatches } from "../../../../src/base/topic-names/topic-name.js";
-import { HISTORY_SINCE } from "../../../../src/state-machine/behaviour.js";
+import { HISTORY_SINCE } from "../../../../src/state-machine/cluster-version.js";
 import type { SubscriptionOptions } from "../../../../src/state-machine/command.js";
 import { sample } from "../../../support/effort.js";
 import { type Client, identifierOf, OWN, type PastRun, REPLACED, type Seen, World } from "./support/lives.js";

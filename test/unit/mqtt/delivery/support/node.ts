@@ -1,5 +1,5 @@
 import type { ErrorCode } from "../../../../../src/base/errors.js";
-import { NEWEST_CLUSTER_VERSION } from "../../../../../src/state-machine/behaviour.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../../../src/state-machine/cluster-version.js";
 import type { Command, OutgoingMessage } from "../../../../../src/state-machine/command.js";
 import type { CommandResult, SharedItem } from "../../../../../src/state-machine/effects.js";
 import { Machine } from "../../../../../src/state-machine/machine.js";

@@ -1,7 +1,7 @@
 /** A client at the far end of a delivery: what it is sent in words, read by a codec that nobody here wrote. */
 
 import { type Packet, parser } from "mqtt-packet";
-import { ALL_PERMISSIONS } from "../../../../../src/base/access/rights.js";
+import { ALL_PERMISSIONS } from "../../../../../src/base/access/permissions.js";
 import { silentLogger } from "../../../../../src/base/runtime/logger.js";
 import {
   createDeliveryContext,

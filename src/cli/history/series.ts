@@ -1,0 +1,127 @@
+/**
+ * `jangada series`: aggregates the numeric values in topics into time series, printed as a table, CSV or
+ * JSON.
+ */
+
+import { askList, askSeries, type Series, type SeriesList } from "../../../clients/js/src/series.js";
+import { ConfigError } from "../../base/errors.js";
+import { isWildcard } from "../../base/topic-names/topic-name.js";
+import { oneOf, printable, toggle } from "../../config/kinds.js";
+import { zoneNamed } from "../../config/zone.js";
+import { cellsOf, csvText, seriesColumnsOf } from "../../store/series/csv.js";
+import { LocalTime } from "../../store/series/local-time.js";
+import { KINDS } from "../../store/series/points.js";
+import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
+import { counted, note, oneLine, print, table } from "../base/output.js";
+import { checkCount } from "../base/verbs.js";
+import { sendTo } from "../remote/api.js";
+import { nodeOptions, selectNode } from "../remote/select-node.js";
+import { rangeFlags } from "./range-flags.js";
+
+const options = {
+  field: repeatable(
+    printable("FIELD"),
+    "the JSON field that contains the value, such as temperature or 'power.phases[0]'; may be repeated (default: the whole payload)",
+  ),
+  kind: {
+    kind: oneOf(KINDS),
+    help: "the type of value: counter also reports the increase per step; state treats each value as valid until the next, and also reports the integral (default: reading)",
+  },
+  step: {
+    kind: printable("TIME"),
+    help: "the time interval of each row, such as 1h, 1d or 1mo (default: a round step that gives at most 500 rows)",
+  },
+  zone: {
+    kind: printable("ZONE"),
+    help: "the time zone in which days, weeks, months and years begin, such as Europe/Lisbon",
+  },
+  time: { kind: printable("FIELD"), help: "the JSON field that contains the device's own timestamp" },
+  where: repeatable(
+    printable("CONDITION"),
+    "only the messages that meet this condition, such as 'id = 7'; may be repeated",
+  ),
+  hold: {
+    kind: printable("TIME"),
+    help: "with --kind state, the maximum time for which a value remains valid",
+  },
+  sum: { kind: toggle(), help: "with --kind reading, also report the sum of each step" },
+  expired: { kind: toggle(), help: "include the messages that have expired and are still stored" },
+  ...rangeFlags,
+  csv: { kind: toggle(), help: "print CSV" },
+  json: { kind: toggle(), help: "print the series as one line of JSON" },
+  ...nodeOptions,
+};
+
+const takes: readonly string[] = ["TOPIC..."];
+/**
+ * The number of significant digits in a table: few enough to hide floating-point noise, and enough for a
+ * meter reading.
+ */
+const TABLE_DIGITS = 10;
+
+type Flags = Given<typeof options>;
+type Line = Omit<Series, "stepMs"> & { readonly names: readonly string[] };
+
+function linesOf(found: Series | SeriesList): readonly Line[] {
+  if (!("series" in found)) return [{ ...found, names: [] }];
+  return found.series.map((line) => ({ ...line, names: [line.topic, line.field] }));
+}
+
+function textOf(found: Series | SeriesList, { kind = "reading", sum = false, zone, csv }: Flags): string {
+  const figures = seriesColumnsOf(kind, sum);
+  const local = new LocalTime(zone === undefined ? null : zoneNamed(zone));
+  const titles = [...("series" in found ? ["topic", "field"] : []), "time", ...figures];
+  const short = (value = 0): number => Number(value.toPrecision(TABLE_DIGITS));
+  const rows = linesOf(found).flatMap(({ names, points }) =>
+    points.map((exact) => {
+      const { mean, sum, integral } = exact;
+      const point = csv ? exact : { ...exact, mean: short(mean), sum: short(sum), integral: short(integral) };
+      return [...names.map(csv ? csvText : oneLine), ...cellsOf(point, figures, local)];
+    }),
+  );
+  return csv ? [titles, ...rows].map((row) => `${row}\n`).join("") : table(titles, rows);
+}
+
+function notesOf({ names, points, skipped, hint, warnings = [] }: Line): readonly string[] {
+  const skips = `skipped ${counted(skipped, "message")} without a number${hint ? `; ${hint}` : ""}`;
+  const notes = [...(skipped > 0 ? [skips] : []), ...warnings];
+  if (notes.length === 0 && points.length === 0)
+    notes.push(hint ?? "the topic has no messages in this range");
+  return notes.map((text) => oneLine(names.length > 0 ? `${names.join(" ")}: ${text}` : text));
+}
+
+function ask(base: URL, topics: readonly string[], given: Flags): Promise<Series | SeriesList> {
+  const [[topic = "", other], [field, otherField] = []] = [topics, given.field];
+  if (other !== undefined || otherField !== undefined || isWildcard(topic))
+    return askList(sendTo(base), topics, given);
+  return askSeries(sendTo(base), topic, { ...given, field });
+}
+
+export const series: CliCommand = {
+  name: "series",
+  usage: "series TOPIC... [flags]",
+  summary: "aggregate the numeric values in topics into time series",
+  options,
+  takes,
+  details:
+    () => `Each row has the start of a step, and the count, minimum, maximum, mean and last of its values. With
+a filter, or several topics or fields, each row begins with its topic and field. Messages without a
+numeric value are counted on standard error.
+
+${optionsHelp(options)}`,
+  async run(argv) {
+    const { options: given, positionals } = readArguments(argv, options, [
+      [["until", "to", "end"], "did you mean --before?"],
+      [["interval", "every", "window"], "did you mean --step?"],
+      [["timezone", "tz"], "did you mean --zone?"],
+      [["format"], "did you mean --csv or --json?"],
+    ]);
+    checkCount("series", takes, positionals);
+    if (given.csv && given.json) throw new ConfigError("flag --csv: not together with --json");
+    const found = await ask(await selectNode(given), positionals, given);
+    await print(given.json ? `${JSON.stringify(found)}\n` : textOf(found, given));
+    const lines = linesOf(found);
+    for (const text of lines.length === 0 ? ["no topic matches"] : lines.flatMap(notesOf)) note(text);
+    return 0;
+  },
+};

@@ -1,0 +1,88 @@
+/**
+ * Imports the retained messages that a node does not have yet, and keeps bridges from forwarding them again.
+ */
+
+import { ANONYMOUS, EVERYONE, USERS } from "../../../base/access/model.js";
+import { filterMatches } from "../../../base/topic-names/topic-name.js";
+import { counted, noteWarning } from "../../base/output.js";
+import type { Plan } from "../plan/plan.js";
+import { findConsumer, isWaiting } from "./apply-bridges.js";
+import type { ImportedMessage } from "./connection.js";
+import type { Retained } from "./read-retained.js";
+import { abbreviateNames, type ImportRun } from "./run.js";
+import { sortRetained, writeRetained } from "./write-retained.js";
+
+/** Returns warnings if the retained messages read from mosquitto as `user` may be incomplete. */
+export function missingRetainedWarnings(
+  { auth, rules }: Plan,
+  user: string | undefined,
+  { isComplete }: Retained,
+): readonly string[] {
+  const subjects = user === undefined ? [ANONYMOUS, EVERYONE] : [user, USERS, EVERYONE];
+  const readsAll = rules?.changes.some(
+    (one) => one.op === "grant" && one.right === "read" && one.filter === "#" && subjects.includes(one.to),
+  );
+  const warnings: string[] = [];
+  if (auth.hasUnknownRules || (auth.acl !== undefined && !readsAll))
+    warnings.push(
+      `mosquitto's ACL may hide retained messages from ${user === undefined ? "a client without a name" : JSON.stringify(user)}; to bring all, name a user with "topic read #" and no deny line in --from`,
+    );
+  if (!isComplete)
+    warnings.push(
+      "mosquitto's lists of retained messages did not agree, so some may be missing: clients keep adding topics, or it drops what the link cannot take; set max_queued_messages 0 there, reload it, and run the import again",
+    );
+  return warnings;
+}
+
+export async function applyRetained(
+  run: ImportRun,
+  { bridges }: Plan,
+  messages: readonly ImportedMessage[],
+): Promise<void> {
+  const { fresh, kept } = await sortRetained(run.base, messages, run.replaces);
+  if (kept.length > 0)
+    noteWarning(
+      `the node has another retained message in ${abbreviateNames(kept)}, which stays; --replace takes mosquitto's`,
+    );
+  if (fresh.length === 0) return;
+  const idle = await idleBridges(
+    run,
+    bridges.map(({ name }) => name),
+    fresh,
+  );
+  if (run.isDry) return await run.did(`would bring ${counted(fresh.length, "retained message")}`);
+  const refused = await writeRetained(run.base, fresh).finally(async () => {
+    for (const name of idle) await run.consumers.change(name, { seek: "latest" });
+  });
+  if (fresh.length > refused.size)
+    await run.did(`brought ${counted(fresh.length - refused.size, "retained message")}`);
+  for (const cause of new Set(refused.values())) {
+    const topics = [...refused].flatMap(([topic, own]) => (own === cause ? [topic] : []));
+    run.fail(`input_failed: the retained message of ${abbreviateNames(topics)} was not stored: ${cause}`);
+  }
+}
+
+/**
+ * Returns the previously imported bridges that would forward `messages`, and that can safely skip them
+ * because they are paused and have no backlog. Warns about bridges that cannot.
+ */
+async function idleBridges(
+  run: ImportRun,
+  names: readonly string[],
+  messages: readonly ImportedMessage[],
+): Promise<readonly string[]> {
+  const idle: string[] = [];
+  for (const name of names) {
+    const present = await findConsumer(run, name);
+    const sent = messages.filter(({ topic }) =>
+      present?.filters.some((filter) => filterMatches(filter, topic)),
+    );
+    if (present === undefined || sent.length === 0) continue;
+    if (isWaiting(present) && present.lag === 0) idle.push(name);
+    else
+      noteWarning(
+        `the bridge ${name} is in use already, so it sends ${sent.length} of the retained messages to the other side again`,
+      );
+  }
+  return idle;
+}

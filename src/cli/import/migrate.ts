@@ -1,0 +1,222 @@
+/** The steps of `jangada import mosquitto`. Everything is read and checked before anything is changed. */
+
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { systemCode } from "../../../common/errors.js";
+import { quoted } from "../../../common/format.js";
+import { ConfigError } from "../../base/errors.js";
+import { silentLogger } from "../../base/runtime/logger.js";
+import { defaultConfig } from "../../config/config.js";
+import { isLoopback } from "../../config/hosts.js";
+import { withHome } from "../../config/paths.js";
+import { ClientFailure } from "../base/failure.js";
+import { counted, note, noteWarning, oneLine, print } from "../base/output.js";
+import { DEFAULT_DIRECTORY, namedDirectory, runningNode } from "../remote/local-nodes.js";
+import { selectNode } from "../remote/select-node.js";
+import { applyAccess } from "./apply/apply-access.js";
+import { applyBridges } from "./apply/apply-bridges.js";
+import { applyRetained, missingRetainedWarnings } from "./apply/apply-retained.js";
+import { dialOptionsOf, oldAddress } from "./apply/old-broker.js";
+import { type Retained, readRetained } from "./apply/read-retained.js";
+import { ImportRun } from "./apply/run.js";
+import { UnusableFile } from "./conf/paths.js";
+import { type Conf, readConf } from "./conf/read-conf.js";
+import type { ImportOptions } from "./options.js";
+import { errorCount, type Plan, parseServeConfig, planOf } from "./plan/plan.js";
+import { formatImportReport, summaryOf } from "./report.js";
+import { dataDirIn, type SettingsFile, settingsFileOf, writeSettingsFile } from "./settings-file.js";
+
+interface Migration {
+  readonly given: ImportOptions;
+  readonly isDry: boolean;
+  readonly plan: Plan;
+  readonly directory: string;
+  readonly file: SettingsFile;
+  readonly retained: Retained | undefined;
+}
+
+const say = (...lines: readonly string[]): Promise<void> =>
+  print(lines.map((line) => `${oneLine(line)}\n`).join(""));
+
+/** Runs the import for the mosquitto.conf at `path`, and resolves with the exit code. */
+export async function migrate(path: string, given: ImportOptions): Promise<number> {
+  const isDry = given["dry-run"] === true;
+  const from = given.from === undefined ? undefined : oldAddress(given.from, given);
+  const conf = confAt(path, given);
+  const out = given.out ?? given.config ?? "jangada.yaml";
+  const named = await namedDirectory(given["data-dir"], given.config);
+  const directory = resolve(named ?? withHome(dataDirIn(out) ?? DEFAULT_DIRECTORY));
+  const plan = planOf(conf, directory);
+  if (isDry) await say(...formatImportReport(plan, true));
+  else for (const line of formatImportReport(plan, false)) process.stderr.write(`${line}\n`);
+  await say(summaryOf(plan));
+  if (errorCount(plan) > 0)
+    throw new ClientFailure(
+      "input_failed",
+      `nothing was imported: fix the ${counted(errorCount(plan), "error")} above, and run this again`,
+    );
+  const file = settingsFileOf(out, plan.settings);
+  const migration = {
+    given,
+    isDry,
+    plan,
+    directory,
+    file,
+    retained: from && (await retainedAt(from, given, plan)),
+  };
+  if (!isDry) writeSettingsFile(file);
+  await sayOfSettings(migration);
+  const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
+  // Do not try the default address, so that passwords are sent only to a node that the user has named.
+  const node = hasUrl ? undefined : await runningNode(directory, "");
+  if (hasUrl || node !== undefined) return await applyToNode(migration, node && `http://${node.http}`, false);
+  if (from !== undefined && !isDry) return await applyToDirectory(migration);
+  await sayWithoutNode(migration);
+  return 0;
+}
+
+function confAt(path: string, given: ImportOptions): Conf {
+  try {
+    const conf = readConf(path, given["mosquitto-version"] ?? "2.0");
+    if (
+      conf.lines.length > 0 &&
+      conf.lines.every(({ verdicts }) => verdicts[0]?.detail.includes("no such option"))
+    )
+      throw new UnusableFile(
+        `${path} has no option of mosquitto; name mosquitto.conf, and the import finds the other files`,
+      );
+    return conf;
+  } catch (error) {
+    throw error instanceof UnusableFile ? new ClientFailure("input_failed", oneLine(error.message)) : error;
+  }
+}
+
+async function retainedAt(from: URL, given: ImportOptions, plan: Plan): Promise<Retained> {
+  const dialling = await dialOptionsOf(from, given, plan);
+  const retained = await readRetained(dialling);
+  await say(`read ${counted(retained.messages.length, "retained message")} from ${from.host}`);
+  for (const warning of missingRetainedWarnings(plan, dialling.username, retained)) noteWarning(warning);
+  return retained;
+}
+
+async function sayOfSettings({ file: { path, state, text, lacks }, isDry }: Migration): Promise<void> {
+  if (state === "new" || state === "outdated")
+    await (isDry
+      ? say(
+          `would write ${path}:`,
+          ...text
+            .split("\n")
+            .slice(1, -1)
+            .map((line) => `    ${line}`),
+        )
+      : say(`wrote ${path}`));
+  else if (lacks.length > 0)
+    note(
+      oneLine(
+        `warning: ${path} has your changes, and stays as it is. The import would have set: ${lacks.join(", ")}. --out FILE writes its settings elsewhere`,
+      ),
+    );
+}
+
+/** Returns the command line that completes the import after mosquitto has been stopped. */
+function lastCommand({ plan, given }: Migration): string {
+  const flags = (["mosquitto-version", "out", "config", "data-dir"] as const).flatMap((name) =>
+    given[name] === undefined ? [] : [`--${name}`, quoted(given[name])],
+  );
+  return ["jangada import mosquitto", quoted(plan.conf.path), ...flags].join(" ");
+}
+
+async function sayWithoutNode(migration: Migration): Promise<void> {
+  const { plan, directory, file, isDry } = migration;
+  const count = (op: string): number => plan.rules?.changes.filter((one) => one.op === op).length ?? 0;
+  const start = `jangada serve --config ${quoted(file.path)}`;
+  if (plan.auth.isOpen && plan.bridges.length === 0)
+    return isDry ? undefined : await say(`next: stop mosquitto, and run ${start}`);
+  const parts = `${counted(count("set-user"), "user")}, ${counted(count("grant"), "grant")} and ${counted(plan.bridges.length, "bridge")}`;
+  if (isDry) return await say(`would bring ${parts} to a node`);
+  await say(
+    `${parts} are not imported yet: no node runs with ${directory}, and --url names none`,
+    `next: stop mosquitto, run ${start}, and then ${lastCommand(migration)}`,
+  );
+  if (!plan.auth.isOpen && isLoopback(String(plan.settings.get("host"))))
+    note(
+      "warning: until that second import, the node lets every client on this machine do everything; with --from the users are there before it starts",
+    );
+}
+
+/**
+ * Imports into the data directory by running a temporary node in this process. The node listens on free
+ * loopback ports, because mosquitto still occupies the configured ones.
+ */
+async function applyToDirectory(migration: Migration): Promise<number> {
+  const { file, directory } = migration;
+  const config = parseServeConfig(file.text, file.path);
+  if (!config.singleNode)
+    throw new ConfigError(
+      `${file.path} is for a node of a cluster; start the cluster, and name a node with --url`,
+    );
+  const { host, tlsCert, tlsKey, tlsClientCa, connectionsMax } = defaultConfig();
+  const local = {
+    host,
+    tlsCert,
+    tlsKey,
+    tlsClientCa,
+    connectionsMax,
+    mqttPort: 0,
+    httpPort: 0,
+    dataDir: directory,
+  };
+  const { startNode } = await import("../../node/node.js");
+  const node = await startNode({ ...config, ...local }, { logger: silentLogger });
+  const code = await applyToNode(migration, `http://${node.http}`, true).finally(() => node.stop());
+  const last =
+    migration.plan.bridges.length > 0 ? `, and start the bridges with ${lastCommand(migration)}` : "";
+  await say(`next: stop mosquitto, run jangada serve --config ${quoted(file.path)}${last}`);
+  return code;
+}
+
+async function applyToNode(
+  migration: Migration,
+  url: string | undefined,
+  isOwnNode: boolean,
+): Promise<number> {
+  const { given, plan, retained, file } = migration;
+  const base = await selectNode({
+    ...given,
+    "data-dir": migration.directory,
+    ...(url !== undefined && { url }),
+  });
+  const run = new ImportRun(base, migration.isDry, given.replace === true);
+  // Import retained messages before the bridges, so that they are not forwarded to remote brokers that
+  // already have them.
+  if (retained !== undefined) await applyRetained(run, plan, retained.messages);
+  const isWaiting = await applyBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
+  // Import access rules last. The first user turns on authentication, which locks this command out unless it
+  // can read the data directory.
+  await applyAccess(run, plan.auth);
+  if (!run.hasChanged && !run.hasFailed && (file.state === "current" || file.state === "edited"))
+    await say("nothing to change");
+  if (isWaiting && !isOwnNode)
+    await say(
+      `bridges stay paused while mosquitto has their client ids; stop it, and start them with ${lastCommand(migration)}, or with jangada consumer resume NAME`,
+    );
+  return run.hasFailed ? 1 : 0;
+}
+
+/** Returns whether mosquitto is running, judging by the process id in its `pid_file`. */
+function isRunning(conf: Conf): boolean {
+  const line = conf.broker.all("pid_file").at(-1);
+  let pid: number;
+  try {
+    pid = Number(readFileSync(line?.value ?? "", "latin1"));
+  } catch {
+    return false;
+  }
+  try {
+    // Ignore process id 1. It means that mosquitto ran in a container, and outside the container it belongs
+    // to another program.
+    return pid > 1 && process.kill(pid, 0);
+  } catch (error) {
+    return systemCode(error) === "EPERM";
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * Functions that patch the time, deadline and flags in the header of an already encoded envelope (a batch of
+ * commands).
+ */
+import type { LogTime } from "../../common/log-time.js";
+import { ADMISSION_SINCE } from "../state-machine/cluster-version.js";
+import * as format from "./format.js";
+
+/**
+ * Returns the encoded envelope with the leader's time instead of the proposer's. Changes are made to a copy,
+ * because the original bytes may already be in the log.
+ */
+export function withLeaderTime(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Array {
+  const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
+  const isOff = Number(given.readBigUInt64LE(format.TIME_AT)) !== timeMs;
+  const hasDeadline = (given.readUInt8(format.FLAGS_AT) & format.HAS_DEADLINE) !== 0;
+  const lags = hasDeadline && lagMs > 0;
+  if (!isOff && !lags) return payload;
+  const copy = Buffer.allocUnsafeSlow(given.length);
+  given.copy(copy);
+  copy.writeBigUInt64LE(BigInt(timeMs), format.TIME_AT);
+  if (lags) copy.writeBigUInt64LE(BigInt(lagMs), format.LAG_AT);
+  return copy;
+}
+
+/**
+ * Returns a copy of the encoded envelope with the `Envelope.lacksRoom` flag set, by which the leader reports
+ * a lack of capacity. Requires cluster version 8.
+ */
+export function markLacksCapacity(payload: Uint8Array): Uint8Array {
+  const copy = new Uint8Array(payload);
+  copy[0] = Math.max(payload[0] ?? 0, format.envelopeVersionOf(ADMISSION_SINCE));
+  copy[format.FLAGS_AT] = (payload[format.FLAGS_AT] ?? 0) | format.LACKS_CAPACITY;
+  return copy;
+}
+
+/**
+ * Returns a copy of the encoded envelope whose deadline is zero, and so has always expired. An envelope
+ * without a deadline is returned unchanged.
+ */
+export function markOverdue(payload: Uint8Array): Uint8Array {
+  if (((payload[format.FLAGS_AT] ?? 0) & format.HAS_DEADLINE) === 0) return payload;
+  return new Uint8Array(payload).fill(0, format.DEADLINE_AT, format.LAG_AT);
+}
+
+/**
+ * Returns a copy of the encoded envelope with the `Deadline.hasOutlivedLeader` flag set. An envelope without
+ * a deadline is returned unchanged.
+ */
+export function markOutlivedLeader(payload: Uint8Array): Uint8Array {
+  const flags = payload[format.FLAGS_AT] ?? 0;
+  if ((flags & (format.HAS_DEADLINE | format.OUTLIVED_LEADER)) !== format.HAS_DEADLINE) return payload;
+  return new Uint8Array(payload).fill(flags | format.OUTLIVED_LEADER, format.FLAGS_AT, format.FLAGS_AT + 1);
+}

@@ -1,0 +1,202 @@
+/**
+ * Assembles a member's background maintenance tasks: log time, node liveness, checkpoints and retention,
+ * cluster version upgrades, removal of empty topics, erasure of deleted data, schedules, catch-up reporting
+ * and file repair.
+ */
+
+import type { RaftNode } from "../../cluster/node.js";
+import { limits as usualLimits } from "../base/limits/limits.js";
+import type { LogClock } from "../commands/log-clock.js";
+import { CatchUpWatch } from "../replica/catch-up-watch.js";
+import { ClusterVersionUpgrader } from "../replica/cluster-version-upgrader.js";
+import type { ContactWatch } from "../replica/contact-watch.js";
+import type { DiskQuotas } from "../replica/disk-quotas.js";
+import type { DueMessageGate } from "../replica/due-message-gate.js";
+import { EmptyTopicRemover } from "../replica/empty-topic-remover.js";
+import { createEmptyTopicsCheck } from "../replica/empty-topics.js";
+import { EdgeClusterVersions } from "../replica/feed/edge-cluster-versions.js";
+import type { EdgeList } from "../replica/feed/edge-list.js";
+import type { Feeds } from "../replica/feed/feeds.js";
+import { NodeLiveness } from "../replica/node-liveness.js";
+import type { Replica } from "../replica/replica.js";
+import type { Submitter } from "../replica/submitter.js";
+import { Timekeeper } from "../replica/timekeeper.js";
+import { SelfRepair } from "../services/repair/self-repair.js";
+import { Eraser } from "../services/retention/eraser.js";
+import { MemberSettings } from "../services/retention/member-settings.js";
+import { createRetention, type RetentionService } from "../services/retention/service.js";
+import { nextOccurrence } from "../services/schedules/cron.js";
+import { CronTimes } from "../services/schedules/cron-times.js";
+import { ScheduleKeeper } from "../services/schedules/schedule-keeper.js";
+import type { MemberService } from "../services/service.js";
+import { isEdge } from "../state-machine/effects.js";
+import type { MemberPorts } from "./ports.js";
+
+/** The components through which maintenance tasks read and change the replicated state. */
+export interface MaintenanceParts {
+  readonly raft: RaftNode;
+  readonly replica: Replica;
+  readonly submitter: Submitter;
+  readonly clock: LogClock;
+  readonly contact: Pick<ContactWatch, "currentAtMs">;
+  readonly diskQuotas: Pick<DiskQuotas, "freeSpaceOf">;
+  readonly dueMessageGate: Pick<DueMessageGate, "nextDueMs">;
+  readonly feeds: Pick<Feeds, "retained" | "clusterVersions">;
+  readonly edges: Pick<EdgeList, "isVouchedFor" | "isStarting">;
+}
+
+export interface MemberMaintenance {
+  /**
+   * Reports this node's progress in catching up with the leader. Like `timekeeper` and `liveness`, it is
+   * started individually during startup.
+   */
+  readonly catchUp: CatchUpWatch;
+  readonly timekeeper: Timekeeper;
+  readonly liveness: NodeLiveness;
+  readonly retention: RetentionService;
+  readonly settings: MemberSettings;
+  readonly eraser: Eraser;
+  readonly repair: SelfRepair;
+  readonly schedules: ScheduleKeeper;
+  /** The background services, in startup order. */
+  readonly services: readonly MemberService[];
+  /** Notifies the maintenance tasks that a batch of commands has been applied. */
+  applied(): void;
+  stop(): Promise<void>;
+}
+
+export function createMaintenance(ports: MemberPorts, group: MaintenanceParts): MemberMaintenance {
+  const { config, limits, logger, storage } = ports;
+  const { raft, replica, submitter, clock } = group;
+  const submit: Submitter["submit"] = (command, done) => submitter.submit(command, done);
+  const shared = { clock, submit, logger, isLeader: () => raft.isLeader };
+  const timekeeper = new Timekeeper({
+    ...shared,
+    isReadyLeader: () => raft.isReadyLeader,
+    appliedMs: () => replica.machine.timeMs,
+    poll: (onLogTime) => raft.clocks.poll(onLogTime),
+  });
+  const liveness = new NodeLiveness({
+    ...shared,
+    nodeId: config.nodeId,
+    nodesUp: () => replica.machine.nodes.up(),
+    nextDueMs: () => group.dueMessageGate.nextDueMs(),
+    isAlive: (node) => (isEdge(node) ? group.edges.isVouchedFor(node) : isServing(raft, node)),
+    hearsMajority: () => hearsMajority(raft, config.nodeId),
+    edgeGoneAfterMs: limits.edgeGoneAfterMs,
+    goneAfterMs: limits.nodeGoneAfterMs,
+  });
+  const versionUpgrader = createClusterVersionUpgrader(ports, group);
+  const topics = new EmptyTopicRemover({
+    ...shared,
+    // Never remove empty topics if auto-creation is off. All topics were then created explicitly and must
+    // stay, even if the first release did not record how they were created.
+    isLeader: () => config.autoCreate && raft.isLeader,
+    machine: () => replica.machine,
+    store: storage.store,
+    emptyEverywhere: createEmptyTopicsCheck({
+      nodeId: config.nodeId,
+      raft,
+      machine: () => replica.machine,
+      store: storage.store,
+      hasReliableCounts: () => repair.hasIntactMessages && !replica.needsSnapshot,
+    }),
+    emptyMs: limits.topicEmptyMs,
+    periodMs: limits.topicLookPeriodMs,
+  });
+  const common = { ...group, nodeId: config.nodeId, storage, logger, onFailed: ports.lifecycle.fail };
+  const repair = new SelfRepair({ ...common, clock: ports.clock, scrub: limits.scrub ?? usualLimits.scrub });
+  const settings = new MemberSettings({ ...ports, ...common });
+  const retention = createRetention({ ...ports, ...common, settings: () => settings.current() });
+  const eraser = new Eraser({
+    ...common,
+    maintenance: retention.maintenance,
+    tick: () => submit({ kind: "tick" }, () => undefined),
+    limits: limits.erasure ?? usualLimits.erasure,
+  });
+  const peers = (): string[] =>
+    raft.peers().flatMap(({ id, isAlive }) => (isAlive && id !== config.nodeId ? [id] : []));
+  const cronTimes = new CronTimes({ own: nextOccurrence, calls: raft.calls, peers, clock, logger });
+  const schedules = new ScheduleKeeper({
+    ...shared,
+    machine: () => replica.machine,
+    cronTimes,
+    freeQuotaOf: (user) => group.diskQuotas.freeSpaceOf(user),
+  });
+  const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
+  const services: readonly MemberService[] = [
+    settings,
+    retention,
+    versionUpgrader,
+    topics,
+    schedules,
+    repair,
+    eraser,
+  ];
+  return {
+    catchUp,
+    timekeeper,
+    liveness,
+    retention,
+    settings,
+    eraser,
+    repair,
+    schedules,
+    services,
+    applied(): void {
+      timekeeper.applied();
+      liveness.applied();
+      schedules.wake();
+      for (const service of services) service.applied?.();
+    },
+    async stop(): Promise<void> {
+      await Promise.all([liveness, timekeeper, catchUp, ...services].map((task) => task.stop()));
+    },
+  };
+}
+
+function hearsMajority(raft: RaftNode, self: string): boolean {
+  const { voters } = raft.status();
+  const heard = raft.peers().filter(({ id, isAlive }) => isAlive && id !== self && voters.includes(id));
+  return 2 * (1 + heard.length) > voters.length;
+}
+
+/**
+ * Returns whether a member is reachable and not paused by a full disk. A paused member counts as down,
+ * because it cannot report that its clients have disconnected.
+ */
+function isServing(raft: RaftNode, member: string): boolean {
+  const isAlive = raft.peers().some(({ id, isAlive }) => id === member && isAlive);
+  return isAlive && raft.diskPressure.diskOf(member)?.state !== "paused";
+}
+
+function createClusterVersionUpgrader(
+  { clusterVersion: supported, config, limits, logger }: MemberPorts,
+  { raft, replica, submitter, clock, feeds, edges }: MaintenanceParts,
+): ClusterVersionUpgrader {
+  const newest = Math.min(supported, config.clusterVersionMax ?? supported);
+  raft.clusterVersions.limit = newest;
+  const ofEdges = new EdgeClusterVersions({
+    feeds,
+    clock,
+    calls: raft.calls,
+    peers: () => {
+      const { voters, learners } = raft.status();
+      return [...voters, ...learners].filter((id) => id !== config.nodeId);
+    },
+    nodesUp: () => replica.machine.nodes.up(),
+    isStarting: () => edges.isStarting,
+    returnMs: limits.edgeGoneAfterMs,
+  });
+  return new ClusterVersionUpgrader({
+    clock,
+    logger,
+    newest,
+    submit: (command, done) => submitter.submit(command, done),
+    isLeader: () => raft.isLeader,
+    clusterVersion: () => replica.machine.clusterVersion,
+    common: () => raft.clusterVersions.common(),
+    edgesLacking: (clusterVersion) => ofEdges.lacking(clusterVersion),
+    periodMs: limits.clusterVersionCheckPeriodMs,
+  });
+}

@@ -1,0 +1,95 @@
+/**
+ * Restricts an event stream's filters to the topics that its client may read, and enforces the user's
+ * connection and subscription quotas.
+ */
+import type { Identity } from "../../../base/access/model.js";
+import { narrowedBytes, type Permissions } from "../../../base/access/permissions.js";
+import { JangadaError } from "../../../base/errors.js";
+import { limits } from "../../../base/limits/limits.js";
+import type { Gate } from "../../../services/security/gate.js";
+import type { UserAccount } from "../../../services/security/usage.js";
+import { FilterSet } from "../../../topics/filter-set.js";
+import { accessError, assertMet } from "./requirement.js";
+
+/**
+ * Restricts each requested filter to the topics that the client may read. Returns the same `set` object if
+ * nothing changes.
+ */
+function narrowed(permissions: Permissions, set: FilterSet): FilterSet {
+  const filters = set.asked.map((filter) => permissions.narrow(filter));
+  return filters.every((filter, at) => filter === set.asked[at]) ? set : new FilterSet(filters);
+}
+
+function isTooLarge({ asked }: FilterSet): boolean {
+  return narrowedBytes(asked) > limits.narrowedBytesMax;
+}
+
+/**
+ * Returns a new stream's filters, restricted to the topics that the client may read. Throws a permission
+ * error if a filter matches no readable topic, because the client would wait for its messages forever.
+ */
+export function readableFilters(gate: Gate, identity: Identity, asked: FilterSet): FilterSet {
+  assertMet(gate, identity, "admission");
+  const readable = narrowed(gate.permissionsOf(identity), asked);
+  const unreadable = readable.asked.find(({ within }) => within?.length === 0);
+  if (unreadable !== undefined) throw accessError(identity, `read ${JSON.stringify(unreadable.filter)}`);
+  if (isTooLarge(readable))
+    throw new JangadaError(
+      "too_many_subscriptions",
+      "the filters overlap too many grants: ask for fewer wildcards",
+    );
+  return readable;
+}
+
+/**
+ * Recomputes an open stream's readable filters after the access rules have changed. Returns `null` if the
+ * stream must be closed.
+ */
+export function reauthorizeFilters(gate: Gate, identity: Identity, before: FilterSet): FilterSet | null {
+  const permissions = gate.permissionsOf(identity);
+  if (!permissions.mayReadAll(before.filters.map(({ filter }) => filter))) return null;
+  // Refresh the limits in the user's usage account. Otherwise an idle user would still show the old limits.
+  gate.usage.of(identity.user, permissions.limits);
+  const readable = narrowed(permissions, before);
+  return isTooLarge(readable) ? null : readable;
+}
+
+/**
+ * Runs `open` through `Usage.withCapacity`, requesting quota for one stream: one connection, plus a subscription
+ * per filter. `open` must check the quota by calling `checkStreamQuota`.
+ */
+export function withStreamQuota<Result>(
+  gate: Gate,
+  identity: Identity,
+  { asked }: FilterSet,
+  open: () => Result,
+): Result | Promise<Result> {
+  const wanted = { connections: 1, subscriptions: asked.length };
+  return gate.usage.withCapacity(identity.user, gate.permissionsOf(identity).limits, wanted, open);
+}
+
+/**
+ * Returns the user's usage account. Throws `quota_exceeded` if another stream would exceed the user's
+ * connection or subscription limit.
+ */
+export function checkStreamQuota(gate: Gate, identity: Identity, { asked }: FilterSet): UserAccount {
+  const account = gate.usage.of(identity.user, gate.permissionsOf(identity).limits);
+  const assertCapacity = (kind: "connections" | "subscriptions", more: number): void => {
+    if (account.hasCapacity(kind, more)) return;
+    const detail = `the user's limit of ${kind} on this node is ${account.limits[kind]}: close a stream, or have the limit raised`;
+    throw new JangadaError("quota_exceeded", detail);
+  };
+  assertCapacity("connections", 1);
+  assertCapacity("subscriptions", asked.length);
+  return account;
+}
+
+/** Counts a stream as a connection and its filters as subscriptions, until the returned function is called. */
+export function reserveStreamQuota(account: UserAccount, { asked: { length } }: FilterSet): () => void {
+  account.connections += 1;
+  account.subscriptions += length;
+  return () => {
+    account.connections -= 1;
+    account.subscriptions -= length;
+  };
+}

@@ -1,0 +1,72 @@
+/** Parses the `before` query parameter, which sets the end of a history or time series range. */
+import * as z from "zod";
+import { invalid } from "../../../base/errors.js";
+import type { Warn } from "../../../config/units.js";
+import type { NodeBroker } from "../../../replica/broker.js";
+import type { FilterSet } from "../../../topics/filter-set.js";
+import { findReplayStart, type ReplayWindow, SINCE_RULE, sinceOf, timeMsOf } from "../../replay-rules.js";
+import { isLost } from "../consistency.js";
+
+const BEFORE_RULE = `an event id, now, ${SINCE_RULE}`;
+/** Matches an event id but not a date such as 2025-01-31, whose third part has only two digits. */
+const EVENT_ID = /^\d+-\d+-[a-z\d]{4}$/;
+
+export const beforeParameter = z
+  .string()
+  .optional()
+  .describe(`The exclusive end of the range: ${BEFORE_RULE}.`);
+
+/** The end of a history range, given as a time or as an event id. */
+export interface RangeEnd {
+  /**
+   * The `before` value to use in links to other pages. A relative duration is converted to an absolute time,
+   * so that the end does not move between pages.
+   */
+  readonly text: string;
+  /** The exclusive end time in milliseconds since 1970, or `Infinity` if the end was not given as a time. */
+  readonly beforeMs: number;
+  /** The last position in the range, or `Infinity` if the end was not given as an event id. */
+  readonly through: number;
+}
+
+/**
+ * Parses the `before` parameter, and returns `null` if it is absent. Throws `invalid_request` or
+ * `invalid_cursor`.
+ */
+export function parseRangeEnd(
+  broker: NodeBroker,
+  text: string | undefined,
+  history: ReplayWindow | null,
+  warn: Warn,
+): RangeEnd | null {
+  if (text === undefined) return null;
+  const open: RangeEnd = { text, beforeMs: Number.POSITIVE_INFINITY, through: Number.POSITIVE_INFINITY };
+  if (text === "now") return open;
+  if (EVENT_ID.test(text)) {
+    const position = broker.positionOf(text);
+    // If the id's message was lost in a restore, the id already resolves to the last older message, so
+    // include that position.
+    return { ...open, through: isLost(text, position) ? position : Math.max(0, position - 1) };
+  }
+  const nowMs = broker.dateMs();
+  const beforeMs = timeMsOf(sinceOf(text, "?before=", warn, BEFORE_RULE), nowMs);
+  if (history !== null && timeMsOf(history.since, nowMs) > beforeMs)
+    throw invalid(
+      "?before= is earlier than ?since=: a range runs from since to before, as in since=2h&before=1h",
+    );
+  return { ...open, text: String(beforeMs), beforeMs };
+}
+
+/** Resolves the end of a range to the range's last position, which is at most `head`. */
+export async function resolveRangeEnd(
+  context: { readonly broker: NodeBroker },
+  response: { readonly destroyed: boolean },
+  filters: FilterSet,
+  end: RangeEnd | null,
+  head: number,
+): Promise<number> {
+  if (end === null) return head;
+  if (!Number.isFinite(end.beforeMs)) return Math.min(end.through, head);
+  const fromEnd: ReplayWindow = { last: Number.POSITIVE_INFINITY, since: { atMs: end.beforeMs } };
+  return findReplayStart(context, response, filters, fromEnd, head);
+}

@@ -1,0 +1,113 @@
+/** Finds and reads the page of history that a request asks for, forwards or backwards. */
+import type { ServerResponse } from "node:http";
+import { limits } from "../../../base/limits/limits.js";
+import { bodyBytes, type StoredMessage } from "../../../state-machine/effects.js";
+import type { ReadPage } from "../../../store/message-store.js";
+import { findReplayStart, type ReplayWindow } from "../../replay-rules.js";
+import type { HttpContext } from "../context.js";
+import { type RangeEnd, resolveRangeEnd } from "./before.js";
+import { GUESSED_MIN, guessLast } from "./guess-last.js";
+import { assertClientConnected } from "./history-reads.js";
+import { readWithRetentionRetry } from "./retention-retry.js";
+import type { HistorySource } from "./source.js";
+
+export interface HistoryPageQuery {
+  /** The position after which the page starts. It applies only if `history` is `null`. */
+  readonly after: number;
+  readonly history: ReplayWindow | null;
+  readonly end: RangeEnd | null;
+  readonly limit: number;
+  /** Whether the client pages backwards. If so, the newest messages are kept when not all fit in the page. */
+  readonly isBackward: boolean;
+}
+
+export interface FoundPage extends ReadPage {
+  /**
+   * The last position of the range. A stream that starts after it continues from the last page without
+   * duplicates or gaps.
+   */
+  readonly through: number;
+  readonly isLast: boolean;
+  /** Whether the page was counted backwards from the end of the range, and older messages exist. */
+  readonly hasOlder: boolean;
+}
+
+/**
+ * The maximum message bytes in a page that is read backwards. It is a sixth of the limit on the response
+ * text, because JSON escapes a control character as six characters.
+ */
+const BACKWARD_BYTES_MAX = limits.historyTextBytesMax / 6;
+
+export function findPage(
+  context: HttpContext,
+  response: ServerResponse,
+  source: HistorySource,
+  query: HistoryPageQuery,
+): Promise<FoundPage> {
+  return readWithRetentionRetry(context.broker, {
+    source,
+    end: query.end,
+    read: (from) => pageOf(context, response, from, query),
+    // A request with an `after` cursor needs no second read, because its response reports removed messages as
+    // a gap.
+    isEmpty: ({ messages, isLast }) =>
+      messages.length === 0 && isLast && query.after === 0 && query.history?.last !== 0,
+  });
+}
+
+async function pageOf(
+  context: HttpContext,
+  response: ServerResponse,
+  source: HistorySource,
+  { after, history, end, limit, isBackward }: HistoryPageQuery,
+): Promise<FoundPage> {
+  const { filters, newest } = source;
+  const through = await resolveRangeEnd(context, response, filters, end, source.head);
+  const top = Math.min(newest, through);
+  const since = history?.since ?? { atMs: 0 };
+  const last = history?.last ?? Number.POSITIVE_INFINITY;
+  const search = (last: number, upTo: number): Promise<number> =>
+    findReplayStart(context, response, filters, { since, last }, upTo);
+  const read: HistorySource["read"] = (...range) => {
+    assertClientConnected(response);
+    return source.read(...range);
+  };
+  const isWhole = (page: ReadPage): boolean => page.next >= top || page.messages.length === last;
+  const found = async (first: ReadPage): Promise<FoundPage> => {
+    let page = first;
+    let messages = isBackward ? newestThatFit(page.messages) : page.messages;
+    while (isBackward && !isWhole(page)) {
+      page = await read(page.next, limit, through);
+      messages = newestThatFit([...messages, ...page.messages]);
+    }
+    const below = (messages[0]?.position ?? 0) - 1;
+    const hasOlder = end !== null && Number.isFinite(last) && below > 0 && (await search(1, below)) < below;
+    const trimmedThrough = after < through ? Math.min(page.trimmedThrough, through) : 0;
+    return { messages, next: page.next, trimmedThrough, through, isLast: isWhole(page), hasOlder };
+  };
+  // Reserve memory before reading a page, because all concurrently read pages are in memory at once.
+  const withReservedMemory = <Page>(make: () => Promise<Page>): Promise<Page> =>
+    context.responseBudget.make(response, source.pageBytes, make);
+
+  const isByCount = "atMs" in since && since.atMs === 0 && last >= GUESSED_MIN && last <= limit;
+  if (isByCount && filters.exactTopic !== null) {
+    const page = await withReservedMemory(() =>
+      guessLast({ search, read }, last, top).then((it) => it && found(it)),
+    );
+    if (page !== null) return page;
+  }
+  const start = history === null ? Math.min(after, through) : await search(last, through);
+  return withReservedMemory(() => read(start, limit, through).then(found));
+}
+
+/**
+ * Returns the newest messages that fit in `BACKWARD_BYTES_MAX`, and at least one unless the list is empty.
+ */
+function newestThatFit(messages: readonly StoredMessage[]): readonly StoredMessage[] {
+  let bytes = 0;
+  const excess = messages.findLastIndex((message) => {
+    bytes += bodyBytes(message);
+    return bytes > BACKWARD_BYTES_MAX;
+  });
+  return messages.slice(Math.min(excess + 1, messages.length - 1));
+}

@@ -1,0 +1,169 @@
+/**
+ * Reads one time series (one field of one topic) from the broker, with counts and warnings about the messages
+ * that were left out.
+ */
+
+import type { ServerResponse } from "node:http";
+import { systemScheduler } from "../../../../common/scheduler.js";
+import type { FieldPath } from "../../../base/fields/syntax.js";
+import { limits } from "../../../base/limits/limits.js";
+import { isCacheable } from "../../../base/topic-names/topic-name.js";
+import type { NodeBroker, TopicView } from "../../../replica/broker.js";
+import { type AggregatedLine, LineReader, type LineSource } from "../../../store/series/line.js";
+import { hintOf, quoteTruncated, unreadText } from "../../../store/series/notices.js";
+import type { AggregatedPoint } from "../../../store/series/points.js";
+import { ownTimeOf, type ReadingSelection, type Tally } from "../../../store/series/readings.js";
+import { RunCache } from "../../../store/series/run-cache.js";
+import { findReplayStart, type ReplayWindow, timeMsOf } from "../../replay-rules.js";
+import type { HttpContext } from "../context.js";
+import { type RangeEnd, resolveRangeEnd } from "./before.js";
+import { assertClientConnected, type HistoryReads } from "./history-reads.js";
+import type { SeriesRequestOptions } from "./series-query.js";
+import type { HistorySource } from "./source.js";
+
+export interface SeriesCall {
+  readonly context: HttpContext & { readonly historyReads: HistoryReads; readonly seriesCache: RunCache };
+  readonly response: ServerResponse;
+  readonly user: string;
+  readonly asked: SeriesRequestOptions;
+  readonly history: ReplayWindow | null;
+  readonly end: RangeEnd | null;
+  /** The time at which the request arrived, in milliseconds since 1970. */
+  readonly nowMs: number;
+}
+
+export interface SeriesLine {
+  readonly points: readonly AggregatedPoint[];
+  readonly skipped: number;
+  readonly hint?: string | undefined;
+  readonly expired?: number | undefined;
+  readonly unselected?: number | undefined;
+  readonly badTimes?: number | undefined;
+  readonly keptSince?: number | undefined;
+  readonly warnings?: readonly string[] | undefined;
+}
+
+export interface LineQuery {
+  readonly topic: TopicView;
+  readonly source: HistorySource;
+  readonly path: FieldPath;
+  /** The minimum step, which applies when the request leaves the choice of step to the node. */
+  readonly leastStepMs: number;
+}
+
+export interface FoundLine {
+  readonly stepMs: number;
+  /** The last stream position in the range that was read. */
+  readonly through: number;
+  readonly line: SeriesLine;
+}
+
+const ALL_TIME: ReplayWindow["since"] = { atMs: 0 };
+
+export async function readLine(
+  call: SeriesCall,
+  { topic, source, path, leastStepMs }: LineQuery,
+): Promise<FoundLine> {
+  const { context, response, user, asked, history, end, nowMs } = call;
+  const { broker, historyReads, responseBudget } = context;
+  const { filters } = source;
+  const selection = { ...asked.selection, path };
+  const inTurn = <Result>(read: () => Promise<Result>): Promise<Result> =>
+    historyReads.run(user, response, limits.historyLimitMax, read);
+  const sinceMs = history === null ? 0 : timeMsOf(history.since, nowMs);
+  const last = history?.last ?? Number.POSITIVE_INFINITY;
+  const isByTime = !Number.isFinite(last);
+  const { after, through } = await inTurn(async () => {
+    const through = await resolveRangeEnd(context, response, filters, end, source.head);
+    const start = { last, since: { atMs: sinceMs } };
+    const hasExpired = isByTime || selection.hasExpired;
+    return {
+      through,
+      after:
+        history === null ? 0 : await findReplayStart(context, response, filters, start, through, hasExpired),
+    };
+  });
+  const lineSource: LineSource = {
+    topicId: topic.id,
+    page: (from, upTo, use) => {
+      const read = () => broker.messages.history(topic, from, limits.historyLimitMax, upTo, true).then(use);
+      return inTurn(() => responseBudget.make(response, source.pageBytes, read));
+    },
+    // A scan bypasses the queue of history reads, because it does almost no work on this thread.
+    scan(after, upTo, plan) {
+      assertClientConnected(response);
+      return broker.messages.scan(
+        { topicId: topic.id, after, through: upTo },
+        { ...plan, dates: broker.state.calendar.placed },
+      );
+    },
+    startOfLast: (count, upTo) =>
+      inTurn(() => findReplayStart(context, response, filters, { last: count, since: ALL_TIME }, upTo, true)),
+    hasLost: (from, upTo) => broker.messages.trimmedThrough(filters, from, upTo) > 0,
+  };
+  const beforeMs = end?.beforeMs ?? Number.POSITIVE_INFINITY;
+  const isStored = selection.time === "stored";
+  // With device timestamps, read beyond the end of the range: a reading that was taken within the range may
+  // have been stored at any later time.
+  const readsOn = isByTime && Number.isFinite(beforeMs) && !isStored;
+  const plan = {
+    ...{ ...asked, selection, sinceMs, beforeMs, leastStepMs, after },
+    through: Math.min(readsOn ? source.head : through, source.newest),
+    looksBack: isByTime && !(isStored && asked.kind === "reading"),
+    lastMs: Math.min(nowMs, beforeMs - 1),
+    nowMs: Number.isFinite(end?.through) ? 0 : nowMs,
+  };
+  const around = {
+    local: asked.local,
+    dates: broker.state.calendar,
+    nowMs: broker.nowMs(),
+    scheduler: systemScheduler,
+    owner: { user },
+  };
+  const cache = isCacheable(topic) ? context.seriesCache : new RunCache(0);
+  const found = await new LineReader(lineSource, plan, around, cache).read();
+  let keptSince: number | undefined;
+  if (broker.messages.trimmedThrough(filters, 0, 0) > 0) {
+    const [oldest] = (await inTurn(() => broker.messages.history(topic, 0, 1, source.head, true))).messages;
+    if (oldest === undefined) keptSince = nowMs;
+    else if (oldest.position > after) keptSince = broker.state.calendar.dateOf(oldest.timestampMs);
+  }
+  return { stepMs: found.stepMs, through, line: await described(broker, topic, selection, found, keptSince) };
+}
+
+async function described(
+  broker: NodeBroker,
+  topic: TopicView,
+  { path, time }: ReadingSelection,
+  { points, tally }: AggregatedLine,
+  keptSince: number | undefined,
+): Promise<SeriesLine> {
+  const newest = (cause: keyof Tally) =>
+    tally[cause] === undefined ? null : broker.messages.at(topic.id, tally[cause].position);
+  const skippedOne = await newest("skipped");
+  const untimed = await newest("badTimes");
+  const [skipped = 0, expired, unselected, badTimes] = [
+    tally.skipped,
+    tally.expired,
+    tally.unselected,
+    tally.badTimes,
+  ].map((it) => it?.count);
+  const unread = points.length > 0 && skippedOne !== null ? unreadText(skippedOne.payload, path) : null;
+  const written = untimed && ownTimeOf(untimed, time);
+  const warnings = [
+    unread && `a skipped message has ${unread}, which is not read as a number`,
+    badTimes &&
+      `readings without a readable time are left out (${badTimes}), and the newest has ${written === null ? "none" : quoteTruncated(written)}: a time is RFC 3339, or seconds or milliseconds since 1970`,
+    expired && `expired messages are left out (${expired}): ask for expired ones to include them`,
+    unselected &&
+      points.length === 0 &&
+      `messages that do not meet the conditions are left out (${unselected})`,
+    keptSince !== undefined &&
+      `retention has removed what was stored before ${new Date(keptSince).toISOString()}`,
+  ].filter((warning) => typeof warning === "string");
+  return {
+    ...{ points, skipped, expired, unselected, badTimes, keptSince },
+    hint: points.length === 0 && skippedOne !== null ? hintOf(skippedOne.payload, path) : undefined,
+    warnings: warnings.length > 0 ? warnings : undefined,
+  };
+}

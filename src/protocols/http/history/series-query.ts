@@ -1,0 +1,162 @@
+/** Parses the query parameters of a time series request, other than its topics and fields. */
+import * as z from "zod";
+import { invalid } from "../../../base/errors.js";
+import {
+  CONDITION_RULE,
+  FIELD_RULE,
+  type FieldCondition,
+  type FieldPath,
+  parseCondition,
+  parseField,
+} from "../../../base/fields/syntax.js";
+import { readDuration, type Warn } from "../../../config/units.js";
+import { ZONE_RULE, zoneNamed } from "../../../config/zone.js";
+import { DEFAULT_STEPS_MAX, monthsStep, POINTS_MAX, type SeriesStep } from "../../../store/series/grid.js";
+import { LocalTime } from "../../../store/series/local-time.js";
+import { KINDS, type SeriesKind } from "../../../store/series/points.js";
+import type { ReadingSelection } from "../../../store/series/readings.js";
+import { refuseAmbiguous } from "../../duration-rules.js";
+import { SINCE_RULE } from "../../replay-rules.js";
+import type { ValuesOf } from "../request/query.js";
+import { replayQuery } from "../request/replay.js";
+import { beforeParameter } from "./before.js";
+
+const STEP_RULE = "a duration with a unit, such as 10s, 5m, 1h, 1d or 1mo";
+const CONDITIONS_MAX = 8;
+const MONTHS_MAX = 1_200;
+/** The value of `?time=` that selects the storage time and ignores the `jangada-time` user property. */
+const STORED = "(stored)";
+/**
+ * Matches `?time=` values to ignore, because web pages send a timestamp or random number there to bypass
+ * caches.
+ */
+const CACHE_BUSTER = /^(?:[\d.]{6,})?$/;
+
+export const seriesQuery = {
+  kind: z
+    .enum(KINDS)
+    .optional()
+    .describe(
+      "How to interpret the values. `counter` adds `increase` to each point. `state` treats each value as lasting until the next, and adds `integral`.",
+    ),
+  since: replayQuery.since.describe(
+    `The start of the range: ${SINCE_RULE}. By default, all stored readings are included.`,
+  ),
+  before: beforeParameter,
+  last: replayQuery.last.describe("Uses only the last N messages of the range."),
+  step: z
+    .string()
+    .optional()
+    .describe(
+      `The interval that each point covers: ${STEP_RULE}. A series has at most ${POINTS_MAX} points. Defaults to a round interval that gives at most ${DEFAULT_STEPS_MAX} points.`,
+    ),
+  zone: z
+    .string()
+    .optional()
+    .describe(`The time zone in which days, weeks, months and years are aligned: ${ZONE_RULE}.`),
+  time: z
+    .string()
+    .optional()
+    .describe(
+      `The payload field that contains the device's timestamp. By default, the user property \`jangada-time\` is used, or else the time at which the message was stored. \`${STORED}\` always uses the storage time.`,
+    ),
+  where: z
+    .array(z.string())
+    .max(CONDITIONS_MAX, `?where= is given at most ${CONDITIONS_MAX} times`)
+    .optional()
+    .describe(`A condition that messages must meet: ${CONDITION_RULE}. May be repeated.`),
+  hold: z
+    .string()
+    .optional()
+    .describe("With `kind=state`, the maximum time for which a value remains valid, such as 1h."),
+  sum: z.boolean().optional().describe("Adds `sum` to each point. Not allowed for counters and states."),
+  expired: z.boolean().optional().describe("Includes messages that have expired but are still stored."),
+  format: z
+    .enum(["json", "csv"])
+    .optional()
+    .describe("The response format. It overrides the `Accept` header, which a link cannot set."),
+};
+
+export interface SeriesRequestOptions {
+  readonly kind: SeriesKind;
+  /**
+   * Whether the request has a parameter that an older node would ignore. If so, the response includes `kind`,
+   * which shows that the node understood the request.
+   */
+  readonly isNew: boolean;
+  readonly hasSum: boolean;
+  readonly holdMs: number;
+  readonly step: SeriesStep | null;
+  readonly local: LocalTime;
+  readonly selection: Omit<ReadingSelection, "path">;
+}
+
+/** Validates the query of a time series request and returns its options. Throws `invalid_request`. */
+export function parseSeriesQuery(query: ValuesOf<typeof seriesQuery>, warn: Warn): SeriesRequestOptions {
+  const { kind = "reading", zone, where = [], hold, sum = false, expired = false } = query;
+  const time = CACHE_BUSTER.test(query.time ?? "") ? undefined : query.time;
+  if (hold !== undefined && kind !== "state") throw invalid("?hold= is for a state: add kind=state");
+  if (sum && kind !== "reading")
+    throw invalid(
+      `?sum= is for plain readings: a ${kind} has its ${kind === "state" ? "integral" : "increase"}`,
+    );
+  const holdMs =
+    hold === undefined
+      ? Number.POSITIVE_INFINITY
+      : readDuration(hold, {}, (warning) => warn(`?hold= ${warning}`));
+  if (!holdMs) throw invalid("?hold= is a duration with a unit, such as 10m or 1h");
+  return {
+    ...{ kind, holdMs, hasSum: sum },
+    isNew: [query.kind, zone, time, query.where, query.sum, query.expired].some((it) => it !== undefined),
+    step: query.step === undefined ? null : stepOf(query.step, zone !== undefined),
+    local: new LocalTime(zone === undefined ? null : zoneNamed(zone)),
+    selection: { conditions: where.map(conditionOf), time: timeOf(time), hasExpired: expired },
+  };
+}
+
+/**
+ * Parses `?field=`. An absent field gives the empty path, meaning the whole payload. Throws
+ * `invalid_request`.
+ */
+export function fieldPathOf(text: string | undefined): FieldPath {
+  if (text === undefined) return [];
+  return parseField(text, (cause) =>
+    invalid(`?field= ${cause}: it is ${FIELD_RULE}, or left out for a plain number`),
+  );
+}
+
+function timeOf(text: string | undefined): ReadingSelection["time"] {
+  if (text === undefined) return null;
+  return text === STORED
+    ? "stored"
+    : parseField(text, (cause) => invalid(`?time= ${cause}: it is ${FIELD_RULE}`));
+}
+
+function conditionOf(text: string): FieldCondition {
+  return parseCondition(text, (cause) =>
+    invalid(`?where= ${cause}: it is ${CONDITION_RULE}; repeat it for several`),
+  );
+}
+
+/**
+ * Parses `?step=`. Years are calendar years only with a time zone. Without one, a year is 365 days, for
+ * backward compatibility.
+ */
+function stepOf(text: string, hasZone: boolean): SeriesStep {
+  const [, count, unit] = /^\s*(\d+)\s*(?:(mo|mon|months?)|y|years?)\s*$/i.exec(text) ?? [];
+  if (count !== undefined && (unit !== undefined || hasZone)) {
+    const months = Number(count) * (unit === undefined ? 12 : 1);
+    if (months < 1 || months > MONTHS_MAX) throw invalid(`?step= has 1 to ${MONTHS_MAX} months`);
+    return monthsStep(months);
+  }
+  const ms = readDuration(text, { plain: "s" }, (warning) =>
+    refuseAmbiguous("?step=")(`${warning}; a month of the calendar is 1mo`),
+  );
+  if (ms === undefined) throw invalid(`?step= is ${STEP_RULE}`);
+  if (hasZone && ms > monthsStep(MONTHS_MAX).ms)
+    throw invalid(`?step= has at most ${MONTHS_MAX} months in a zone`);
+  if (ms === 0) throw invalid("?step= is at least 1ms");
+  if (!/[a-z]/i.test(text))
+    throw invalid(`?step= needs a unit, such as ${Number(text)}s or ${Number(text)}m`);
+  return { ms };
+}

@@ -1,0 +1,282 @@
+/**
+ * Checks the credentials in CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and the user's permissions and quotas.
+ */
+import type { Identity } from "../../base/access/model.js";
+import type { Permissions } from "../../base/access/permissions.js";
+import { ERROR_CODES, JangadaError } from "../../base/errors.js";
+import type { Cancel } from "../../base/runtime/clock.js";
+import { isTopicName } from "../../base/topic-names/topic-name.js";
+import type { NodeBroker } from "../../replica/broker.js";
+import type { Hold as PresenceHold, PresenceRequest } from "../../services/presences.js";
+import { needsNoName } from "../../services/security/authenticator.js";
+import type { Credentials } from "../../services/security/credentials.js";
+import type { Gate } from "../../services/security/gate.js";
+import type { UserAccount } from "../../services/security/usage.js";
+import type { Will } from "../../state-machine/command.js";
+import { nodeOfWorker } from "../../state-machine/effects.js";
+import { type Connection, Pause } from "./connection.js";
+import type { ServerContext } from "./context.js";
+import { DELAYED_PREFIX } from "./delayed-topic.js";
+import type { ConnectPacket } from "./packets/connect.js";
+import { PacketRefused } from "./packets/refusal.js";
+import { logRefused } from "./refusal-notices.js";
+
+/**
+ * Authenticates a CONNECT, and then calls `onAuthenticated` or rejects the connection. If the check is asynchronous,
+ * reading pauses, and `onWait` is called with the pending check. `onWait` may throw to reject the connection.
+ */
+export function authenticateConnect(
+  context: ServerContext,
+  connection: Connection,
+  connect: ConnectPacket,
+  onWait: (check: Promise<unknown>) => void,
+  onAuthenticated: (identity: Identity) => void,
+): void {
+  let identity: Identity | Promise<Identity>;
+  try {
+    identity = context.gate.logIn(credentialsOf(context, connect, connection), connection.host);
+    if (identity instanceof Promise) onWait(identity);
+  } catch (error) {
+    throw toPacketError(error);
+  }
+  if (!(identity instanceof Promise)) {
+    onAuthenticated(identity);
+    return;
+  }
+  connection.pause(Pause.Opening);
+  const resume = (step: () => void): void => {
+    if (connection.isOpen) connection.attempt(step);
+  };
+  identity.then(
+    (proved) => resume(() => onAuthenticated(proved)),
+    (error) =>
+      resume(() => {
+        throw toPacketError(error);
+      }),
+  );
+}
+
+/**
+ * Returns the credentials with which to authenticate a CONNECT, or `null` for an anonymous client.
+ *
+ * Many devices send empty fields or firmware placeholders when nothing is configured. As in mosquitto, a
+ * password without a user name is therefore ignored, as are a user name and password sent with a client
+ * certificate. They are used only if they could authenticate the client: for example, an external
+ * authentication service may accept a password without a name.
+ */
+function credentialsOf(
+  { broker, gate }: ServerContext,
+  connect: ConnectPacket,
+  { channel }: Connection,
+): Credentials | null {
+  const user = connect.userName ?? "";
+  const password = connect.password ?? new Uint8Array(0);
+  const given = { kind: "password", user, password, clientId: connect.clientId } as const;
+  if (needsNoName(password)) return given;
+  const isNameless = user === "" && !(gate.hasLoginService && password.length > 0);
+  if (channel.certificate === null) return isNameless ? null : given;
+  return password.length > 0 && broker.state.access.user(user)?.password ? given : channel.certificate;
+}
+
+/**
+ * Returns why authentication failed. The result is for operators only, because the client must not learn
+ * which users exist.
+ */
+export function causeOfFailedAuthentication(
+  context: ServerContext,
+  connect: ConnectPacket,
+  connection: Connection,
+  authenticatedUser: string,
+): string | undefined {
+  const { broker, gate } = context;
+  if (authenticatedUser !== "")
+    return broker.state.access.user(authenticatedUser)?.blocked ? "user_blocked" : undefined;
+  const given = credentialsOf(context, connect, connection);
+  if (given?.kind !== "password" || needsNoName(given.password)) return undefined;
+  const user = broker.state.access.user(given.user);
+  if (gate.hasLoginService && !user?.password) return "refused_by_service";
+  if (user === undefined) return broker.state.access.usesLoginService ? "no_login_service" : "unknown_user";
+  return user.password === "" ? "user_without_password" : "wrong_password";
+}
+
+function toPacketError(error: unknown): unknown {
+  return error instanceof JangadaError ? new PacketRefused(error.code, error.message) : error;
+}
+
+interface AuthenticationContext extends ServerContext {
+  readonly clients: { get(id: string): { readonly user: string } | undefined };
+}
+
+/**
+ * Calls `open` once the user's quota usage is known: immediately, or after the node's other processes have
+ * reported theirs. `open` must then enforce the quotas by calling `admit`.
+ */
+export function withQuotaUsage(
+  context: AuthenticationContext,
+  connection: Connection,
+  { cleanStart }: ConnectPacket,
+  clientId: string,
+  identity: Identity,
+  open: () => void,
+): void {
+  const { broker, gate } = context;
+  if (gate.usage.sharing === null || replacesOwn(context, clientId, identity)) {
+    open();
+    return;
+  }
+  const wanted = {
+    connections: 1,
+    subscriptions: cleanStart ? 0 : persistentSubscriptionCount(broker, clientId),
+  };
+  const waiting = gate.usage.withCapacity(
+    identity.user,
+    gate.permissionsOf(identity, clientId).limits,
+    wanted,
+    () => {
+      if (connection.isOpen) connection.attempt(open);
+    },
+  );
+  if (waiting instanceof Promise) connection.pause(Pause.Opening);
+}
+
+/**
+ * Returns whether this connection replaces one with the same user and client id on this node, possibly in
+ * another worker process. A device that reconnects takes over the quota of its dead connection.
+ */
+function replacesOwn(
+  { broker, gate, clients }: AuthenticationContext,
+  clientId: string,
+  { user }: Identity,
+): boolean {
+  if (clients.get(clientId)?.user === user) return true;
+  const session = gate.usage.sharing === null ? undefined : broker.state.sessions.byClientId(clientId);
+  if (!session?.owner || session.identity.user !== user) return false;
+  const here = broker.status().nodeId;
+  const there = session.owner.node;
+  return here !== there && (nodeOfWorker(here) ?? here) === (nodeOfWorker(there) ?? there);
+}
+
+function persistentSubscriptionCount(broker: NodeBroker, clientId: string): number {
+  const all = broker.state.sessions.byClientId(clientId)?.subscriptions ?? [];
+  return all.filter(({ until }) => until === Number.POSITIVE_INFINITY).length;
+}
+
+/**
+ * Checks that an authenticated client may connect and is within its user's quotas. Throws `PacketRefused`
+ * otherwise. The state machine later checks the identity again, as well as the session's owner.
+ */
+export function admit(
+  context: AuthenticationContext,
+  connection: Connection,
+  { cleanStart, expirySeconds }: ConnectPacket,
+  clientId: string,
+  identity: Identity,
+): ClientAccess {
+  const { broker, gate } = context;
+  if (!gate.admits(identity)) {
+    const code = identity.user === "" ? "login_required" : "login_failed";
+    throw new PacketRefused(code, ERROR_CODES[code]);
+  }
+  const permissions = gate.permissionsOf(identity, clientId);
+  if (!replacesOwn(context, clientId, identity)) {
+    const account = gate.usage.of(identity.user, permissions.limits);
+    assertQuota(account, "connections", 1);
+    if (expirySeconds > 0) assertSessionQuota(broker, account, clientId);
+    // The user's only session is admitted even if the limit was lowered below its subscriptions.
+    const resumedCount =
+      cleanStart || account.used("subscriptions") === 0 ? 0 : persistentSubscriptionCount(broker, clientId);
+    if (resumedCount > 0) assertQuota(account, "subscriptions", resumedCount);
+  }
+  return new ClientAccess(gate, connection, identity, permissions);
+}
+
+/**
+ * Throws if a new persistent session would exceed the user's connection quota. The user's offline sessions
+ * count as connections here, because each holds a client id and a backlog.
+ */
+function assertSessionQuota(broker: NodeBroker, account: UserAccount, clientId: string): void {
+  const { user, limits } = account;
+  if (limits.connections === 0 || broker.state.sessions.byClientId(clientId)?.identity.user === user) return;
+  const away = broker.state.sessions.awayOf(user);
+  if (account.hasCapacity("connections", away + 1)) return;
+  throw new PacketRefused(
+    "quota_exceeded",
+    `the user may have ${limits.connections} connections, and ${away} persistent sessions count as connections: use one of their client ids, or remove them with \`jangada sessions rm\``,
+  );
+}
+
+/**
+ * Returns the client's will message, or `null` if it has none or may not publish it. As in mosquitto, the
+ * client is still accepted, because a lot of firmware always sets a will.
+ */
+export function allowedWill({ will }: ConnectPacket, id: string, access: ClientAccess): Will | null {
+  return will !== null && isTopicName(will.topic) && access.permissions.mayWrite(will.topic, id)
+    ? will
+    : null;
+}
+
+export function logDroppedWill(client: Parameters<typeof logRefused>[0], { topic }: Will): void {
+  const isValid = isTopicName(topic);
+  const code = isValid ? "not_authorized" : "invalid_topic";
+  const detail = isValid
+    ? "no grant allows the client to write the will's topic"
+    : topic.startsWith(DELAYED_PREFIX)
+      ? "a will is delayed by the Will Delay Interval of MQTT 5, not by a topic under $delayed/"
+      : "topics under $ are the broker's own";
+  logRefused(client, code, { detail, topic }, "will_refused");
+}
+
+function assertQuota(account: UserAccount, kind: "connections" | "subscriptions", more: number): void {
+  if (account.hasCapacity(kind, more)) return;
+  throw new PacketRefused("quota_exceeded", `the user may have ${account.limits[kind]} ${kind} on this node`);
+}
+
+/** The identity of one connection, its current permissions, and its usage of the user's quotas. */
+export class ClientAccess {
+  readonly identity: Identity;
+  permissions: Permissions;
+  readonly #gate: Gate;
+  readonly #connection: Connection;
+  readonly #cancelExpiry: Cancel;
+  #presence: PresenceHold | null = null;
+  /** The number of this connection's subscriptions that are counted towards the user's quota. */
+  #subscriptions = 0;
+
+  /** Counts the connection towards the user's quota until `end` is called. */
+  constructor(gate: Gate, connection: Connection, identity: Identity, permissions: Permissions) {
+    this.identity = identity;
+    this.permissions = permissions;
+    this.#gate = gate;
+    this.#connection = connection;
+    this.account.connections += 1;
+    this.#cancelExpiry = gate.atExpiry(identity, () =>
+      connection.refuse("login_expired", "the credentials have expired: connect again with new ones"),
+    );
+  }
+
+  get account(): UserAccount {
+    return this.#gate.usage.of(this.identity.user, this.permissions.limits);
+  }
+
+  countSubscriptions(count: number): void {
+    this.account.subscriptions += count - this.#subscriptions;
+    this.#subscriptions = count;
+  }
+
+  /**
+   * Holds the client's presence, a retained message that lasts as long as the connection, until `end` is
+   * called.
+   */
+  hold(presences: ServerContext["presences"], request: PresenceRequest, clientId: string): void {
+    const ended = (): void =>
+      this.#connection.refuse("not_authorized", "the permission to write its presence topic was revoked");
+    this.#presence = presences.hold({ ...request, identity: this.identity, clientId, ended });
+  }
+
+  end(): void {
+    this.#presence?.release();
+    this.#cancelExpiry();
+    this.countSubscriptions(0);
+    this.account.connections -= 1;
+  }
+}

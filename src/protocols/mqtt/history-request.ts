@@ -1,0 +1,127 @@
+/**
+ * Parses a SUBSCRIBE's request for history, given in the user properties `jangada-last` and `jangada-since`,
+ * and builds the SUBACK properties that report the result.
+ */
+
+import { ERROR_CODES, type ErrorCode, invalid, JangadaError } from "../../base/errors.js";
+import { limits } from "../../base/limits/limits.js";
+import type { Warn } from "../../config/units.js";
+import type { SubscriptionOptions } from "../../state-machine/command.js";
+import { FilterSet } from "../../topics/filter-set.js";
+import { findReplayStart, type ReplayWindow, sinceOf } from "../replay-rules.js";
+import type { SubackDetails } from "./packets/subscribe.js";
+import type { SubscribingClient } from "./subscriptions.js";
+import { isSysFilter } from "./sys/sys-board.js";
+import { named, ownProperties } from "./user-properties.js";
+
+interface Failure {
+  readonly code: ErrorCode;
+  readonly message: string;
+}
+
+const NAMES = ["last", "since"] as const;
+const SHARED_NOT_SUPPORTED: Failure = {
+  code: "invalid_request",
+  message:
+    "a shared subscription cannot replay history: leave out jangada-last and jangada-since, or use a consumer",
+};
+const REPEATED =
+  "a subscription that the session already has continues from its current position: unsubscribe first to replay its history";
+
+export class SubscribeHistoryRequest {
+  /** The position after which the requested history starts, once `search` has found it. */
+  after: number | undefined;
+  /** An error that causes every filter in the SUBSCRIBE to be rejected, or `null` if there is none. */
+  failure: Failure | null = null;
+  #range: ReplayWindow | null = null;
+  #given: readonly string[] = [];
+  #refusal: string | undefined;
+  #hasNew = false;
+  #hasRepeated = false;
+
+  /**
+   * Parses a history request from a SUBSCRIBE's user properties. Returns `null` if neither `jangada-last` nor
+   * `jangada-since` is present.
+   */
+  static in(userProperties: Uint8Array | undefined, warn: Warn): SubscribeHistoryRequest | null {
+    if (userProperties === undefined) return null;
+    const request = new SubscribeHistoryRequest();
+    try {
+      const textOf = ownProperties(userProperties);
+      request.#given = NAMES.filter((name) => textOf(name) !== undefined);
+      if (request.#given.length === 0) return null;
+      request.#range = {
+        last: lastOf(textOf("last")),
+        since: sinceOf(textOf("since") ?? "0", named("since"), warn),
+      };
+    } catch (error) {
+      if (!(error instanceof JangadaError)) throw error;
+      request.failure = error;
+    }
+    return request;
+  }
+
+  /**
+   * Finds the position at which the requested history starts, and stores it in `after`. `filters` must
+   * already be restricted to the client's permissions. Messages published during the search have later
+   * positions, so none is missed.
+   */
+  async search(
+    { context, connection, access }: SubscribingClient,
+    filters: readonly SubscriptionOptions[],
+  ): Promise<void> {
+    const range = this.#range;
+    if (range === null || filters.length === 0) return;
+    const caller = {
+      get destroyed(): boolean {
+        return !connection.isOpen;
+      },
+    };
+    this.after = await context.searches.run(access.identity.user, range.last, () =>
+      findReplayStart(context, caller, new FilterSet(filters), range),
+    );
+  }
+
+  failureFor({ share }: SubscriptionOptions): Failure | null {
+    return this.failure ?? (share === "" ? null : SHARED_NOT_SUPPORTED);
+  }
+
+  granted(existed: boolean): void {
+    if (existed) this.#hasRepeated = true;
+    else this.#hasNew = true;
+  }
+
+  /**
+   * Records why a filter was rejected. Only the first reason is kept, because a SUBACK has only one Reason
+   * String.
+   */
+  refused(code: ErrorCode, detail: string = ERROR_CODES[code]): void {
+    this.#refusal ??= detail;
+  }
+
+  /**
+   * The properties to send in SUBACK. `jangada-applied` tells the client that its history request was
+   * understood, because a node on an older release ignores the request silently.
+   */
+  get details(): SubackDetails {
+    return {
+      reasonString: this.#refusal ?? (this.#hasRepeated ? REPEATED : undefined),
+      userProperty: ["jangada-applied", this.#hasNew ? this.#given.join(", ") : "none"],
+    };
+  }
+}
+
+/**
+ * Changes a subscription with history so that retained messages are sent only if the subscription is new.
+ * Client libraries repeat their SUBSCRIBE after each reconnect. That does not replay the history again, so it
+ * must not resend the retained messages either.
+ */
+export function withRetainedOnce(asked: SubscriptionOptions | null): SubscriptionOptions | null {
+  return asked?.retainHandling === 0 && !isSysFilter(asked) ? { ...asked, retainHandling: 1 } : asked;
+}
+
+function lastOf(text: string | undefined): number {
+  if (text === undefined) return Number.POSITIVE_INFINITY;
+  if (/^\d+$/.test(text) && Number(text) <= limits.lastMax) return Number(text);
+  throw invalid(`${named("last")} is a whole number from 0 to ${limits.lastMax}; jangada-since has no limit`);
+}

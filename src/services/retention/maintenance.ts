@@ -1,0 +1,382 @@
+/**
+ * A replica's periodic maintenance: checkpoints, retention, and the file rewrites that reclaim space. Two
+ * rounds of the same kind never overlap.
+ */
+
+import { asError } from "../../../common/errors.js";
+import { IdleAwareTimer } from "../../../common/idle-aware-timer.js";
+import { asJob } from "../../../common/job-notes.js";
+import type { Cancel, Clock } from "../../base/runtime/clock.js";
+import type { Replica } from "../../replica/replica.js";
+import { COMPRESSION_SINCE, SPARSE_FILES_SINCE } from "../../state-machine/cluster-version.js";
+import type {
+  EarlyRemoval,
+  Erasure,
+  ErasureStep,
+  HeldBytes,
+  HoldAbove,
+  MessageStore,
+  RetentionPolicy,
+  RewriteOutcome,
+  RewritePolicy,
+} from "../../store/message-store.js";
+import type { PostponedRemoval, RetentionPreview } from "./control.js";
+import type { GracePeriod } from "./grace-period.js";
+import { NeededMessages } from "./needed-messages.js";
+import { asksForMore } from "./rule-advice.js";
+import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
+
+/** Messages that one round of retention removed although sessions still needed them. */
+export interface SessionLoss {
+  /** An upper bound on the number of messages that sessions lost. */
+  readonly messages: number;
+  readonly topics: number;
+  /** The number of affected sessions, excluding shared subscriptions. */
+  readonly sessions: number;
+}
+
+export interface ReplicaMaintenanceOptions {
+  readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
+  readonly store: Pick<MessageStore, "retain" | "rewrite" | "erase" | "wantsRound" | "held" | "bytes">;
+  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
+  readonly clock: Clock;
+  readonly checkpointPeriodMs: number;
+  /**
+   * The thresholds that trigger a checkpoint while there is traffic. Reaching any one is enough. See
+   * `limits`.
+   */
+  readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
+  readonly retentionPeriodMs: number;
+  readonly rules: Pick<
+    RuleKeeper,
+    "defaults" | "wantsRound" | "beginRound" | "removedEarly" | "excess" | "due"
+  >;
+  readonly gracePeriod: Pick<GracePeriod, "review" | "wantsRound" | "notice">;
+  readonly onSessionLoss: (loss: SessionLoss) => void;
+  readonly onEarlyLoss?: (loss: EarlyLoss) => void;
+  /** Called when a rewrite finds a corrupt file. See `RewritePolicy.onDamaged`. */
+  readonly onDamaged?: (error: Error) => void;
+  /** Returns the number of bytes that a periodic retention round may write. Unlimited by default. */
+  readonly freeSpaceBytes?: () => number;
+  /**
+   * Returns whether a full disk requires frequent retention rounds that reclaim even small amounts of space.
+   */
+  readonly isEager?: () => boolean;
+  /**
+   * Returns whether this node is low on disk space. If so, a checkpoint is written every period to keep each
+   * small.
+   */
+  readonly isTight?: () => boolean;
+  /** Called after each retention round, which may have removed messages. */
+  readonly onRetained?: () => void;
+  /** Called on a disk error, after which the node must stop. */
+  readonly onFailed: (error: Error) => void;
+}
+
+/**
+ * The number of checkpoint periods without an applied entry after which the node counts as idle. The timer
+ * then fires only once per this many periods. It does not stop, because the disk may still fill up.
+ */
+const IDLE_PERIODS = 4;
+/**
+ * The maximum pause between retention rounds. The pause is proportional to a round's duration, which on a
+ * busy node is mostly time spent yielding. Without this cap, the disk could fill and full budgets could
+ * reject messages for minutes.
+ */
+const REST_MS_MAX = 30_000;
+
+export class ReplicaMaintenance {
+  readonly #options: ReplicaMaintenanceOptions;
+  #retainNotBeforeMs = 0;
+  readonly #removals = new EarlyRemovals();
+  /** A promise that resolves when all queued retention rounds have finished. New rounds are chained to it. */
+  #rounds: Promise<unknown> = Promise.resolve();
+  #timer: IdleAwareTimer | null = null;
+  #cancelRounds: Cancel = () => undefined;
+  #idlePeriods = 0;
+  #checkpointAtMs = 0;
+  #isStopped = false;
+  #running: Promise<void> = Promise.resolve();
+
+  constructor(options: ReplicaMaintenanceOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Starts periodic maintenance. Retention runs once immediately, so that a node does not serve expired
+   * messages after a long downtime.
+   */
+  async start(): Promise<void> {
+    const { clock, store, rules, gracePeriod, checkpointPeriodMs, retentionPeriodMs } = this.#options;
+    await this.#inTurn(() => this.#retain(true));
+    const isUrgent = (): boolean => store.wantsRound || this.#options.isEager?.() === true;
+    this.#checkpointAtMs = clock.monotonicMs();
+    const checkpoint = this.#oneAtATime(() => {
+      this.#checkpointAtMs = clock.monotonicMs();
+      return this.#options.replica.checkpoint();
+    });
+    const round = this.#oneAtATime(() => this.#roundUnlessTooSoon());
+    this.#cancelRounds = clock.every(retentionPeriodMs, round);
+    this.#timer = new IdleAwareTimer({
+      clock,
+      periodMs: checkpointPeriodMs,
+      task: () => {
+        this.#idlePeriods += 1;
+        if (isUrgent() || this.#isCheckpointDue()) checkpoint();
+        if (isUrgent() || rules.wantsRound || gracePeriod.wantsRound) round();
+      },
+      restMs: () => (this.#idlePeriods < IDLE_PERIODS || isUrgent() ? 0 : IDLE_PERIODS * checkpointPeriodMs),
+    });
+  }
+
+  /**
+   * Marks the node as active. Called after each applied batch of commands, which the next checkpoint must
+   * persist.
+   */
+  applied(): void {
+    this.#idlePeriods = 0;
+    this.#timer?.wake();
+  }
+
+  /** Cancels the timers and waits for running rounds. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#timer?.stop();
+    this.#cancelRounds();
+    await this.#running;
+    await this.#rounds;
+  }
+
+  report(): RetentionReport {
+    const { early, latest } = this.#removals;
+    const { store, gracePeriod } = this.#options;
+    return { held: store.held, early, latest, postponed: gracePeriod.notice };
+  }
+
+  /**
+   * A dry run that is used instead of `start`. Decides on a retention grace period as startup would, and
+   * returns what would be removed despite it.
+   */
+  async preview(): Promise<RetentionPreview["removes"] | null> {
+    await this.#review();
+    return this.#options.rules.due(this.#holders().policy);
+  }
+
+  /**
+   * Runs a retention round now that reclaims even small amounts of space, writing at most about `freeSpaceBytes`.
+   * Rejects on a disk error.
+   */
+  reclaim(freeSpaceBytes: number): Promise<RewriteOutcome> {
+    return this.#inTurn(async () => {
+      const { store } = this.#options;
+      const before = store.bytes();
+      await this.#retain();
+      const droppedBytes = Math.max(0, before - store.bytes());
+      const { freedBytes, writtenBytes } = await this.#rewrite(freeSpaceBytes, 0);
+      return { freedBytes: droppedBytes + freedBytes, writtenBytes };
+    });
+  }
+
+  /**
+   * Runs one step of erasing deleted topics from the message files, never concurrently with a retention
+   * round.
+   */
+  erase(erasure: Erasure): Promise<ErasureStep> {
+    const { store, freeSpaceBytes } = this.#options;
+    return this.#inTurn(async () => {
+      const erasing = store.erase?.(erasure, this.#policy(freeSpaceBytes?.() ?? Number.POSITIVE_INFINITY, 0));
+      return erasing ? asJob("erasure", erasing) : { erasedThrough: erasure.through };
+    });
+  }
+
+  /**
+   * Returns whether to write a checkpoint now. The log already makes all data durable, so a checkpoint only
+   * speeds up a restart, and it is cheapest once traffic has stopped.
+   */
+  #isCheckpointDue(): boolean {
+    const { replica, clock, checkpointAt, isTight } = this.#options;
+    return (
+      this.#idlePeriods >= IDLE_PERIODS ||
+      isTight?.() === true ||
+      replica.replayBytes >= checkpointAt.logBytes ||
+      replica.machine.changedCount >= checkpointAt.records ||
+      clock.monotonicMs() - this.#checkpointAtMs >= checkpointAt.ageMs
+    );
+  }
+
+  #inTurn<Result>(round: () => Promise<Result>): Promise<Result> {
+    const result = this.#rounds.then(round);
+    this.#rounds = result.catch(() => undefined);
+    return result;
+  }
+
+  #oneAtATime(round: () => Promise<void>): () => void {
+    let busy = false;
+    return () => {
+      if (busy) return;
+      busy = true;
+      const done = round()
+        .catch((error: unknown) => this.#options.onFailed(asError(error)))
+        .finally(() => {
+          busy = false;
+        });
+      this.#running = Promise.all([this.#running, done]).then(() => undefined);
+    };
+  }
+
+  #roundUnlessTooSoon(): Promise<void> {
+    const { clock, rules, store, freeSpaceBytes, isEager } = this.#options;
+    return this.#inTurn(async () => {
+      const startMs = clock.monotonicMs();
+      if (startMs < this.#retainNotBeforeMs) return;
+      await asJob("retention", this.#retain());
+      const endMs = clock.monotonicMs();
+      this.#retainNotBeforeMs = endMs + Math.min(REST_MS_MAX, REST_FACTOR * (endMs - startMs));
+      await this.#rewrite(
+        freeSpaceBytes?.() ?? Number.POSITIVE_INFINITY,
+        isEager?.() ? 0 : rules.defaults.bytes + store.held.rule,
+      );
+    });
+  }
+
+  #rewrite(freeSpaceBytes: number, bytesMax: number): Promise<RewriteOutcome> {
+    return asJob("rewrite", this.#options.store.rewrite(this.#policy(freeSpaceBytes, bytesMax)));
+  }
+
+  #policy(freeSpaceBytes: number, bytesMax: number): RewritePolicy {
+    const { replica, onDamaged } = this.#options;
+    return {
+      freeSpaceBytes,
+      bytesMax,
+      mayCompress: replica.machine.clusterVersion >= COMPRESSION_SINCE,
+      isWanted: () => !this.#isStopped,
+      atCheckpoint: (work) => replica.atCheckpoint(work),
+      onDamaged: (error) => onDamaged?.(error),
+    };
+  }
+
+  #review(): Promise<void> {
+    const { rules, gracePeriod } = this.#options;
+    return gracePeriod.review((strict, lenient) => rules.excess(strict, lenient, this.#holders().policy));
+  }
+
+  async #retain(isStart = false): Promise<void> {
+    const { store, replica, clock, rules, onSessionLoss, onEarlyLoss } = this.#options;
+    await this.#review();
+    const { needed, policy } = this.#holders();
+    const { lost, lostMessages } = await store.retain({
+      ...rules.beginRound(isStart),
+      ...policy,
+      isSparseKnown: replica.machine.clusterVersion >= SPARSE_FILES_SINCE,
+      onEarly: (all) => {
+        const removals = all.filter(
+          ({ rule, isProtected }) => isProtected || rule === undefined || asksForMore(rule),
+        );
+        rules.removedEarly(removals);
+        for (const loss of this.#removals.add(removals, clock.nowMs())) onEarlyLoss?.(loss);
+      },
+    });
+    this.#options.onRetained?.();
+    if (lostMessages === 0) return;
+    onSessionLoss({ messages: lostMessages, topics: lost.size, sessions: needed.sessionsThatLose(lost) });
+  }
+
+  /**
+   * Builds the policy that protects the messages still needed by sessions, shared subscriptions and
+   * consumers. It is valid for one retention round or dry run.
+   */
+  #holders(): {
+    readonly needed: NeededMessages;
+    readonly policy: Pick<RetentionPolicy, "holds" | "rankHeld">;
+  } {
+    const { replica, clock } = this.#options;
+    const { machine } = replica;
+    const needed = new NeededMessages(() => replica.machine, clock.scheduler);
+    const holds = async (wouldGo: ReadonlyMap<number, number>): Promise<HoldAbove> => {
+      await needed.gather(wouldGo);
+      return (topicId, qos) => needed.above(topicId, qos);
+    };
+    const hasHolders = machine.sessions.size + machine.shares.size + machine.consumers.size > 0;
+    return { needed, policy: hasHolders ? { holds, rankHeld: (table) => needed.rank(table) } : {} };
+  }
+}
+
+/**
+ * The number and payload size of the messages that were evicted by `--retention-bytes` or a rule's budget
+ * while still within their topic's retention limits.
+ */
+interface EarlyCount {
+  readonly messages: number;
+  readonly bytes: number;
+}
+
+export interface EarlyTopic extends EarlyRemoval {
+  /** When the messages were removed, in log time. */
+  readonly atMs: number;
+}
+
+/** Reports why this node's messages are still on disk, and which messages were evicted early. */
+export interface RetentionReport {
+  readonly held: HeldBytes;
+  /**
+   * The early evictions since startup, grouped by whose retention was cut short: the node's, a topic's or a
+   * rule's.
+   */
+  readonly early: Readonly<Record<EarlyLoss["retention"], EarlyCount>>;
+  /**
+   * The latest eviction by `--retention-bytes` for a few topics. Topics with their own retention or rule
+   * (`isProtected`) come first, then the most recent.
+   */
+  readonly latest: readonly EarlyTopic[];
+  readonly postponed: PostponedRemoval | null;
+}
+
+/**
+ * The messages that one retention round evicted early from one class of topics: those with the node's
+ * retention ("node"), with their own retention or a rule without a budget ("topic"), or in a rule's budget
+ * ("rule").
+ */
+export interface EarlyLoss extends EarlyCount {
+  readonly retention: "node" | "topic" | "rule";
+  readonly topics: number;
+  /**
+   * The topics that lost the most bytes. Eviction starts with the largest topics, so these also filled the
+   * limit.
+   */
+  readonly names: readonly string[];
+}
+
+class EarlyRemovals {
+  early: RetentionReport["early"] = {
+    node: { messages: 0, bytes: 0 },
+    topic: { messages: 0, bytes: 0 },
+    rule: { messages: 0, bytes: 0 },
+  };
+  latest: readonly EarlyTopic[] = [];
+
+  /** Records one retention round's early evictions and returns their totals per kind of retention. */
+  add(removals: readonly EarlyRemoval[], atMs: number): EarlyLoss[] {
+    return (["node", "topic", "rule"] as const).flatMap((retention) => {
+      const part = removals.filter((removal) => retentionOf(removal) === retention);
+      if (part.length === 0) return [];
+      const largest = part.sort((a, b) => b.bytes - a.bytes).slice(0, NAMED_MAX);
+      const names = largest.map(({ topic }) => topic);
+      const others = this.latest.filter(({ topic }) => !names.includes(topic));
+      if (retention !== "rule")
+        this.latest = [...largest.map((removal) => ({ ...removal, atMs })), ...others]
+          .sort((a, b) => Number(b.isProtected) - Number(a.isProtected))
+          .slice(0, NAMED_MAX);
+      const count = part.reduce(plus, { messages: 0, bytes: 0 });
+      this.early = { ...this.early, [retention]: plus(this.early[retention], count) };
+      return [{ retention, ...count, topics: part.length, names }];
+    });
+  }
+}
+
+function retentionOf({ rule, isProtected }: EarlyRemoval): EarlyLoss["retention"] {
+  return rule?.bytes !== undefined ? "rule" : isProtected ? "topic" : "node";
+}
+
+function plus(a: EarlyCount, b: EarlyCount): EarlyCount {
+  return { messages: a.messages + b.messages, bytes: a.bytes + b.bytes };
+}

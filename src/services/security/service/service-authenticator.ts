@@ -1,0 +1,93 @@
+/**
+ * Turns a login service's results into client identities. They are valid only once the replicated access
+ * rules record that the cluster uses a login service.
+ */
+import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
+import type { Identity } from "../../../base/access/model.js";
+import { JangadaError } from "../../../base/errors.js";
+import type { Cancel, Clock } from "../../../base/runtime/clock.js";
+import type { Logger } from "../../../base/runtime/logger.js";
+import type { NodeBroker } from "../../../replica/broker.js";
+import { newSigningKey } from "../cookies.js";
+import type { LoginQuestion } from "../login-question.js";
+import type { Verdicts } from "./login-service.js";
+import type { ServiceIdentity } from "./response.js";
+
+const RETRY_MS = 1_000;
+const OLD_MEMBER =
+  "the login service is not asked until every member of the cluster runs a release that knows login services; finish the upgrade";
+
+export class ServiceAuthenticator {
+  readonly #verdicts: Verdicts;
+  readonly #broker: Pick<NodeBroker, "state" | "submit">;
+  readonly #log: RateLimitedLog;
+  readonly #stopTrying: Cancel;
+  #announcing: Promise<JangadaError | null> | null = null;
+
+  constructor(
+    verdicts: Verdicts,
+    broker: Pick<NodeBroker, "state" | "submit">,
+    clock: Clock,
+    logger: Logger,
+  ) {
+    this.#verdicts = verdicts;
+    this.#broker = broker;
+    this.#log = new RateLimitedLog(logger, clock);
+    // Announce the login service without waiting for a client. Until then, nodes without one require no
+    // authentication.
+    this.#stopTrying = clock.every(RETRY_MS, () => void this.announce());
+  }
+
+  /**
+   * Records in the access rules that a login service is in use, which makes the whole cluster require
+   * authentication. Resolves with `null` once that is recorded, or with the error that prevented it.
+   */
+  async announce(): Promise<JangadaError | null> {
+    if (this.#broker.state.access.usesLoginService) {
+      this.#stopTrying();
+      return null;
+    }
+    const changes = [{ op: "set-key", key: newSigningKey() }, { op: "use-login-service" }] as const;
+    this.#announcing ??= new Promise<JangadaError | null>((resolve) =>
+      this.#broker.submit({ kind: "change-access", changes }, (result) =>
+        resolve(result.kind === "failed" ? this.#obstacle(result.code) : null),
+      ),
+    ).finally(() => {
+      this.#announcing = null;
+    });
+    return await this.#announcing;
+  }
+
+  /**
+   * Authenticates a client through the login service, and returns `null` if it is rejected. Throws or rejects
+   * like `Verdicts.verdictOn`.
+   */
+  logIn(question: LoginQuestion): Identity | null | Promise<Identity | null> {
+    const { revision, usesLoginService } = this.#broker.state.access;
+    if (!usesLoginService)
+      return this.announce().then((obstacle) => (obstacle ? Promise.reject(obstacle) : this.logIn(question)));
+    const verdict = this.#verdicts.verdictOn(question);
+    const identityOf = (accepted: ServiceIdentity | null): Identity | null =>
+      accepted && this.#identityOf(accepted, revision);
+    return verdict instanceof Promise ? verdict.then(identityOf) : identityOf(verdict);
+  }
+
+  close(): void {
+    this.#stopTrying();
+  }
+
+  #identityOf(accepted: ServiceIdentity, revision: number): Identity | null {
+    const { user } = accepted;
+    if (!this.#broker.state.access.user(user)?.password)
+      return { by: "service", ...accepted, issuer: "", revision };
+    const text = "the login service has named a user who has a password here, so the client was refused";
+    this.#log.warn("local user", { user }, text);
+    return null;
+  }
+
+  #obstacle(code: string): JangadaError {
+    const detail = code === "upgrade_pending" ? OLD_MEMBER : `the login service is not in use yet (${code})`;
+    this.#log.warn(code, { code }, detail);
+    return new JangadaError("not_ready", detail, { retryAfterSeconds: 5 });
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The cluster version identifies the rules by which the state machine decides. A rule changes only with a new
+ * version, which the cluster adopts once every member supports it (replica/cluster-version-upgrader.ts). Until then,
+ * nodes of different releases produce the same results.
+ *
+ * What each version added:
+ *
+ * 1. The first release.
+ * 2. Auto-created topics are removed once they are empty. The limits are higher for retained messages, and
+ *    for a session's subscriptions and unreleased QoS 2 messages.
+ * 3. Persistent sessions have an in-flight table, so that a delivery can use any packet identifier.
+ * 4. Users, grants, limits and token issuers. Sessions store their client's identity.
+ * 5. Snapshots may contain message files with very sparse groups, and ranges of dropped segments.
+ * 6. Logouts, delayed publishes, consumers, presence and edges. A command is rejected once its permission is
+ *    revoked. A user can take over the client id that equals its name. A bridge's state is published to a
+ *    topic. A shared subscription assigns a member only as many messages as the member's node reports
+ *    capacity for, and takes back unsent ones.
+ * 7. Retention rules, transactions, request-reply and schedules. A command has no effect after its deadline
+ *    or the end of its connection. The leader timestamps log entries. Limits affect the largest user first. A
+ *    persistent session's subscription can replay history. A login service turns access control on, and its
+ *    identities carry their own grants. Hashes of removed empty topics are kept after their names are
+ *    dropped. Jobs that must wait are set aside, a message uses up attempts only for its own failures, and
+ *    time without a leader expires no lease.
+ * 8. Alarms. A clock correction changes dates but not durations. Due messages wait for free disk space. Late
+ *    occurrences of schedules keep their order. Every held job is eventually retried as a probe. The dead
+ *    letters of a deleted topic are erased. A user's pins are stored in a topic. One group of a token issuer
+ *    can be administrators. Idempotency key records are grouped by user.
+ * 9. Durations are no longer extended while log time lags. Downtime that is detected late shortens older
+ *    durations. A schedule stores its last occurrence. System topics are counted separately. A full disk
+ *    quota restarts silence timers. Only a user's latest pins are stored. A deletion also erases the dead
+ *    letters of removed empty topics.
+ */
+import { FatalError } from "../base/errors.js";
+
+/** The cluster version at which a new cluster starts, because its members may run any release. */
+export const FIRST_CLUSTER_VERSION = 1;
+export const NEWEST_CLUSTER_VERSION = 9;
+export const ENDING_TOPICS_SINCE = 2;
+export const HIGHER_LIMITS_SINCE = 2;
+export const INFLIGHT_TABLE_SINCE = 3;
+export const ACCESS_SINCE = 4;
+export const SPARSE_FILES_SINCE = 5;
+export const BRIDGE_STATES_SINCE = 6;
+export const DELAYS_SINCE = 6;
+export const REVOCATIONS_SINCE = 6;
+export const SHARED_WINDOWS_SINCE = 6;
+export const CONSUMERS_SINCE = 6;
+export const PRESENCE_SINCE = 6;
+export const TICKETS_SINCE = 6;
+export const EDGES_SINCE = 6;
+export const HOLES_SINCE = 7;
+export const RETENTION_RULES_SINCE = 7;
+export const HISTORY_SINCE = 7;
+export const TRANSACTIONS_SINCE = 7;
+export const REQUESTS_SINCE = 7;
+export const SCHEDULES_SINCE = 7;
+export const FORGOTTEN_NAMES_SINCE = 7;
+export const COMPRESSION_SINCE = 7;
+export const DEADLINES_SINCE = 7;
+export const FAIR_QUOTAS_SINCE = 7;
+export const SET_ASIDE_SINCE = 7;
+export const LOGIN_SERVICES_SINCE = 7;
+export const CORRECTIONS_SINCE = 8;
+export const ADMISSION_SINCE = 8;
+export const LATE_OCCURRENCES_SINCE = 8;
+export const LASTING_PROBES_SINCE = 8;
+export const ERASED_LETTERS_SINCE = 8;
+export const PINS_SINCE = 8;
+export const ALARMS_SINCE = 8;
+export const ADMIN_GROUPS_SINCE = 8;
+export const GROUPED_KEYS_SINCE = 8;
+export const LATEST_PINS_SINCE = 9;
+export const ENDED_TOPIC_ERASURE_SINCE = 9;
+export const MAJORITY_TIME_SINCE = 9;
+export const LAST_OCCURRENCE_SINCE = 9;
+export const ALARM_TOPICS_SINCE = 9;
+export const RESTARTED_SILENCES_SINCE = 9;
+
+export function unknownClusterVersion(
+  code: "command_version" | "store_version",
+  clusterVersion: number,
+): FatalError {
+  return new FatalError(
+    code,
+    `the cluster was upgraded to a newer release than this node's (it uses cluster version ${clusterVersion}, and this node supports up to ${NEWEST_CLUSTER_VERSION}): start a newer release`,
+  );
+}

@@ -1,0 +1,402 @@
+/**
+ * Manages all shared subscriptions (groups): it routes messages to them and tracks which sessions are
+ * members. Backlogs are assigned at the end of each batch of commands, so that a member is not given messages
+ * just before it leaves.
+ */
+
+import { maxMinFairCap } from "../../base/limits/limits.js";
+import { TopicTrie } from "../../base/topic-names/topic-trie.js";
+import { FAIR_QUOTAS_SINCE, SHARED_WINDOWS_SINCE } from "../cluster-version.js";
+import type { EffectList, StoredMessage, TopicRef } from "../effects.js";
+import { COSTS } from "../footprint.js";
+import type { BacklogCursor } from "../holdings.js";
+import type { RecordBatch } from "../records/record-batch.js";
+import type { SessionProgress, SubscriptionOptions } from "../sessions/commands.js";
+import type { SessionState } from "../sessions/session-state.js";
+import type { SessionSubscription } from "../sessions/session-view.js";
+import { SharedGroup, type SharedTally } from "./shared-group.js";
+import type { SharedMember } from "./shared-member.js";
+
+const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
+
+/**
+ * The limit on unacknowledged messages for a new or reconnected subscriber, until its node reports how many
+ * the client accepts.
+ */
+const FIRST_WINDOW = 1;
+/**
+ * The fraction of `waitingMax` that is freed at once when that limit is reached, because finding the largest
+ * backlogs scans every shared subscription.
+ */
+const SHED_PART = 1 / 1_000;
+
+/**
+ * The limits on the messages of shared subscriptions. They affect replicated results, so they must be equal
+ * on all nodes.
+ */
+export type SharedGroupLimits = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
+
+export type SharedGroupView = Pick<SharedGroup, "share" | "filter"> & {
+  readonly backlog: { readonly size: number };
+};
+
+export class SharedGroups {
+  readonly #tally: SharedTally;
+  readonly #takeNumber: () => number;
+  readonly #clusterVersion: () => number;
+  readonly #byNumber = new Map<number, SharedGroup>();
+  readonly #byKey = new Map<string, SharedGroup>();
+  /** The shared subscriptions that have subscribers, indexed by topic filter. */
+  readonly #byFilter = new TopicTrie<SharedGroup>();
+  /** Caches the matches of `#byFilter` by topic id; cleared whenever that changes. */
+  readonly #byTopic = new Map<number, readonly SharedGroup[]>();
+  readonly #changed = new Set<SharedGroup>();
+  /**
+   * The shared subscriptions in which a member may have gained capacity, so that backlog messages can be
+   * assigned.
+   */
+  readonly #toDrain = new Set<SharedGroup>();
+  /**
+   * The sessions that disconnected during the current batch of commands. They may reconnect before the batch
+   * ends.
+   */
+  readonly #left = new Set<SessionState>();
+  /**
+   * Whether the global limit on unacknowledged messages (`heldMax`) was reached during the current batch of
+   * commands.
+   */
+  #wasFull = false;
+
+  /**
+   * `takeNumber` allocates the id of each shared subscription, which must be unique among all of a session's
+   * message sources.
+   */
+  constructor(ceilings: SharedGroupLimits, takeNumber: () => number, clusterVersion: () => number) {
+    this.#tally = {
+      ...ceilings,
+      isFair: () => clusterVersion() >= FAIR_QUOTAS_SINCE,
+      shedLargest: () => this.#shedLargest(),
+      held: 0,
+      waiting: 0,
+      lost: 0,
+      ended: 0,
+      unheard: 0,
+    };
+    this.#takeNumber = takeNumber;
+    this.#clusterVersion = clusterVersion;
+  }
+
+  get size(): number {
+    return this.#byNumber.size;
+  }
+
+  /**
+   * The estimated memory use of all shared subscriptions, in bytes (see footprint.ts). Members are counted
+   * with their sessions' subscriptions instead.
+   */
+  get memoryBytes(): number {
+    const { held, waiting } = this.#tally;
+    return COSTS.share * this.size + COSTS.sharedHeld * held + COSTS.sharedWaiting * waiting;
+  }
+
+  has(share: string, filter: string): boolean {
+    return this.#byKey.has(keyOf(share, filter));
+  }
+
+  /** Returns the number of shared subscriptions that match a topic, which need not exist yet. */
+  countFor(name: string, topic: TopicRef | undefined): number {
+    if (this.#byNumber.size === 0) return 0;
+    return topic === undefined ? this.#byFilter.match(name).size : this.#groupsOf(topic).length;
+  }
+
+  get byNumber(): ReadonlyMap<number, SharedGroupView> {
+    return this.#byNumber;
+  }
+
+  get counts(): Omit<SharedTally, keyof SharedGroupLimits | "isFair" | "shedLargest"> {
+    const { held, waiting, lost, ended, unheard } = this.#tally;
+    return { held, waiting, lost, ended, unheard };
+  }
+
+  /**
+   * Adds a session to a shared subscription, or updates its options. Returns the id of the shared
+   * subscription.
+   */
+  join(session: SessionState, options: SubscriptionOptions): number {
+    const group = this.#ensureGroup(options.share, options.filter);
+    const hadSubscribers = group.hasSubscribers;
+    if (this.#hasWindows && group.memberOf(session) === undefined)
+      group.setWindow(group.ensureMember(session), FIRST_WINDOW);
+    group.subscribe(session, options);
+    if (!hadSubscribers) this.#listen(group, true);
+    this.#changed.add(group);
+    this.#toDrain.add(group);
+    return group.number;
+  }
+
+  /**
+   * Assigns backlog messages to the session if it is the last subscriber. Call it before applying an
+   * UNSUBSCRIBE.
+   */
+  beforeLeave(
+    session: SessionState,
+    { share, filter }: Pick<SubscriptionOptions, "share" | "filter">,
+    head: number,
+    effects: EffectList,
+  ): void {
+    const member = this.#byKey.get(keyOf(share, filter))?.memberOf(session);
+    member?.group.fillLast(member, head, effects);
+  }
+
+  leave(session: SessionState, filter: string, share: string): void {
+    const group = this.#byKey.get(keyOf(share, filter));
+    const member = group?.memberOf(session);
+    if (group === undefined || member === undefined) return;
+    group.unsubscribe(member);
+    if (!group.hasSubscribers) this.#listen(group, false);
+    this.#tidy(group);
+  }
+
+  /**
+   * Reassigns a session's QoS 1 messages from the shared subscriptions that it may no longer read. Returns
+   * whether it is a member of any such subscription.
+   */
+  takeBack(session: SessionState, mayRead: (filter: string) => boolean): boolean {
+    const lost = this.#membersOf(session).filter(({ group }) => !mayRead(group.filter));
+    if (lost.length > 0) this.#noteFull();
+    for (const member of lost) {
+      member.group.releaseAll(member);
+      this.#tidy(member.group);
+    }
+    return lost.length > 0;
+  }
+
+  /** Resumes deliveries to a session that has connected. Its `owner` and `epoch` must already be set. */
+  online(session: SessionState): void {
+    this.#left.delete(session);
+    for (const member of this.#membersOf(session)) {
+      const { group } = member;
+      if (this.#hasWindows) group.setWindow(member, FIRST_WINDOW);
+      group.reconnect(member);
+      this.#changed.add(group);
+      this.#toDrain.add(group);
+    }
+  }
+
+  /**
+   * Stops assigning messages to a session whose connection has closed. If `ended` is true, the session itself
+   * has ended, and its memberships are removed.
+   */
+  offline(session: SessionState, ended: boolean): void {
+    this.#noteFull();
+    if (ended) this.#left.delete(session);
+    else if (session.memberships.length > 0) this.#left.add(session);
+    for (const member of this.#membersOf(session)) {
+      const { group } = member;
+      if (ended) {
+        const hadSubscribers = group.hasSubscribers;
+        group.end(member);
+        if (hadSubscribers && !group.hasSubscribers) this.#listen(group, false);
+        this.#tidy(group);
+      } else group.updateTurn(member);
+    }
+  }
+
+  /** Passes a newly published message to every matching shared subscription. */
+  assign(message: StoredMessage, effects: EffectList): void {
+    if (this.#byNumber.size === 0) return;
+    for (const group of this.#groupsOf(message.topic)) {
+      this.#changed.add(group);
+      group.offer(message, effects);
+    }
+  }
+
+  /**
+   * Applies a subscriber's acknowledgements and flow control updates. Positions that are not assigned to it
+   * are ignored.
+   */
+  progress(session: SessionState, { source, received, done, window, begun }: SessionProgress): void {
+    const group = this.#byNumber.get(source);
+    const member = group?.memberOf(session);
+    if (group === undefined || member === undefined) return;
+    this.#noteFull();
+    if (this.#hasWindows && window !== undefined) group.setWindow(member, window);
+    group.progress(member, received, done);
+    if (this.#hasWindows && begun !== undefined) group.takeBackUnsent(member, begun);
+    this.#tidy(group);
+  }
+
+  /**
+   * Takes messages back from disconnected subscribers and assigns the backlogs. It runs at the end of each
+   * batch of commands.
+   */
+  settle(head: number, effects: EffectList): void {
+    if (this.#left.size + this.#toDrain.size === 0 && !this.#wasFull) return;
+    this.#noteFull();
+    for (const session of this.#left) {
+      for (const member of this.#membersOf(session)) {
+        const { group } = member;
+        group.releaseAll(member);
+        this.#tidy(group);
+      }
+    }
+    this.#left.clear();
+    const { held, heldMax } = this.#tally;
+    if (this.#wasFull && held < heldMax) {
+      for (const group of this.#byNumber.values()) if (group.backlog.size > 0) this.#toDrain.add(group);
+    }
+    // Process the shared subscriptions in the same order on every node, because the first may use up the
+    // remaining global capacity.
+    const waiting = [...this.#toDrain].filter(({ backlog }) => backlog.size > 0);
+    for (const group of waiting.sort((a, b) => a.number - b.number)) {
+      this.#changed.add(group);
+      group.drain(head, effects);
+    }
+    this.#toDrain.clear();
+    this.#wasFull = false;
+  }
+
+  /**
+   * Drops the cached matches of a removed topic. Topic ids are never reused, so the entry would only waste
+   * memory.
+   */
+  forgetTopic(topicId: number): void {
+    this.#byTopic.delete(topicId);
+  }
+
+  /**
+   * Yields the oldest position that each shared subscription still needs, so that retention keeps those
+   * messages.
+   */
+  *cursors(): Iterable<BacklogCursor> {
+    for (const group of this.#byNumber.values()) {
+      const position = group.lowest();
+      if (position !== Number.POSITIVE_INFINITY)
+        yield { filter: group.filter, position, reader: group.number, user: group.user };
+    }
+  }
+
+  writeChanges(out: RecordBatch): void {
+    for (const group of this.#changed) group.writeChanges(out);
+    this.#changed.clear();
+  }
+
+  writeAll(out: RecordBatch): void {
+    for (const group of this.#byNumber.values()) group.writeAll(out);
+  }
+
+  /**
+   * Registers a shared subscription, or returns false if it is a duplicate. They must be loaded in order of
+   * their numbers, before their members and backlogs.
+   */
+  loadGroup(group: SharedGroup): boolean {
+    const key = keyOf(group.share, group.filter);
+    if (this.#byKey.has(key)) return false;
+    this.#byNumber.set(group.number, group);
+    this.#byKey.set(key, group);
+    return true;
+  }
+
+  /**
+   * Restores a session's membership in a shared subscription. Returns false if that subscription was not
+   * loaded.
+   */
+  loadSubscription(session: SessionState, subscription: SessionSubscription): boolean {
+    const { share, filter, source } = subscription;
+    const group = this.#byNumber.get(source);
+    if (group === undefined || group !== this.#byKey.get(keyOf(share, filter))) return false;
+    if (!group.hasSubscribers) this.#listen(group, true);
+    group.subscribe(session, subscription);
+    return true;
+  }
+
+  /** Creates an empty shared subscription without registering it. */
+  newGroup(number: number, share: string, filter: string): SharedGroup {
+    return new SharedGroup(number, share, filter, this.#tally);
+  }
+
+  get #hasWindows(): boolean {
+    return this.#clusterVersion() >= SHARED_WINDOWS_SINCE;
+  }
+
+  /** Returns a snapshot of a session's memberships, which later changes do not affect. */
+  #membersOf(session: SessionState): SharedMember[] {
+    return session.memberships.flatMap(({ source }) => this.#byNumber.get(source)?.memberOf(session) ?? []);
+  }
+
+  #ensureGroup(share: string, filter: string): SharedGroup {
+    const present = this.#byKey.get(keyOf(share, filter));
+    if (present !== undefined) return present;
+    const group = this.newGroup(this.#takeNumber(), share, filter);
+    this.loadGroup(group);
+    return group;
+  }
+
+  /** Starts or stops matching messages for the group. */
+  #listen(group: SharedGroup, listens: boolean): void {
+    if (listens) this.#byFilter.add(group.filter, group);
+    else this.#byFilter.remove(group.filter, group);
+    this.#byTopic.clear();
+  }
+
+  #groupsOf(topic: TopicRef): readonly SharedGroup[] {
+    const known = this.#byTopic.get(topic.id);
+    if (known !== undefined) return known;
+    const found = [...this.#byFilter.match(topic.name)].sort((a, b) => a.number - b.number);
+    const groups = found.length === 0 ? NO_GROUPS : found;
+    this.#byTopic.set(topic.id, groups);
+    return groups;
+  }
+
+  /** Marks the group as changed, and removes it if its last member has left. */
+  #tidy(group: SharedGroup): void {
+    this.#changed.add(group);
+    this.#toDrain.add(group);
+    if (!group.isOver) return;
+    this.#toDrain.delete(group);
+    this.#byNumber.delete(group.number);
+    this.#byKey.delete(keyOf(group.share, group.filter));
+  }
+
+  /**
+   * Drops backlog messages to get below the global limit. The users with the most waiting messages are cut to
+   * a common level, starting with each user's largest backlogs. The result does not depend on iteration
+   * order.
+   */
+  #shedLargest(): void {
+    const users = new Map<string, { size: number; readonly groups: SharedGroup[] }>();
+    for (const group of this.#byNumber.values()) {
+      if (group.backlog.size === 0) continue;
+      const { user } = group;
+      const ofUser = users.get(user) ?? { size: 0, groups: [] };
+      ofUser.size += group.backlog.size;
+      ofUser.groups.push(group);
+      users.set(user, ofUser);
+    }
+    const sizes = Array.from(users.values(), ({ size }) => size);
+    const userLevel = maxMinFairCap(sizes, Math.floor(this.#tally.waitingMax * (1 - SHED_PART)));
+    for (const { size, groups } of users.values()) {
+      if (size <= userLevel) continue;
+      const level = maxMinFairCap(
+        groups.map(({ backlog }) => backlog.size),
+        userLevel,
+      );
+      for (const group of groups.filter(({ backlog }) => backlog.size > level)) {
+        group.shedTo(level);
+        this.#changed.add(group);
+      }
+    }
+  }
+
+  #noteFull(): void {
+    if (this.#tally.held >= this.#tally.heldMax) this.#wasFull = true;
+  }
+}
+
+/**
+ * Returns the map key of a shared subscription. It is unambiguous, because a share name cannot contain a
+ * slash (MQTT-4.8.2-1).
+ */
+function keyOf(share: string, filter: string): string {
+  return `${share}/${filter}`;
+}

@@ -1,0 +1,94 @@
+/**
+ * Checks a command's writes against the cluster-wide limits and retention budgets. The functions that store
+ * the writes afterwards cannot fail, so a command with many writes is never applied in part.
+ */
+import { ERROR_CODES } from "../../../base/errors.js";
+import { isPinsTopic } from "../../../base/topic-names/topic-name.js";
+import { PINS_SINCE } from "../../cluster-version.js";
+import { bodyBytes, type Failed } from "../../effects.js";
+import type { Needs, TopicWrite } from "../../needs.js";
+import { exceedsBudget } from "../../retention/rules/budgets.js";
+import type { State } from "../../state.js";
+import { lastRetained } from "./growth.js";
+import { isValidName, topicsFit } from "./topic-commands.js";
+
+const BUDGET_FULL: Failed = Object.freeze({ kind: "failed", code: "retention_full" });
+
+/**
+ * Returns an error if any write goes to a full retention budget, and otherwise `null`. It changes no state,
+ * so a node may call it before submitting the command.
+ */
+export function checkRetentionBudgets(state: State, needs: Needs): Failed | null {
+  for (const write of needs.writes) if (exceedsBudget(state, write)) return named(BUDGET_FULL, write, needs);
+  return null;
+}
+
+/**
+ * Returns an error if the writes are invalid or exceed a limit, and otherwise `null`. Call it only while
+ * applying a command, because it deletes expired retained messages to free space.
+ */
+export function checkCapacity(state: State, needs: Needs): Failed | null {
+  const { topics } = state;
+  let missing: Set<string> | null = null;
+  for (const write of needs.writes) {
+    const isMissing = topics.byName(write.topic) === undefined;
+    const ofTopic = isMissing ? refusalOfNewTopic(state, write) : null;
+    const ofDelay = write.delay?.refusal ?? null;
+    // Keep the precedence of the topic error and the delay error the same as in earlier releases.
+    const refusal =
+      (needs.hasParts ? (ofTopic ?? ofDelay) : (ofDelay ?? ofTopic)) ??
+      (exceedsBudget(state, write) ? BUDGET_FULL : null);
+    if (refusal !== null) return named(refusal, write, needs);
+    if (isMissing) missing = (missing ?? new Set<string>()).add(write.topic);
+  }
+  if (missing !== null && !topicsFit(state, [...missing])) return { kind: "failed", code: "too_many_topics" };
+  if (!delaysFit(state, needs)) return { kind: "failed", code: "delayed_full" };
+  return retainedFit(state, needs) ? null : { kind: "failed", code: "retained_full" };
+}
+
+function named(refusal: Failed, { topic }: TopicWrite, { hasParts }: Needs): Failed {
+  if (!hasParts) return refusal;
+  return { ...refusal, detail: `${JSON.stringify(topic)}: ${refusal.detail ?? ERROR_CODES[refusal.code]}` };
+}
+
+function refusalOfNewTopic(state: State, { topic, autoCreate }: TopicWrite): Failed | null {
+  const isPins = isPinsTopic(topic) && state.clusterVersion >= PINS_SINCE;
+  if (!isPins && !isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
+  if (!autoCreate) return { kind: "failed", code: "topic_not_found" };
+  return topicsFit(state, [topic]) ? null : { kind: "failed", code: "too_many_topics" };
+}
+
+/**
+ * Returns whether a command's delayed publishes fit within the quota. As in `retainedFit`, space that one
+ * write frees is not credited to another, so the order of the writes does not matter.
+ */
+function delaysFit({ delays }: State, { writes }: Needs): boolean {
+  let count = 0;
+  let bytes = 0;
+  let onlyReplaces = true;
+  for (const { topic, messages, delay } of writes) {
+    if (delay === undefined) continue;
+    const replaced = delays.find(topic, delay.key);
+    count += Math.max(0, messages.length - (replaced?.count ?? 0));
+    bytes += Math.max(0, delay.bodyBytes - (replaced?.bodyBytes ?? 0));
+    onlyReplaces &&= replaced !== undefined;
+  }
+  // Count deferred will messages only by their bytes, so that a mass disconnect of devices does not block new
+  // delayed publishes.
+  return count + bytes === 0 || delays.hasCapacity(count - delays.wills.size, bytes, onlyReplaces);
+}
+
+function retainedFit({ topics, retained, timeMs }: State, { writes, hasParts }: Needs): boolean {
+  const more = { messages: 0, bytes: 0 };
+  for (const { topic, messages, delay } of writes) {
+    const message = delay === undefined ? lastRetained(messages) : undefined;
+    if (message === undefined || message.payload.byteLength === 0) continue;
+    const id = topics.byName(topic)?.id;
+    // Outside a transaction, the write can reuse the space of an expired message that it replaces.
+    if (!hasParts) return retained.ensureCapacity(id, message, timeMs);
+    const presentBytes = id !== undefined && retained.has(id, timeMs) ? retained.bytesOf(id) : 0;
+    if (presentBytes === 0) more.messages += 1;
+    more.bytes += Math.max(0, bodyBytes(message) - presentBytes);
+  }
+  return more.bytes === 0 || retained.ensureCapacityFor(more, timeMs);
+}

@@ -1,0 +1,51 @@
+/**
+ * The interface for long-running maintenance tasks on the message store's files.
+ *
+ * A task takes plain values and file names, and produces temporary files or a result. It can therefore run in
+ * another thread (maintenance-thread.ts) and be retried. Only the store makes decisions and renames files into
+ * place.
+ */
+
+import type { Pace } from "../../common/disk.js";
+import { decompressRange } from "./messages/compressed-scan.js";
+import { checkStoreFile } from "./messages/file-check.js";
+import { indexSegment } from "./messages/index-file.js";
+import type { StorePorts } from "./messages/segment-catalog.js";
+import { scanBlocks } from "./messages/series-scan.js";
+import { isIntactMessageSegment } from "./repair/segment-check.js";
+import { copyRun } from "./retention/copy-run.js";
+
+const TASKS = {
+  index: indexSegment,
+  copy: copyRun,
+  check: checkStoreFile,
+  scrub: isIntactMessageSegment,
+  unpack: decompressRange,
+  scan: scanBlocks,
+};
+
+export type MaintenanceTaskKind = keyof typeof TASKS;
+export type MaintenanceTask<Kind extends MaintenanceTaskKind> = Parameters<(typeof TASKS)[Kind]>[1];
+export type MaintenanceResult<Kind extends MaintenanceTaskKind> = Awaited<ReturnType<(typeof TASKS)[Kind]>>;
+
+/**
+ * Runs a maintenance task and returns its result. If `pace` is given, the task awaits it between steps, and
+ * aborts if it rejects.
+ */
+export type MaintenanceRunner = <Kind extends MaintenanceTaskKind>(
+  kind: Kind,
+  job: MaintenanceTask<Kind>,
+  pace?: Pace,
+) => Promise<MaintenanceResult<Kind>>;
+
+/** Returns a runner that executes maintenance tasks in the caller's thread. */
+export function inlineMaintenanceRunner(ports: StorePorts): MaintenanceRunner {
+  const jobs: {
+    [Kind in MaintenanceTaskKind]: (
+      ports: StorePorts,
+      job: MaintenanceTask<Kind>,
+      pace: Pace,
+    ) => Promise<MaintenanceResult<Kind>>;
+  } = TASKS;
+  return (kind, job, pace = async () => undefined) => jobs[kind](ports, job, pace);
+}

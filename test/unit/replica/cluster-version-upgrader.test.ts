@@ -1,0 +1,111 @@
+/** The leader lets the group adopt what every member and edge knows, once. */
+import { beforeEach, expect, it, vi } from "vitest";
+import { type Logger, silentLogger } from "../../../src/base/runtime/logger.js";
+import { ClusterVersionUpgrader } from "../../../src/replica/cluster-version-upgrader.js";
+import type { Command } from "../../../src/state-machine/command.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+let clock: ManualClock;
+let submitted: Command[];
+let known: number | null;
+let edges: readonly string[] | null;
+let isLeader: boolean;
+let behaviour: number;
+
+async function pass(seconds: number): Promise<void> {
+  for (let i = 0; i < seconds; i += 1) {
+    clock.advance(1_000);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+}
+
+beforeEach(() => {
+  clock = new ManualClock();
+  submitted = [];
+  known = 2;
+  edges = [];
+  isLeader = true;
+  behaviour = 1;
+});
+
+function start(logger: Logger = silentLogger): void {
+  new ClusterVersionUpgrader({
+    clock,
+    submit: (command, done) => {
+      submitted.push(command);
+      if (command.kind === "adopt-behaviour") behaviour = command.clusterVersion;
+      done({ kind: "done" });
+    },
+    isLeader: () => isLeader,
+    clusterVersion: () => behaviour,
+    newest: behaviour + 1,
+    common: async () => known,
+    edgesLacking: async () => edges,
+    periodMs: 1_000,
+    logger,
+  }).start();
+}
+
+it("a lone node does not wait for the first period", async () => {
+  start();
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
+});
+
+it("as soon as all say that they know it, and never again", async () => {
+  known = null;
+  start();
+  await pass(3);
+  known = 1;
+  await pass(3);
+  expect(submitted).toEqual([]);
+  known = 2;
+  await pass(5);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 2 }]);
+});
+
+it("no other node does", async () => {
+  isLeader = false;
+  start();
+  await pass(3);
+  expect(submitted).toEqual([]);
+});
+
+it("waits for older edges, and names them when they change and every ten minutes", async () => {
+  [behaviour, known, edges] = [6, 7, null];
+  const warn = vi.fn();
+  start({ ...silentLogger, warn });
+  await pass(3);
+  edges = ["edge-a", "edge-b"];
+  await pass(3);
+  edges = ["edge-b"];
+  await pass(700);
+  expect(submitted).toEqual([]);
+  expect(warn.mock.calls.map(([facts]) => facts.edges)).toEqual([
+    ["edge-a", "edge-b"],
+    ["edge-b"],
+    ["edge-b"],
+  ]);
+  edges = [];
+  await pass(2);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", clusterVersion: 7 }]);
+});
+
+it("a new cluster, which has no edges yet, does not wait for any", async () => {
+  edges = null;
+  start();
+  await pass(1);
+  expect(behaviour).toBe(2);
+});
+
+it.each([
+  ["a new cluster", 1, []],
+  ["an upgraded cluster", 5, [[{ behaviour: 6 }, expect.stringContaining("the upgrade is complete")]]],
+])("only an upgrade is logged at level info: %s", async (_what, from, lines) => {
+  [behaviour, known] = [from, from + 1];
+  const info = vi.fn();
+  start({ ...silentLogger, info });
+  await pass(1);
+  expect(behaviour).toBe(from + 1);
+  expect(info.mock.calls).toEqual(lines);
+});

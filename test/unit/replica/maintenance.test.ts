@@ -1,0 +1,175 @@
+/** When retention has its rounds, and what they are told. */
+import { expect, it } from "vitest";
+import { ReplicaMaintenance, type SessionLoss } from "../../../src/services/retention/maintenance.js";
+import { RuleKeeper } from "../../../src/services/retention/rule-keeper.js";
+import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { MemoryMessageStore } from "../../support/memory-store.js";
+import { fixedTerms, NOT_POSTPONED } from "../../support/postponement.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { Driver } from "../state-machine/driver.js";
+import { open, subscribe } from "../state-machine/session-script.js";
+
+class Home {
+  readonly clock = new ManualClock();
+  readonly driver = new Driver();
+  readonly rounds: RetentionPolicy[] = [];
+  readonly losses: SessionLoss[] = [];
+  readonly failures: Error[] = [];
+  /** What a round does. */
+  round: (policy: RetentionPolicy) => Promise<Awaited<ReturnType<MessageStore["retain"]>>> = async () => ({
+    lostMessages: 0,
+    lost: new Map(),
+  });
+  readonly maintenance: ReplicaMaintenance;
+  checkpoints = 0;
+  replayBytes = 0;
+
+  constructor() {
+    const { driver } = this;
+    const home = this;
+    const store = new MemoryMessageStore();
+    store.retain = (policy) => {
+      this.rounds.push(policy);
+      return this.round(policy);
+    };
+    this.maintenance = new ReplicaMaintenance({
+      replica: {
+        get machine() {
+          return driver.machine;
+        },
+        get replayBytes() {
+          return home.replayBytes;
+        },
+        checkpoint: async () => {
+          this.checkpoints += 1;
+          this.replayBytes = 0;
+          driver.machine.takeChanges();
+        },
+        atCheckpoint: async (work) => work(await store.sync()),
+      },
+      store,
+      clock: this.clock,
+      checkpointPeriodMs: 500,
+      checkpointAt: { logBytes: 1_000, records: 3, ageMs: 30_000 },
+      retentionPeriodMs: 10_000,
+      rules: new RuleKeeper({
+        machine: () => driver.machine,
+        store,
+        clock: this.clock,
+        ...fixedTerms({ ageMs: 60_000, bytes: 1_000 }, () => this.clock.nowMs(), 2_000),
+        disks: () => new Map(),
+        isLeader: () => true,
+        submit: (command) => void driver.apply(command),
+      }),
+      gracePeriod: NOT_POSTPONED,
+      onSessionLoss: (loss) => this.losses.push(loss),
+      onFailed: (error) => this.failures.push(error),
+    });
+  }
+
+  /** Time passes, second by second, and whatever is under way comes to its end. */
+  async pass(seconds: number): Promise<void> {
+    for (let i = 0; i < seconds; i += 1) {
+      this.clock.advance(1_000);
+      for (let turn = 0; turn < 20; turn += 1) await Promise.resolve();
+    }
+  }
+}
+
+it("under traffic a checkpoint waits for enough log, enough records or its age, and follows the end of the traffic", async () => {
+  const home = new Home();
+  const busyFor = async (seconds: number) => {
+    for (let i = 0; i < seconds; i += 1) {
+      home.maintenance.applied();
+      await home.pass(1);
+    }
+    return home.checkpoints;
+  };
+  await home.maintenance.start();
+  expect(await busyFor(29)).toBe(0);
+  expect(await busyFor(1)).toBe(1);
+  home.replayBytes = 999;
+  home.driver.apply(publishOf("a", "x"), publishOf("b", "x"), publishOf("b", "x"));
+  expect(await busyFor(2)).toBe(1);
+  home.replayBytes = 1_000;
+  expect(await busyFor(2)).toBe(2);
+  home.driver.apply(publishOf("a", "x"), publishOf("b", "x"), publishOf("c", "x"));
+  expect(await busyFor(2)).toBe(3);
+  await home.pass(1);
+  expect(home.checkpoints).toBe(4);
+});
+
+it("retention has a round at the start and one every period; after a long one it rests ten times as long, up to half a minute", async () => {
+  const home = new Home();
+  await home.maintenance.start();
+  expect(home.rounds).toHaveLength(1);
+  await home.pass(30);
+  expect(home.rounds).toHaveLength(4);
+  home.round = async () => {
+    home.clock.spend(3_000);
+    return { lostMessages: 0, lost: new Map() };
+  };
+  await home.pass(10);
+  expect(home.rounds).toHaveLength(5);
+  await home.pass(29);
+  expect(home.rounds).toHaveLength(5);
+  await home.pass(10);
+  expect(home.rounds).toHaveLength(6);
+  home.round = async () => {
+    home.clock.spend(15_000);
+    return { lostMessages: 0, lost: new Map() };
+  };
+  while (home.rounds.length === 6) await home.pass(1);
+  await home.pass(41);
+  expect(home.rounds).toHaveLength(8);
+  await home.maintenance.stop();
+  expect(home.failures).toEqual([]);
+});
+
+it("nobody is asked what he needs when there is no session; a loss is told, with the sessions that have it", async () => {
+  const home = new Home();
+  await home.maintenance.start();
+  expect(home.rounds[0]).toMatchObject({ bytesMax: 1_000, heldBytesMax: 2_000 });
+  expect(home.rounds[0]).not.toHaveProperty("holds");
+  home.driver.apply(open("me"), open("other"), publishOf("a", "x"));
+  home.driver.apply(subscribe(1, 1, { filter: "a" }));
+  home.driver.apply(publishOf("a", "x"));
+  home.round = async ({ holds }) => {
+    const lost = new Map([[1, 2]]);
+    const gathered = holds?.(lost);
+    home.clock.turn();
+    expect((await gathered)?.(1, 1)).toBe(1);
+    return { lostMessages: 7, lost };
+  };
+  await home.pass(10);
+  expect(home.losses).toEqual([{ messages: 7, topics: 1, sessions: 1 }]);
+  expect(home.failures).toEqual([]);
+});
+
+it("a topic with its own retention is protected, and early removals add up in the report", async () => {
+  const home = new Home();
+  home.driver.apply(publishOf("a", "x"), {
+    kind: "create-topic",
+    topic: "b",
+    retention: { ageMs: 5 },
+    ifMissing: false,
+  });
+  home.round = async ({ onEarly }) => {
+    onEarly?.([
+      { topic: "a", isProtected: false, messages: 3, bytes: 30 },
+      { topic: "b", isProtected: true, messages: 1, bytes: 5 },
+    ]);
+    return { lostMessages: 0, lost: new Map() };
+  };
+  await home.maintenance.reclaim(0);
+  await home.maintenance.reclaim(0);
+  expect([1, 2].map((id) => home.rounds[0]?.topic(id))).toMatchObject([
+    { ageMs: 60_000, isProtected: false },
+    { ageMs: 5, isProtected: true },
+  ]);
+  expect(home.maintenance.report()).toMatchObject({
+    early: { node: { messages: 6, bytes: 60 }, topic: { messages: 2, bytes: 10 } },
+    latest: [{ topic: "b" }, { topic: "a" }],
+  });
+});

@@ -1,0 +1,58 @@
+/** The rules that all nodes decide by: they change for all at one entry, and a node that does not know them stops. */
+import { expect, it } from "vitest";
+import { limits } from "../../../src/base/limits/limits.js";
+import { NEWEST_CLUSTER_VERSION } from "../../../src/state-machine/cluster-version.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { fatalCodeOf } from "../../support/fatal-code.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { Driver } from "./driver.js";
+
+it("a group begins with the first, adopts another for ever, and never goes back", () => {
+  const driver = new Driver();
+  expect(driver.machine.clusterVersion).toBe(1);
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 1 });
+  expect(driver.machine.clusterVersion).toBe(2);
+  driver.checkpoint();
+  driver.restart();
+  expect(driver.machine.clusterVersion).toBe(2);
+});
+
+it("until then the state has the bytes of the first release", () => {
+  const driver = new Driver();
+  driver.apply({ kind: "create-topic", topic: "a", retention: {}, ifMissing: false }, publishOf("b", "x"));
+  driver.checkpoint();
+  expect(driver.records().map(({ key, value }) => `${key[0]}${value[0]}`)).toEqual(["m2", "o2", "t2", "t2"]);
+});
+
+it("a node that does not know the group's behaviour stops, by the log and by its store", () => {
+  const driver = new Driver();
+  const next = NEWEST_CLUSTER_VERSION + 1;
+  expect(fatalCodeOf(() => driver.apply({ kind: "adopt-behaviour", clusterVersion: next }))).toBe(
+    "command_version",
+  );
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: NEWEST_CLUSTER_VERSION });
+  driver.checkpoint();
+  const records = driver.records().map(({ key, value }) => {
+    if (key !== "m") return { key, value };
+    return { key, value: Buffer.concat([value.subarray(0, -1), Buffer.of(next)]) };
+  });
+  expect(fatalCodeOf(() => Machine.load(records))).toBe("store_version");
+});
+
+it("since the second there is more room for retained messages", () => {
+  const driver = new Driver();
+  const retain = (topic: string, bytes: number) =>
+    driver.result({
+      ...publishOf(topic, ""),
+      messages: publishOf(topic, "x".repeat(bytes), {}, { retain: true }).messages,
+    });
+  const half = limits.retainedBytesAtFirstMax / 2;
+  expect([retain("a", half), retain("b", half), retain("c", 1)]).toMatchObject([
+    { kind: "published" },
+    { kind: "published" },
+    { kind: "failed", code: "retained_full" },
+  ]);
+  driver.apply({ kind: "adopt-behaviour", clusterVersion: 2 });
+  expect(retain("c", 1)).toMatchObject({ kind: "published" });
+});

@@ -1,0 +1,175 @@
+/** What becomes due while the disks have no room for it, and the leader's mark that says so. */
+import { describe, expect, it } from "vitest";
+import { COPIES } from "../../../cluster/disk-pressure.js";
+import { decodeEnvelope } from "../../../src/commands/decode.js";
+import { markLacksCapacity } from "../../../src/commands/patch-header.js";
+import { DueMessageGate } from "../../../src/replica/due-message-gate.js";
+import { ADMISSION_SINCE } from "../../../src/state-machine/cluster-version.js";
+import type { Command, Envelope } from "../../../src/state-machine/command.js";
+import type { Applied } from "../../../src/state-machine/effects.js";
+import { DUE_BYTES_PER_ENVELOPE_MAX } from "../../../src/state-machine/needs.js";
+import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
+import { started } from "../consumers/script.js";
+import { delayOf } from "./delay-script.js";
+import { appended, type Driver } from "./driver.js";
+import { close, open, TICK, willOf } from "./session-script.js";
+import { presenceOf } from "./user-script.js";
+
+const MEGABYTE = new Uint8Array(1_000_000);
+const topicsOf = (applied: Applied): string[] => appended(applied).map(({ topic }) => topic.name);
+
+/** From a node of its own, so that the driver's sequences go on. */
+function onFullDisk(driver: Driver, ...commands: Command[]): Applied {
+  const sequence = driver.machine.origins.lastOf("9").sequence + 1;
+  return driver.applyEnvelope({
+    origin: "9",
+    incarnation: 1,
+    sequence,
+    timeMs: driver.timeMs,
+    lacksCapacity: true,
+    commands,
+  });
+}
+
+describe("without room", () => {
+  it("delays, wills and ends of presences wait, also across a restart, and then come in order", () => {
+    const driver = started();
+    driver.apply(
+      delayOf("second", "k", { delayMs: 2_000 }),
+      delayOf("first", "k"),
+      delayOf("cancelled", "k"),
+      open("passing", { expirySeconds: 0, will: willOf("will", { retain: true, expirySeconds: 60 }) }),
+      open("kept", { expirySeconds: 1, will: willOf("late-will", { delaySeconds: 9 }) }),
+      close(2, 1, { withWill: true }),
+      presenceOf("here", 1),
+      publishOf("large", "x"),
+      { kind: "release-presence", hold: 1 },
+    );
+    driver.timeMs += 5_000;
+    const applied = onFullDisk(
+      driver,
+      close(1, 1, { withWill: true }),
+      { kind: "cancel-delay", topic: "cancelled", key: "k" },
+      { kind: "delete-topic", topic: "large" },
+    );
+    expect([topicsOf(applied), applied.results.map(({ kind }) => kind)]).toEqual([
+      [],
+      ["done", "done", "done"],
+    ]);
+    // Sessions end all the same, because their backlog may be what fills the disk.
+    expect([driver.machine.sessions.size, driver.machine.nextDueMs(false)]).toEqual([0, 0]);
+    const hash = driver.machine.stateHash();
+    driver.checkpoint();
+    driver.restart();
+    expect(driver.machine.stateHash()).toBe(hash);
+    driver.timeMs += 120_000;
+    expect(topicsOf(onFullDisk(driver, TICK))).toEqual([]);
+    expect(topicsOf(driver.apply(TICK))).toEqual(["first", "second", "late-will", "will", "here"]);
+    expect(driver.machine.retainedOf("will", driver.timeMs)?.expiresAtMs).toBe(driver.timeMs + 60_000);
+    expect([driver.machine.wills.published, driver.machine.nextDueMs()]).toEqual([2, 0]);
+  });
+
+  it("a will still comes before its client's next connection", () => {
+    const driver = started();
+    const connect = open("plug", { will: willOf("plug/state", { retain: true }) });
+    driver.apply(connect);
+    onFullDisk(driver, close(1, 1, { withWill: true }));
+    onFullDisk(driver, connect, publishOf("plug/state", "online", {}, { retain: true }));
+    expect(topicsOf(driver.apply(TICK))).toEqual([]);
+    expect(String(driver.machine.retainedOf("plug/state", 0)?.payload)).toBe("online");
+    expect(driver.machine.wills.published).toBe(1);
+  });
+});
+
+describe("the wills of a node that has started again", () => {
+  const names = Array.from({ length: 20 }, (_, n) => `w${n}`);
+  const connects = names.map((name) => open(name, { will: willOf(name, { payload: MEGABYTE }) }));
+  function restarted(clusterVersion: number): Driver {
+    const driver = started({}, clusterVersion);
+    driver.apply(...connects);
+    driver.startAgain("1");
+    return driver;
+  }
+  const bytesOf = (applied: Applied): number => MEGABYTE.byteLength * appended(applied).length;
+
+  it("come a few megabytes at a time, in order", () => {
+    const driver = restarted(ADMISSION_SINCE);
+    const steps = [driver.apply({ kind: "node-up", mqtt: "" })];
+    while (driver.machine.nextDueMs() !== 0) steps.push(driver.apply(TICK));
+    expect(steps.flatMap(topicsOf)).toEqual(names);
+    expect(Math.max(...steps.map(bytesOf))).toBeLessThan(DUE_BYTES_PER_ENVELOPE_MAX + MEGABYTE.byteLength);
+  });
+
+  it("do not come all at once when their clients return", () => {
+    const applied = restarted(ADMISSION_SINCE).apply(...connects.toReversed());
+    expect(bytesOf(applied)).toBeLessThan(DUE_BYTES_PER_ENVELOPE_MAX + MEGABYTE.byteLength);
+    expect(applied.results[0]).toMatchObject({ code: "overloaded" });
+  });
+
+  it("came in one entry under behaviour 7", () => {
+    expect(topicsOf(restarted(7).apply({ kind: "node-up", mqtt: "" }))).toEqual(names);
+  });
+});
+
+describe("the leader's mark", () => {
+  const tick = encodeEnvelope(envelopeOf(TICK));
+
+  it("has these bytes, and no older version has it", () => {
+    const marked = markLacksCapacity(tick);
+    expect(Buffer.from(marked).toString("hex")).toBe(
+      "0808010000000300000000000000006c50c4a00100000200000000000000013156",
+    );
+    expect(decodeEnvelope(marked)).toEqual({ ...envelopeOf(TICK), lacksCapacity: true });
+    expect(codeOf(marked.with(0, 7))).toBe("invalid_command");
+    const timed: Envelope = { ...envelopeOf(TICK), lagMs: 0, deadline: { atMs: 5, follows: true } };
+    expect(decodeEnvelope(markLacksCapacity(encodeEnvelope(timed)))).toEqual({
+      ...timed,
+      lacksCapacity: true,
+    });
+  });
+
+  function leader(clusterVersion: number, freeBytes: number) {
+    const driver = started({}, clusterVersion);
+    driver.apply(...Array.from({ length: 30 }, (_, n) => delayOf("t", `${n}`, {}, { payload: MEGABYTE })));
+    driver.timeMs += 1_000;
+    const disk = { freeBytes };
+    const lines: string[] = [];
+    const log = (_: object, text: string): void => void lines.push(text);
+    const room = new DueMessageGate({
+      machine: () => driver.machine,
+      disk: () => ({ refuses: "nothing", isPaused: false, spareBytes: (COPIES * disk.freeBytes) / 2 }),
+      isLeader: () => true,
+      nowMs: () => driver.timeMs,
+      logger: { debug: log, info: log, warn: log, error: log, fatal: log },
+    });
+    return {
+      driver,
+      disk,
+      lines,
+      room,
+      lacksCapacity: () => decodeEnvelope(room.marked(tick)).lacksCapacity === true,
+    };
+  }
+
+  it("counts the entries that are not applied yet", () => {
+    const { driver, lacksCapacity } = leader(ADMISSION_SINCE, 20e6);
+    expect([lacksCapacity(), lacksCapacity(), lacksCapacity()]).toEqual([false, false, true]);
+    driver.apply(TICK);
+    expect([lacksCapacity(), lacksCapacity()]).toEqual([false, true]);
+  });
+
+  it("comes with no ticks, and with one line when the wait begins and one when it ends", () => {
+    const { driver, disk, lines, room } = leader(ADMISSION_SINCE, 0);
+    expect([room.nextDueMs(), room.nextDueMs(), lines]).toEqual([
+      0,
+      0,
+      [expect.stringContaining("wait for room")],
+    ]);
+    disk.freeBytes = 1e9;
+    expect([room.nextDueMs(), lines.length]).toEqual([driver.timeMs, 2]);
+  });
+
+  it("is not made while a member may be of the older release", () => {
+    expect(leader(7, 0).lacksCapacity()).toBe(false);
+  });
+});
