@@ -63,7 +63,7 @@ async function bundleLmdb(directory) {
 async function bundleThreads(stage, program) {
   const entryPoints = {
     "hash-worker": "src/services/security/hash-worker.js",
-    "chores-worker": "src/store/maintenance-worker.js",
+    "maintenance-worker": "src/store/maintenance-worker.js",
   };
   const { metafile } = await build({
     ...OPTIONS,

@@ -48,7 +48,7 @@ export const NAMES = {
   snapshots: "snapshots",
   /** The file that identifies the backup from which the data was restored. */
   restored: "restored",
-  /** The file that holds the state of retention's grace period. See postponement.ts. */
+  /** The file that holds the state of retention's grace period. See grace-period.ts. */
   retention: "retention.json",
 } as const;
 

@@ -109,7 +109,7 @@ export async function createStorage(
     runMaintenance: shadow
       ? inlineMaintenanceRunner({ disk, scheduler: systemScheduler })
       : new MaintenanceThread({
-          program: threadProgram("chores"),
+          program: threadProgram("maintenance"),
           onDied: ({ message: reason }) =>
             logger.warn({ reason }, "the thread that packs and checks files has ended; its work is repeated"),
         }).run,

@@ -100,7 +100,7 @@ export class MaintenanceThread {
   #start(): Worker {
     // Do not inherit the process's options, so that modules preloaded for the node do not run in this thread.
     const worker = new Worker(this.#options.program, {
-      name: "chores",
+      name: "maintenance",
       eval: true,
       execArgv: [],
       env: {},

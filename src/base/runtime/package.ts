@@ -18,7 +18,7 @@ export function packageRoot(): string | null {
  * Returns the source of a worker thread's script, built by build/bundle.js. Call it at startup, because an
  * upgrade may remove the files while the node runs.
  */
-export function threadProgram(name: "hash" | "chores"): string {
+export function threadProgram(name: "hash" | "maintenance"): string {
   return readFileSync(join(packageRoot() ?? "", "dist", `${name}-worker.cjs`), "utf8");
 }
 

@@ -18,7 +18,7 @@ export class Mover {
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
   readonly #level: Level;
-  readonly #isKept: boolean;
+  readonly #isPersistent: boolean;
   readonly #outbox: Outbox;
   #connection: MqttConnection | null = null;
   #isReady = false;
@@ -34,7 +34,7 @@ export class Mover {
     this.#chance = setting.world.chance.stream(`mover ${name}`);
     this.#nodes = nodes;
     this.#level = this.#chance.pick([4, 5] as const);
-    this.#isKept = this.#chance.of(0.5);
+    this.#isPersistent = this.#chance.of(0.5);
     this.#outbox = new Outbox(name, setting, this.#chance);
     this.#live();
   }
@@ -66,7 +66,7 @@ export class Mover {
     this.#hangUp();
     this.#wills += 1;
     const will = `${this.name}-w${this.#wills}`;
-    world.tell(this.name, `connects to n${life.id} with ${will}${this.#isKept ? "" : ", clean"}`);
+    world.tell(this.name, `connects to n${life.id} with ${will}${this.#isPersistent ? "" : ", clean"}`);
     const listener = {
       packet: (packet: Packet) => this.#heard(connection, packet),
       closed: () => this.#hangUp(),
@@ -77,10 +77,10 @@ export class Mover {
     connection.send({
       cmd: "connect",
       clientId: this.name,
-      clean: !this.#isKept,
+      clean: !this.#isPersistent,
       keepalive: 0,
       protocolVersion: this.#level,
-      properties: { sessionExpiryInterval: this.#isKept ? SESSION_NEVER_EXPIRES : 0 },
+      properties: { sessionExpiryInterval: this.#isPersistent ? SESSION_NEVER_EXPIRES : 0 },
       will: { topic: "keep/b", payload: Buffer.from(will), qos: 0 },
     });
     this.#wait(life);

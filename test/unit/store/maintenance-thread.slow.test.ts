@@ -17,7 +17,7 @@ const sparse = fleet(5_000, 8).all;
 async function filled(before?: (dir: string) => string) {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const deaths: string[] = [];
-  const program = `${before?.(dir)};${threadProgram("chores")}`;
+  const program = `${before?.(dir)};${threadProgram("maintenance")}`;
   const thread = new MaintenanceThread({ program, onDied: ({ message }) => deaths.push(message) });
   const store = new SegmentStore({
     dir,
@@ -75,7 +75,7 @@ it("packs the same bytes as in line, at whichever step its thread dies", async (
 async function indexed(before?: (dir: string) => string, harm?: (path: string) => void) {
   const dir = mkdtempSync(join(tmpdir(), "jangada-test-"));
   const [deaths, kinds] = [[] as Error[], [] as string[]];
-  const program = `${before?.(dir)};${threadProgram("chores")}`;
+  const program = `${before?.(dir)};${threadProgram("maintenance")}`;
   const thread = new MaintenanceThread({ program, onDied: (error) => deaths.push(error) });
   // Without a result the writer takes the index that it has in memory.
   const chores: MaintenanceRunner = (kind, job) => {
@@ -150,7 +150,7 @@ it("unpacks a large group for a reader of all topics, also if the first thread d
   })`;
   const deaths: Error[] = [];
   const thread = new MaintenanceThread({
-    program: `${dying};${threadProgram("chores")}`,
+    program: `${dying};${threadProgram("maintenance")}`,
     onDied: (error) => deaths.push(error),
   });
   const store = new SegmentStore({
