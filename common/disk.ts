@@ -4,11 +4,19 @@
  */
 import { systemCode } from "./errors.js";
 
-/** An open file. Positions and lengths are bytes. Errors are the system's own (`code` "EIO", "ENOSPC", ...). */
+/**
+ * An open file. Positions and lengths are bytes. Errors are the system's own (`code` "EIO", "ENOSPC", ...).
+ */
 export interface DiskFile {
-  /** Writes `parts` in sequence at `position`. Returns the bytes written, which may be fewer than all: see `writeFully`. */
+  /**
+   * Writes `parts` in sequence at `position`. Returns the bytes written, which may be fewer than all: see
+   * `writeFully`.
+   */
   write(parts: readonly Uint8Array[], position: number): Promise<number>;
-  /** Reads into `target` from `position`. Returns the bytes read, which may be fewer than the file has: see `readFully`. */
+  /**
+   * Reads into `target` from `position`. Returns the bytes read, which may be fewer than the file has: see
+   * `readFully`.
+   */
   read(target: Uint8Array, position: number): Promise<number>;
   /** A blocking version of `read`. It is needed because the Raft engine reads log entries synchronously. */
   readSync(target: Uint8Array, position: number): number;

@@ -205,8 +205,8 @@ export class SegmentPool {
   }
 
   /**
-   * Creates and syncs a zero-filled file, and returns its path. If `inBackground` is true, syncs and may pause
-   * after each MiB, and ends early when the pool is stopped.
+   * Creates and syncs a zero-filled file, and returns its path. If `inBackground` is true, syncs and may
+   * pause after each MiB, and ends early when the pool is stopped.
    */
   async #fill(capacity: number, inBackground: boolean): Promise<string> {
     const path = this.#nextPath("tmp");

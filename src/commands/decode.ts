@@ -18,8 +18,8 @@ const COMMAND_BYTES_MIN = 1;
 const CODES = codeTable(COMMAND_RULES.map(({ codec }) => codec));
 
 /**
- * Decodes the output of `EnvelopeEncoder`. Payloads are views of `bytes`, which must not change afterwards. Throws
- * `FatalError` `invalid_command` for malformed bytes, `command_version` for those of a newer version.
+ * Decodes the output of `EnvelopeEncoder`. Payloads are views of `bytes`, which must not change afterwards.
+ * Throws `FatalError` `invalid_command` for malformed bytes, `command_version` for those of a newer version.
  */
 export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const reader = new ByteReader(bytes, "invalid_command");

@@ -115,7 +115,9 @@ export class EnvelopeEncoder {
     this.#clusterVersion = Math.max(this.#clusterVersion, since(command));
   }
 
-  /** Encodes a publish command. This hot path uses `PUBLISH_RULES` directly instead of looking up the codec. */
+  /**
+   * Encodes a publish command. This hot path uses `PUBLISH_RULES` directly instead of looking up the codec.
+   */
   #encodePublish(command: PublishCommand): void {
     const { codec, since } = PUBLISH_RULES;
     this.#writer.byte(codec.code[0]);

@@ -353,7 +353,10 @@ export class LogClock implements Clock {
     if (monotonicMs - this.#lookedMonotonicMs >= CHECK_PERIOD_MS) this.#checkClocks();
   }
 
-  /** Returns how much further the wall clock has advanced than the monotonic clock since the last `#checkClocks`. */
+  /**
+   * Returns how much further the wall clock has advanced than the monotonic clock since the last
+   * `#checkClocks`.
+   */
   #wallGainMs(): number {
     return this.#options.clock.nowMs() - this.#lookedWallMs - (this.#monotonicMs - this.#lookedMonotonicMs);
   }

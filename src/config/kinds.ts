@@ -87,8 +87,8 @@ export function bytes(least: number, most = Number.MAX_SAFE_INTEGER): SettingKin
 export const TIMER_SETTING_MS_MAX = 24 * DAY_MS;
 
 /**
- * Returns the setting type for a duration from `leastMs` to `mostMs`. Pass `TIMER_SETTING_MS_MAX` as the maximum if
- * the value sets a timer.
+ * Returns the setting type for a duration from `leastMs` to `mostMs`. Pass `TIMER_SETTING_MS_MAX` as the
+ * maximum if the value sets a timer.
  */
 export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): SettingKind<number> {
   const upTo = mostMs === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatDurationMs(mostMs)}`;
@@ -214,7 +214,8 @@ function originIn(text: string): string | undefined {
   const { protocol, host, origin } = new URL(place);
   // Require a host with at most one `*` wildcard.
   if (host === "" || host.split("*").length > 2) return undefined;
-  // `URL` gives app schemes (`capacitor:`, `chrome-extension:`) an opaque origin, but the apps send scheme and host.
+  // `URL` gives app schemes (`capacitor:`, `chrome-extension:`) an opaque origin, but the apps send scheme
+  // and host.
   return (origin === "null" ? `${protocol}//${host.toLowerCase()}` : origin) + anyPort;
 }
 

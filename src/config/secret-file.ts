@@ -52,7 +52,10 @@ export function readClusterSecret(path: string): ClusterSecret {
   return { bytes, warning: warnings.join("; ") || null };
 }
 
-/** Reads `--login-secret-file`, without the white space around the secret. Throws and warns as `readClusterSecret` does. */
+/**
+ * Reads `--login-secret-file`, without the white space around the secret. Throws and warns as
+ * `readClusterSecret` does.
+ */
 export function readLoginSecret(path: string): { readonly text: string; readonly warning: string | null } {
   const file = { flag: "--login-secret-file", path };
   const { content, mode, isOwn } = readProtectedFile(file);

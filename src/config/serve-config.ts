@@ -85,7 +85,10 @@ export interface ServeConfig {
   readonly loginCacheMs: number;
   readonly loginConcurrency: number;
   readonly autoCreate: boolean;
-  /** "fsync": a commit is on disk before it is acknowledged; "os": it is in the page cache (lost on power failure). */
+  /**
+   * "fsync": a commit is on disk before it is acknowledged; "os": it is in the page cache (lost on power
+   * failure).
+   */
   readonly durability: "fsync" | "os";
   readonly logLevel: LogLevel;
   readonly payloadBytesMax: number;

@@ -1,6 +1,6 @@
 /**
- * Transports monitoring requests (see `NodeQuery`) and their responses between members, edges and workers. This
- * file contains only wiring.
+ * Transports monitoring requests (see `NodeQuery`) and their responses between members, edges and workers.
+ * This file contains only wiring.
  */
 import type { CallParams } from "../../cluster/transport/transport.js";
 import type { LinkResponse } from "../replica/feed/link.js";

@@ -208,7 +208,10 @@ function workersNode(core: Core, front: Front): WorkersNode {
   };
 }
 
-/** Opens the HTTP port before the core, which may wait for other nodes, so that health checks are answered meanwhile. */
+/**
+ * Opens the HTTP port before the core, which may wait for other nodes, so that health checks are answered
+ * meanwhile.
+ */
 async function listenThenStartCore(
   front: Front,
   directory: DataDirectory,

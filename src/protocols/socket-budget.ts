@@ -1,6 +1,6 @@
 /**
- * Limits the sockets of all protocol servers together. A node that has no file descriptor left for its log must stop, so clients
- * get the process's limit minus a reserve for the node's own files.
+ * Limits the sockets of all protocol servers together. A node that has no file descriptor left for its log
+ * must stop, so clients get the process's limit minus a reserve for the node's own files.
  */
 export class SocketBudget {
   readonly socketsMax: number;

@@ -102,8 +102,8 @@ export interface SessionListener {
 export type AccessListener = (isTouched: (identity: Identity) => boolean) => void;
 
 /**
- * Read-only queries on the replicated state, as declared by each feature. `clusterVersion` is the current cluster
- * version.
+ * Read-only queries on the replicated state, as declared by each feature. `clusterVersion` is the current
+ * cluster version.
  */
 export type StateQueries = Queries & { readonly clusterVersion: number };
 

@@ -42,7 +42,10 @@ export interface JoinTicket {
  * rejects with `JangadaError` `no_leader` if no leader is found in time.
  */
 export interface ClusterControl {
-  /** Resolves when everything that was committed anywhere before the call is applied here (ReadIndex, Raft thesis section 6.4). */
+  /**
+   * Resolves when everything that was committed anywhere before the call is applied here (ReadIndex, Raft
+   * thesis section 6.4).
+   */
   readBarrier(): Promise<void>;
   /**
    * Returns the cluster status as the leader sees it. With `local`, returns this node's view without waiting;

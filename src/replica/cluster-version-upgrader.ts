@@ -1,7 +1,7 @@
 /**
- * Raises the cluster version (state-machine/cluster-version.ts) once every member and every live edge supports a
- * newer one. The leader polls the members and needs a response from all, because an absent member may come
- * back with its old release.
+ * Raises the cluster version (state-machine/cluster-version.ts) once every member and every live edge
+ * supports a newer one. The leader polls the members and needs a response from all, because an absent member
+ * may come back with its old release.
  */
 
 import type { Cancel, Clock } from "../base/runtime/clock.js";

@@ -1,6 +1,6 @@
 /**
- * A node's implementation of `NodeBroker`. It adds local information to each command, runs admission control, and
- * passes the command to the submitter.
+ * A node's implementation of `NodeBroker`. It adds local information to each command, runs admission control,
+ * and passes the command to the submitter.
  */
 
 import type { Identity } from "../base/access/model.js";

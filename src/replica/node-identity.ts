@@ -31,7 +31,9 @@ export interface NodeIdentity {
    * copied.
    */
   readonly place: string;
-  /** Whether the directory was detected as a copy, and `handleCopiedDirectory` has not finished handling that. */
+  /**
+   * Whether the directory was detected as a copy, and `handleCopiedDirectory` has not finished handling that.
+   */
   readonly isCopy: boolean;
 }
 

@@ -167,7 +167,10 @@ export class Replica implements StateMachine {
     this.#pendingErasure = new PendingErasure(this.#machine);
   }
 
-  /** Loads the last checkpoint. Throws `directory_locked`, `store_corrupt`, `store_version`, `memory_too_small`. */
+  /**
+   * Loads the last checkpoint. Throws `directory_locked`, `store_corrupt`, `store_version`,
+   * `memory_too_small`.
+   */
   async open(): Promise<void> {
     await this.#options.stateStore.open();
     this.#load();

@@ -63,7 +63,10 @@ export async function writeStateFile(
   return writtenBytes;
 }
 
-/** The records of a snapshot's state file, in chunks. Throws `snapshot_corrupt` when the file ends inside a record. */
+/**
+ * The records of a snapshot's state file, in chunks. Throws `snapshot_corrupt` when the file ends inside a
+ * record.
+ */
 export async function* readStateFile(source: SnapshotSource): AsyncIterable<readonly StateRecord[]> {
   const file = source.files.find(({ name }) => name === STATE_FILE);
   if (file === undefined) throw new ClusterError("snapshot_corrupt", `the snapshot has no ${STATE_FILE}`);

@@ -1,8 +1,8 @@
 /**
  * A service is the part of a feature that needs a member's disk, clock or peers. The state machine may use
- * none of these, so the replicated part is declared separately (state-machine/feature.ts). src/node/maintenance.ts
- * lists the services and calls these methods. Routes reach a service's other methods through
- * `NodeServices.ofMember`.
+ * none of these, so the replicated part is declared separately (state-machine/feature.ts).
+ * src/node/maintenance.ts lists the services and calls these methods. Routes reach a service's other methods
+ * through `NodeServices.ofMember`.
  */
 
 import type { Metrics } from "../base/runtime/metrics.js";

@@ -334,7 +334,9 @@ export class EffectList {
   patchedBytesByUser: Map<string, number> | null = null;
   /** The total size of the will messages published in this batch. */
   willBytes = 0;
-  /** Whether the leader reported that the disks have no space for due messages. See `Envelope.lacksCapacity`. */
+  /**
+   * Whether the leader reported that the disks have no space for due messages. See `Envelope.lacksCapacity`.
+   */
   lacksCapacity = false;
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];

@@ -2,8 +2,8 @@
  * The interface for long-running maintenance tasks on the message store's files.
  *
  * A task takes plain values and file names, and produces temporary files or a result. It can therefore run in
- * another thread (maintenance-thread.ts) and be retried. Only the store makes decisions and renames files into
- * place.
+ * another thread (maintenance-thread.ts) and be retried. Only the store makes decisions and renames files
+ * into place.
  */
 
 import type { Pace } from "../../common/disk.js";

@@ -235,8 +235,8 @@ export interface SubscribeRequest {
    */
   readonly after: number | null;
   /**
-   * The filter changes to apply during replay, as in `FilterTimeline`. Used for a session whose cursor lies before
-   * its latest subscription changes.
+   * The filter changes to apply during replay, as in `FilterTimeline`. Used for a session whose cursor lies
+   * before its latest subscription changes.
    */
   readonly changes?: readonly FilterChange[];
 }

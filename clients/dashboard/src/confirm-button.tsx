@@ -7,8 +7,8 @@ import { Prose } from "./prose.js";
 interface ConfirmButtonProps {
   readonly label: string;
   /**
-   * The labels of the confirm button (`confirmLabel`) and the dismiss button (`dismissLabel`). Override them if the action
-   * itself is called "Cancel".
+   * The labels of the confirm button (`confirmLabel`) and the dismiss button (`dismissLabel`). Override them
+   * if the action itself is called "Cancel".
    */
   readonly confirmLabel?: string;
   readonly dismissLabel?: string;

@@ -1,4 +1,7 @@
-/** The back end: the offline alarm and the nightly report. It keeps no state, so it can restart or run in several copies. */
+/**
+ * The back end: the offline alarm and the nightly report. It keeps no state, so it can restart or run in
+ * several copies.
+ */
 import { thermostatOf, topicOf } from "./model.js";
 
 /** @typedef {import("jangada").Jangada} Jangada */

@@ -1,4 +1,7 @@
-/** Starts the whole product in one process: the broker, the back end, the web server and four simulated thermostats. */
+/**
+ * Starts the whole product in one process: the broker, the back end, the web server and four simulated
+ * thermostats.
+ */
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -108,8 +108,8 @@ function durationOf(time: number | string | undefined): string | undefined {
 }
 
 /**
- * The number of random bytes in the key that `checkDelaySupport` probes with, which must not match any pending
- * message.
+ * The number of random bytes in the key that `checkDelaySupport` probes with, which must not match any
+ * pending message.
  */
 const UNUSED_KEY_BYTES = 16;
 

@@ -3,7 +3,10 @@
  * and network errors.
  */
 
-/** Codes that the client itself produces. All others come from a node and are listed in docs/reference/errors.md. */
+/**
+ * Codes that the client itself produces. All others come from a node and are listed in
+ * docs/reference/errors.md.
+ */
 export type ClientErrorCode =
   /** No node could be reached, or the connection was lost. */
   | "unreachable"

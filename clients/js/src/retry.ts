@@ -16,7 +16,10 @@ export interface RetryPolicy {
   readonly unknownOutcome?: (last: JangadaError, earlier: JangadaError) => JangadaError;
 }
 
-/** Runs `task` until it succeeds or the policy gives up. Throws the signal's reason on abort, else the last failure. */
+/**
+ * Runs `task` until it succeeds or the policy gives up. Throws the signal's reason on abort, else the last
+ * failure.
+ */
 export async function retrying<Result>(
   task: () => Promise<Result>,
   { waitMs, unknownOutcome = withUnknownOutcome }: RetryPolicy,

@@ -3,7 +3,9 @@ import { JangadaError, type SchemaIssue } from "./errors.js";
 import type { Cancellable } from "./managing.js";
 import type { TopicMessage } from "./message.js";
 
-/** A validator that follows Standard Schema 1 (standardschema.dev), as those of zod, Valibot and ArkType do. */
+/**
+ * A validator that follows Standard Schema 1 (standardschema.dev), as those of zod, Valibot and ArkType do.
+ */
 export interface Schema<Input = unknown, Output = Input> {
   readonly "~standard": {
     readonly version: 1;

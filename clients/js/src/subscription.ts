@@ -25,7 +25,10 @@ export interface LoopOptions {
   readonly signal?: AbortSignal;
   /** Called when the connection opens or is lost. The client reconnects automatically. */
   readonly onConnection?: (state: ConnectionState) => void;
-  /** How long `await` waits for the first connection before it throws, in milliseconds. By default it keeps trying. */
+  /**
+   * How long `await` waits for the first connection before it throws, in milliseconds. By default it keeps
+   * trying.
+   */
   readonly timeoutMs?: number;
 }
 

@@ -96,7 +96,9 @@ export class Topics {
     await awaitRemoval(this.#ask({ method: "DELETE", path: topicPath(name), signal }), "topic_not_found");
   }
 
-  /** Deletes all topics whose names begin with `prefix`, which must not be empty; `preview` only counts them. */
+  /**
+   * Deletes all topics whose names begin with `prefix`, which must not be empty; `preview` only counts them.
+   */
   async deleteByPrefix(
     prefix: string,
     options: Cancellable & { readonly preview?: boolean } = {},

@@ -41,7 +41,10 @@ export function overlap(a: string, b: string): string | null {
   return both.join("/") || null;
 }
 
-/** Whether `outer` matches every topic that `inner` matches. Allocates nothing, because one SUBSCRIBE may have 100,000 filters. */
+/**
+ * Whether `outer` matches every topic that `inner` matches. Allocates nothing, because one SUBSCRIBE may have
+ * 100,000 filters.
+ */
 export function covers(outer: string, inner: string): boolean {
   if (!filterMatches(outer, inner)) return false;
   // The check above treats `inner` as a topic name, so its trailing `#` also matches a `+`. Rule that out,

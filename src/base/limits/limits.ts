@@ -764,7 +764,10 @@ export const limits = Object.freeze({
    */
   sessionBacklogBytes: 1024 * MIB,
 
-  /** How long a shutdown waits for its clients' `close-session` commands to commit; long enough for an election. */
+  /**
+   * How long a shutdown waits for its clients' `close-session` commands to commit; long enough for an
+   * election.
+   */
   sessionsCloseMs: 3_000,
   /** The maximum duration of a graceful shutdown, from SIGTERM to exit. */
   shutdownMs: 10_000,

@@ -44,7 +44,10 @@ export function systemUptimeMs(): number {
 /** The longest delay that Node's timers support. */
 export const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** Keeps the process alive until cancelled. A process that waits only for timers of `Clock` would exit silently. */
+/**
+ * Keeps the process alive until cancelled. A process that waits only for timers of `Clock` would exit
+ * silently.
+ */
 export function keepAlive(): Cancel {
   const timer = setInterval(() => undefined, TIMER_MS_MAX);
   return () => clearInterval(timer);

@@ -125,8 +125,8 @@ const LOOPBACK = /^((.+\.)?localhost\.?|127(\.\d+){3}|0\.0\.0\.0|\[::1?\]|\[::ff
 const directAgents: Record<string, Agent> = {};
 
 /**
- * Returns Node's global agent, which uses the proxy of NODE_USE_ENV_PROXY, unless the server is on this machine.
- * A proxy would see the credentials, and would reach its own loopback address instead of ours.
+ * Returns Node's global agent, which uses the proxy of NODE_USE_ENV_PROXY, unless the server is on this
+ * machine. A proxy would see the credentials, and would reach its own loopback address instead of ours.
  */
 export async function agentFor(url: URL, isLocal = false): Promise<Agent> {
   // Import node:https lazily, because loading TLS would slow the startup of every CLI command.

@@ -75,7 +75,10 @@ export interface Metrics {
   gauge(name: string, help: string, read: () => number): void;
   /** Adds a gauge with one label that is read at each scrape. */
   gauges(name: string, help: string, label: string, read: () => Labelled | Promise<Labelled>): void;
-  /** Adds a counter with one label whose totals the caller keeps, read at each scrape. A lower value counts as a reset. */
+  /**
+   * Adds a counter with one label whose totals the caller keeps, read at each scrape. A lower value counts as
+   * a reset.
+   */
   totals(name: string, help: string, label: string, read: () => Labelled): void;
   /** Adds the event loop delay gauges. `take` is called once per scrape. */
   loopDelays(take: () => EventLoopDelays): void;

@@ -1,4 +1,7 @@
-/** Validation and matching of topic names and filters (MQTT 3.1.1, 4.7). The limits on length and depth are our own. */
+/**
+ * Validation and matching of topic names and filters (MQTT 3.1.1, 4.7). The limits on length and depth are
+ * our own.
+ */
 import { limits } from "../limits/limits.js";
 
 const SLASH = 0x2f;
@@ -31,8 +34,9 @@ export function levels(text: string): number {
 const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
 
 /**
- * Whether a name is free of characters that a receiver may treat as malformed (MQTT 5.0, 1.5.4). Such a topic, created
- * over HTTP, would disconnect strict subscribers and corrupt log lines, event streams and access lists.
+ * Whether a name is free of characters that a receiver may treat as malformed (MQTT 5.0, 1.5.4). Such a
+ * topic, created over HTTP, would disconnect strict subscribers and corrupt log lines, event streams and
+ * access lists.
  */
 export function isPrintable(name: string): boolean {
   return !UNPRINTABLE.test(name);
@@ -134,8 +138,9 @@ export const ANY_SUFFIX = "#";
 export const DEAD_PREFIX = "$dead/";
 
 /**
- * Whether a cache may keep this topic's messages. A dead letter is the only message that can change: it loses its
- * payload when its source topic is deleted. Only a member's store checks that, so every read must go there.
+ * Whether a cache may keep this topic's messages. A dead letter is the only message that can change: it loses
+ * its payload when its source topic is deleted. Only a member's store checks that, so every read must go
+ * there.
  */
 export function isCacheable({ name }: { readonly name: string }): boolean {
   return !name.startsWith(DEAD_PREFIX);
@@ -161,7 +166,10 @@ export function bridgeOf(name: string): string | null {
   return BRIDGE_STATE.exec(name)?.[1] ?? null;
 }
 
-/** Whether `filter` may be subscribed to: `#` last and alone in its level, `+` alone in its level (MQTT-4.7.1-2, 4.7.1-3). */
+/**
+ * Whether `filter` may be subscribed to: `#` last and alone in its level, `+` alone in its level
+ * (MQTT-4.7.1-2, 4.7.1-3).
+ */
 export function isTopicFilter(filter: string): boolean {
   return isPlausible(filter) && !MISPLACED_WILDCARD.test(filter);
 }
@@ -169,7 +177,10 @@ export function isTopicFilter(filter: string): boolean {
 /** Matches a `#` or `+` that is not alone in its level, or a `#` that is not the last level. */
 export const MISPLACED_WILDCARD = /[^/][#+]|[#+][^/]|#\//;
 
-/** Whether a shared subscription may have this name: not empty, without a separator or a wildcard (MQTT-4.8.2-1, MQTT-4.8.2-2). */
+/**
+ * Whether a shared subscription may have this name: not empty, without a separator or a wildcard
+ * (MQTT-4.8.2-1, MQTT-4.8.2-2).
+ */
 export function isShareName(name: string): boolean {
   return isPlausible(name) && !isWildcard(name) && !name.includes("/");
 }

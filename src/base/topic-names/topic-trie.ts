@@ -1,7 +1,7 @@
 /**
- * Finds all filters that match a name, in time proportional to the name's depth. Exact filters are in a map; wildcard
- * filters form a tree by level, which branches only where two filters differ, so it has no more branches than filters. A
- * test compares it with `filterMatches`.
+ * Finds all filters that match a name, in time proportional to the name's depth. Exact filters are in a map;
+ * wildcard filters form a tree by level, which branches only where two filters differ, so it has no more
+ * branches than filters. A test compares it with `filterMatches`.
  */
 import { type Held, valuesOf, withoutValue, withValue } from "./small-set.js";
 import { filterMatches, isWildcard } from "./topic-name.js";

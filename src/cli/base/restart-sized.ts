@@ -21,9 +21,9 @@ type Execve = (file: string, argv: readonly string[], env: NodeJS.ProcessEnv) =>
 const TIES = /--inspect|--(?:experimental-)?permission|AUTHBIND_LIB|\/(?:dev|proc\/self)\/fd\//;
 
 /**
- * Replaces this process with one that has the Node.js options from `tuneStartupOptions`. Returns only if the options
- * are already set or the process cannot be replaced. Call it before using any standard stream, because that
- * changes the stream's mode.
+ * Replaces this process with one that has the Node.js options from `tuneStartupOptions`. Returns only if the
+ * options are already set or the process cannot be replaced. Call it before using any standard stream,
+ * because that changes the stream's mode.
  */
 export function restartSized(): void {
   const { execve } = process as { execve?: Execve };

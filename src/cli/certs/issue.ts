@@ -1,4 +1,7 @@
-/** Makes X.509 certificates (RFC 5280) with P-256 or RSA keys. Only `jangada certs` loads this file and its library. */
+/**
+ * Makes X.509 certificates (RFC 5280) with P-256 or RSA keys. Only `jangada certs` loads this file and its
+ * library.
+ */
 import "reflect-metadata";
 import { createPublicKey, type KeyObject, randomBytes, webcrypto } from "node:crypto";
 import { isIP } from "node:net";

@@ -15,7 +15,10 @@ const IDLE_MAX = 256;
  */
 const IDLE_MS_MAX = 30_000;
 
-/** Request options with the extra fields that `ConnectionPool` needs. Node passes a request's options to its agent. */
+/**
+ * Request options with the extra fields that `ConnectionPool` needs. Node passes a request's options to its
+ * agent.
+ */
 interface Options extends ClientRequestArgs {
   readonly origin: string;
   readonly connecting: ConnectionAttempt;

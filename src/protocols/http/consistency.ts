@@ -1,6 +1,7 @@
 /**
- * Read consistency. A follower may lag behind writes that another node has acknowledged, so management reads wait until
- * it has caught up, unless `?consistency=local` is given. Streams and history do not wait; they report their position.
+ * Read consistency. A follower may lag behind writes that another node has acknowledged, so management reads
+ * wait until it has caught up, unless `?consistency=local` is given. Streams and history do not wait; they
+ * report their position.
  */
 
 import * as z from "zod";

@@ -108,7 +108,10 @@ export interface MemberServices {
   readonly eraser: Pick<Eraser, "askAll">;
   /** Lists the edges and workers of the whole cluster. */
   allEdges(): Promise<readonly EdgeView[]>;
-  /** Streams a backup of the applied state, whose newest message has `eventId`. The state is pinned before the first `send`. */
+  /**
+   * Streams a backup of the applied state, whose newest message has `eventId`. The state is pinned before the
+   * first `send`.
+   */
   backup(eventId: string, send: (bytes: Uint8Array) => Promise<void>): Promise<void>;
 }
 

@@ -24,8 +24,8 @@ function shouldReconnect({ headers }: IncomingMessage, { status }: HttpProblem):
 }
 
 /**
- * Makes a stream client reconnect. An `EventSource` gives up at any status but 200 (WHATWG HTML, 9.2.3), and proxies
- * turn a broken connection into 502, so it gets an empty stream. Other clients are disconnected.
+ * Makes a stream client reconnect. An `EventSource` gives up at any status but 200 (WHATWG HTML, 9.2.3), and
+ * proxies turn a broken connection into 502, so it gets an empty stream. Other clients are disconnected.
  */
 function makeReconnect(
   request: IncomingMessage,
@@ -92,7 +92,10 @@ export function refuseUnread(
   request.resume();
 }
 
-/** Refuses a pipelined request. The connection closes a second after the response, since any number of requests may follow. */
+/**
+ * Refuses a pipelined request. The connection closes a second after the response, since any number of
+ * requests may follow.
+ */
 export function refuseWaiting(
   clock: Clock,
   response: ServerResponse,

@@ -1,4 +1,7 @@
-/** Errors as `application/problem+json` (RFC 9457). Each code has one status; stacks, paths and causes go only to the log. */
+/**
+ * Errors as `application/problem+json` (RFC 9457). Each code has one status; stacks, paths and causes go only
+ * to the log.
+ */
 import { STATUS_CODES } from "node:http";
 import * as z from "zod";
 import { ERROR_CODES, type ErrorCode, JangadaError, REQUEST_ERRORS } from "../../base/errors.js";

@@ -1,4 +1,7 @@
-/** Reads the application protocols that a client offers (ALPN, RFC 7301) from the first record of its TLS handshake. */
+/**
+ * Reads the application protocols that a client offers (ALPN, RFC 7301) from the first record of its TLS
+ * handshake.
+ */
 
 /**
  * The byte offset of the session id in a ClientHello. It follows the record header, handshake header, version

@@ -116,7 +116,10 @@ export class Ports {
     }
   }
 
-  /** Stops listening and drops the connections that have not reached the protocol server. Resolves when the protocol server has closed the others. */
+  /**
+   * Stops listening and drops the connections that have not reached the protocol server. Resolves when the
+   * protocol server has closed the others.
+   */
   close(): Promise<unknown> {
     this.#closed ??= new Promise<void>((resolve) => {
       for (const server of this.#servers) server.close();

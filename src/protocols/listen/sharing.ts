@@ -17,7 +17,10 @@ export interface BoundAddress {
 export interface ConnectionDispatcher {
   /** Called when a port has been opened. `servers` holds one listening server per bound address. */
   opened(name: PortName, bound: BoundAddress, servers: readonly Server[], use: PortUse): void;
-  /** Passes the paused socket to a worker and destroys it, or calls `keep`, after which this process serves it. */
+  /**
+   * Passes the paused socket to a worker and destroys it, or calls `keep`, after which this process serves
+   * it.
+   */
   give(name: PortName, socket: Socket, keep: () => void): void;
 }
 

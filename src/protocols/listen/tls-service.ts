@@ -165,7 +165,10 @@ export class TlsService {
  */
 export class HandshakeQueue {
   readonly #clock: Clock;
-  /** One queue for each protocol. They take turns, so that a health check over HTTPS does not wait behind thousands of MQTT devices. */
+  /**
+   * One queue for each protocol. They take turns, so that a health check over HTTPS does not wait behind
+   * thousands of MQTT devices.
+   */
   readonly #queues = new Map<string, AdaptiveLifo>();
 
   constructor(clock: Clock) {

@@ -22,8 +22,9 @@ import { PacketRefused } from "./packets/refusal.js";
 import { logRefused } from "./refusal-notices.js";
 
 /**
- * Authenticates a CONNECT, and then calls `onAuthenticated` or rejects the connection. If the check is asynchronous,
- * reading pauses, and `onWait` is called with the pending check. `onWait` may throw to reject the connection.
+ * Authenticates a CONNECT, and then calls `onAuthenticated` or rejects the connection. If the check is
+ * asynchronous, reading pauses, and `onWait` is called with the pending check. `onWait` may throw to reject
+ * the connection.
  */
 export function authenticateConnect(
   context: ServerContext,

@@ -37,8 +37,8 @@ const CLOSED: DisconnectReason = {
 };
 
 /**
- * Reasons to pause reading, as bits that are set and cleared independently. A pause takes effect after the current packet, even in the middle
- * of a chunk.
+ * Reasons to pause reading, as bits that are set and cleared independently. A pause takes effect after the
+ * current packet, even in the middle of a chunk.
  */
 export const Pause = {
   /** Reading is paused because too many of the client's publishes are waiting for commit. */

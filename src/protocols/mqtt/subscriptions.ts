@@ -114,8 +114,8 @@ export class Subscriptions {
   }
 
   /**
-   * Adds a local subscription, or replaces the one with the same filter (MQTT-3.8.4-3). If `hasHistory` is true,
-   * its retained messages are sent as part of the history replay.
+   * Adds a local subscription, or replaces the one with the same filter (MQTT-3.8.4-3). If `hasHistory` is
+   * true, its retained messages are sent as part of the history replay.
    */
   add(options: SubscriptionOptions, hasHistory: boolean): void {
     const { filter } = options;

@@ -125,8 +125,8 @@ function filtersOf(filters: readonly string[]): FilterSet {
 }
 
 /**
- * Returns the selection `topics` without the topic ids in `excluded`. The store's topic index then lets a read
- * skip a long backlog of the excluded topics.
+ * Returns the selection `topics` without the topic ids in `excluded`. The store's topic index then lets a
+ * read skip a long backlog of the excluded topics.
  */
 function without(topics: TopicSelection, excluded: ReadonlyMap<number, unknown>): TopicSelection {
   if ("ids" in topics) return { ids: topics.ids.filter((id) => !excluded.has(id)) };

@@ -40,8 +40,8 @@ export class Scrubber {
   readonly #options: ScrubberOptions;
   #running: Promise<void> | null = null;
   /**
-   * The number of scrub passes requested through `ask`. `#completed` counts the requests made before the start
-   * of the most recently finished pass.
+   * The number of scrub passes requested through `ask`. `#completed` counts the requests made before the
+   * start of the most recently finished pass.
    */
   #requested = 0;
   #completed = 0;

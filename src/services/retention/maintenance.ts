@@ -163,8 +163,8 @@ export class ReplicaMaintenance {
   }
 
   /**
-   * Runs a retention round now that reclaims even small amounts of space, writing at most about `freeSpaceBytes`.
-   * Rejects on a disk error.
+   * Runs a retention round now that reclaims even small amounts of space, writing at most about
+   * `freeSpaceBytes`. Rejects on a disk error.
    */
   reclaim(freeSpaceBytes: number): Promise<RewriteOutcome> {
     return this.#inTurn(async () => {

@@ -32,7 +32,9 @@ export interface LoginQuestion {
 
 export interface LoginGrant {
   readonly right: "read" | "write";
-  /** A topic filter, in which `%u` stands for the user, `%c` for the client id and `%%` for a percent sign. */
+  /**
+   * A topic filter, in which `%u` stands for the user, `%c` for the client id and `%%` for a percent sign.
+   */
   readonly filter: string;
 }
 

@@ -75,8 +75,8 @@ export class UserAccount {
   /** The revision of the access rules from which `limits` was taken. */
   revision = 0;
   /**
-   * The user's usage on the node's other processes. It is set only while the callback of `UsageTracker.withCapacity`
-   * runs.
+   * The user's usage on the node's other processes. It is set only while the callback of
+   * `UsageTracker.withCapacity` runs.
    */
   elsewhere = NONE;
   /**
@@ -281,8 +281,8 @@ export class UsageTracker {
 
   /**
    * Runs `work` with the user's node-wide usage available. `work` must synchronously check the limits with
-   * `hasCapacity` and take at most `wanted`. It runs immediately unless other processes may be using part of a
-   * limit.
+   * `hasCapacity` and take at most `wanted`. It runs immediately unless other processes may be using part of
+   * a limit.
    */
   withCapacity<Result>(
     user: string,

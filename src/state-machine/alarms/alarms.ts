@@ -95,7 +95,8 @@ export class Alarms {
    */
   #selector: RuleSelector | null = null;
   /**
-   * The last result of `truncatedCopy`, cached so that rules that store the same field value share one string.
+   * The last result of `truncatedCopy`, cached so that rules that store the same field value share one
+   * string.
    */
   #lastStoredValue = "";
   #uptime = new Uptime();

@@ -41,8 +41,8 @@ export class Uptime {
   }
 
   /**
-   * Advances the clock to log time `timeMs`, excluding downtime. `expectedMs` is the time by which a log entry
-   * was expected, or 0 if none was. `slew` is the fraction by which log time may have run fast.
+   * Advances the clock to log time `timeMs`, excluding downtime. `expectedMs` is the time by which a log
+   * entry was expected, or 0 if none was. `slew` is the fraction by which log time may have run fast.
    */
   advance(timeMs: number, expectedMs: number, slew: number): void {
     const { lastMs, isOutage } = this;

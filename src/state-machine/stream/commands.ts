@@ -29,8 +29,8 @@ export interface TickCommand {
 }
 
 /**
- * Raises the cluster version (see cluster-version.ts). It may be proposed only when every member supports the new
- * version.
+ * Raises the cluster version (see cluster-version.ts). It may be proposed only when every member supports the
+ * new version.
  */
 export interface AdoptClusterVersionCommand {
   readonly kind: "adopt-behaviour";

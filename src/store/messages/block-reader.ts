@@ -24,8 +24,8 @@ import type { SegmentHandle } from "./segment-catalog.js";
 import { storeCorrupt } from "./segment-format.js";
 
 /**
- * Reads a byte range of a segment, into the buffer `reusableBuffer` if it is large enough. Throws `store_corrupt` if
- * the file is too short.
+ * Reads a byte range of a segment, into the buffer `reusableBuffer` if it is large enough. Throws
+ * `store_corrupt` if the file is too short.
  */
 export async function readSegmentBytes(
   handle: SegmentHandle,

@@ -251,7 +251,10 @@ export function decodePieceRecord(record: EncodedRecord, topic: TopicRef): Store
   return messageOf(record, topic, copyOf);
 }
 
-/** Decodes a record like `decodePieceRecord`, but without copying its bytes. The caller must not keep the message. */
+/**
+ * Decodes a record like `decodePieceRecord`, but without copying its bytes. The caller must not keep the
+ * message.
+ */
 export function peekPieceRecord(record: EncodedRecord, topic: TopicRef): StoredMessage {
   return messageOf(record, topic, viewOf);
 }

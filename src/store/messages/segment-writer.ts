@@ -432,8 +432,8 @@ class GroupEncoder {
   }
 
   /**
-   * Encodes the planned group at `start`, and returns the end offset. The buffer must have `encodedBytesMax` free
-   * bytes there.
+   * Encodes the planned group at `start`, and returns the end offset. The buffer must have `encodedBytesMax`
+   * free bytes there.
    */
   encode(to: Scratch, start: number): number {
     const first = this.#first;

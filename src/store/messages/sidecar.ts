@@ -13,9 +13,9 @@
  *     row     topic id | offset | length | messages | bytes | first, last position (minus base) |
  *             checksum | newest timestamp (f64)
  *
- * Version 2 is the index of a compressed segment. Its rows are stored in pages (compressed-rows.ts), which are
- * listed after the groups. In place of the 0 fields, the header has the total size of the pages, and a topic
- * has the compressed size of its blocks.
+ * Version 2 is the index of a compressed segment. Its rows are stored in pages (compressed-rows.ts), which
+ * are listed after the groups. In place of the 0 fields, the header has the total size of the pages, and a
+ * topic has the compressed size of its blocks.
  *
  *     page    end offset, relative to the first page | crc
  */

@@ -58,8 +58,8 @@ export interface RepairParts {
   readonly reclaimer: Reclaimer;
   readonly compressionSizes: CompressionSizes;
   /**
-   * Runs `isIntactMessageSegment` as a maintenance task. It works only for sealed segments, because a task cannot
-   * access an in-memory index.
+   * Runs `isIntactMessageSegment` as a maintenance task. It works only for sealed segments, because a task
+   * cannot access an in-memory index.
    */
   readonly scrubSealed: (files: SegmentFiles, pace: Pace) => Promise<boolean>;
   readonly isHeld: () => boolean;

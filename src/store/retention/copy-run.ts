@@ -155,8 +155,8 @@ function copyLiveBlocks(
 }
 
 /**
- * Yields the groups of a segment that contain a live message according to the index. If the buffer `reusableBuffer` is
- * given, reading the next group may overwrite the previous group.
+ * Yields the groups of a segment that contain a live message according to the index. If the buffer
+ * `reusableBuffer` is given, reading the next group may overwrite the previous group.
  */
 export async function* liveGroups(
   scheduler: Scheduler,

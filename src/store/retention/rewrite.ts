@@ -36,8 +36,8 @@ const SEAL_RATIO_MIN = 1 / 16;
 /** A segment is rewritten to remove unneeded QoS 0 messages once they make up this fraction of its size. */
 const QOS0_RATIO_MIN = 1 / 8;
 /**
- * A round ends after `RUNS_MAX` rewrites or after compressing `COMPRESSION_INPUT_BYTES_MAX` bytes, so that retention can
- * run again.
+ * A round ends after `RUNS_MAX` rewrites or after compressing `COMPRESSION_INPUT_BYTES_MAX` bytes, so that
+ * retention can run again.
  */
 const RUNS_MAX = 16;
 const COMPRESSION_INPUT_BYTES_MAX = 128 * 1024 * 1024;

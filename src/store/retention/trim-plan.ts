@@ -111,8 +111,8 @@ export class TrimPlan {
   }
 
   /**
-   * Plans to trim each topic's oldest messages for as long as `shouldTrim` returns true. Opens only the segments
-   * that contain those messages.
+   * Plans to trim each topic's oldest messages for as long as `shouldTrim` returns true. Opens only the
+   * segments that contain those messages.
    *
    * Trimming normally stops at a block boundary. In a compressed segment, or under a rule with `last` or a
    * disk budget, the first remaining block is read and `shouldTrim` is called for each message.
@@ -162,8 +162,8 @@ export class TrimPlan {
   }
 
   /**
-   * Adds a topic's oldest blocks in a segment to `trim` while `shouldTrim` returns true. Returns true if a block
-   * remains, and records it as the topic's oldest.
+   * Adds a topic's oldest blocks in a segment to `trim` while `shouldTrim` returns true. Returns true if a
+   * block remains, and records it as the topic's oldest.
    */
   async #takeBlocks(
     segment: Segment,
@@ -237,8 +237,8 @@ function waitForRepair(trim: TopicTrim): void {
 }
 
 /**
- * Adds messages to `trim` while `shouldTrim` returns true. Returns the position and timestamp of the first message
- * that remains, or `null` if none does.
+ * Adds messages to `trim` while `shouldTrim` returns true. Returns the position and timestamp of the first
+ * message that remains, or `null` if none does.
  */
 function takeMessages(
   messages: readonly StoredMessage[],

@@ -35,7 +35,8 @@ export interface CachedRun extends Pick<PageReadings, "latest" | "fromMs" | "toM
  */
 export const PARTS_MAX = 3;
 /**
- * The estimated heap sizes of a cached line, a `CachedRun` and a `Sums`, including the objects that each refers to.
+ * The estimated heap sizes of a cached line, a `CachedRun` and a `Sums`, including the objects that each
+ * refers to.
  */
 const LINE_BYTES = 300;
 const RUN_BYTES = 700;

@@ -1,4 +1,7 @@
-/** Finds and reads the files that mosquitto.conf names, also when it is read outside its container or from a copy. */
+/**
+ * Finds and reads the files that mosquitto.conf names, also when it is read outside its container or from a
+ * copy.
+ */
 import { statSync } from "node:fs";
 import { dirname, isAbsolute, join, resolve } from "node:path";
 import { systemCode } from "../../../../common/errors.js";

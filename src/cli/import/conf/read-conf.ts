@@ -1,4 +1,7 @@
-/** Reads mosquitto.conf and its `include_dir` into listeners, bridges and plugins, in the way that mosquitto does. */
+/**
+ * Reads mosquitto.conf and its `include_dir` into listeners, bridges and plugins, in the way that mosquitto
+ * does.
+ */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { nearestWord } from "../../../config/nearest.js";

@@ -95,8 +95,8 @@ export class Guard {
   }
 
   /**
-   * Authenticates the request and returns the result of calling `authorize` with its identity. `authorize` throws to
-   * deny access, and may then be called again with newer access rules.
+   * Authenticates the request and returns the result of calling `authorize` with its identity. `authorize`
+   * throws to deny access, and may then be called again with newer access rules.
    */
   admit<Result>(request: Request, authorize: (identity: Identity) => Result): Promise<Result> {
     return this.#withFreshRules(async () => authorize(await this.#authenticate(request)));

@@ -29,8 +29,8 @@ const BY_TOKEN =
   ", or a token with the --admin-group of its issuer; GET /login shows the groups that this token has";
 
 /**
- * Returns the error for a denied action: 401 for an unauthenticated client, otherwise 403. `action` is the verb
- * phrase that follows "may not" in the message.
+ * Returns the error for a denied action: 401 for an unauthenticated client, otherwise 403. `action` is the
+ * verb phrase that follows "may not" in the message.
  */
 export function accessError(
   { user }: Identity,

@@ -55,8 +55,8 @@ export function reauthorizeFilters(gate: Gate, identity: Identity, before: Filte
 }
 
 /**
- * Runs `open` through `Usage.withCapacity`, requesting quota for one stream: one connection, plus a subscription
- * per filter. `open` must check the quota by calling `checkStreamQuota`.
+ * Runs `open` through `Usage.withCapacity`, requesting quota for one stream: one connection, plus a
+ * subscription per filter. `open` must check the quota by calling `checkStreamQuota`.
  */
 export function withStreamQuota<Result>(
   gate: Gate,
@@ -84,7 +84,9 @@ export function checkStreamQuota(gate: Gate, identity: Identity, { asked }: Filt
   return account;
 }
 
-/** Counts a stream as a connection and its filters as subscriptions, until the returned function is called. */
+/**
+ * Counts a stream as a connection and its filters as subscriptions, until the returned function is called.
+ */
 export function reserveStreamQuota(account: UserAccount, { asked: { length } }: FilterSet): () => void {
   account.connections += 1;
   account.subscriptions += length;

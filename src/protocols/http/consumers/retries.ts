@@ -1,4 +1,7 @@
-/** The settings that decide when a message becomes a dead letter: their schemas, and how a request changes them. */
+/**
+ * The settings that decide when a message becomes a dead letter: their schemas, and how a request changes
+ * them.
+ */
 import * as z from "zod";
 import { invalid } from "../../../base/errors.js";
 import { limits } from "../../../base/limits/limits.js";

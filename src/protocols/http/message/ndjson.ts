@@ -19,7 +19,9 @@ function isBlank(bytes: Uint8Array, start: number, end: number): boolean {
 /** The UTF-8 byte order mark that Windows programs write. It is stripped from the first line. */
 const UTF8_MARK = Buffer.from([0xef, 0xbb, 0xbf]);
 
-/** Whether a body is UTF-16, as PowerShell's `>` writes it: a byte order mark followed by an ASCII character. */
+/**
+ * Whether a body is UTF-16, as PowerShell's `>` writes it: a byte order mark followed by an ASCII character.
+ */
 export function isUtf16(body: Buffer): boolean {
   const [first, second, third, fourth] = body;
   return (

@@ -89,8 +89,8 @@ export class PublishGuard {
 
   /**
    * Queues a publish behind earlier ones on its connection, then checks its permissions and rate limit. Calls
-   * `proceed` on success and `refused` on failure. `proceed` must resolve once it has submitted or dropped the
-   * publish.
+   * `proceed` on success and `refused` on failure. `proceed` must resolve once it has submitted or dropped
+   * the publish.
    */
   admitLater(
     asked: IncomingPublish,

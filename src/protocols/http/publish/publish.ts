@@ -251,7 +251,8 @@ export class PublishRoute {
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = exchangeOf(request, response, head, expectedBytes);
-      // A pipelined publish is always queued. With an empty body it could otherwise overtake one whose body is still unread.
+      // A pipelined publish is always queued. With an empty body it could otherwise overtake one whose body
+      // is still unread.
       const identity =
         response.socket === null || head.requested !== null ? undefined : this.#guard.admitNow(exchange);
       if (identity === undefined) this.#readLater(exchange);

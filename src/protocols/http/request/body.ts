@@ -133,8 +133,8 @@ export class BodyReader {
   }
 
   /**
-   * Reads and decompresses the body, then calls `taken`. Calls `refused` with `payload_too_large`, `overloaded` or a
-   * decompression error, and neither if the client disconnects. Throws `UnknownCoding`.
+   * Reads and decompresses the body, then calls `taken`. Calls `refused` with `payload_too_large`,
+   * `overloaded` or a decompression error, and neither if the client disconnects. Throws `UnknownCoding`.
    */
   read(request: IncomingMessage, bytesMax: number, taken: BodyTaken, refused: BodyRefused): void {
     // Stop if the client disconnected during authentication, because no further event would clean up the

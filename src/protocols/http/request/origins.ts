@@ -123,8 +123,8 @@ export class Cors {
   }
 
   /**
-   * Headers for a preflight response. An allowed page may send any header, because libraries add their own and unknown
-   * ones are ignored.
+   * Headers for a preflight response. An allowed page may send any header, because libraries add their own
+   * and unknown ones are ignored.
    */
   preflightHeaders(request: RequestHead, methods: string): CorsHeaders {
     const headers = this.headersOf(request);
@@ -197,8 +197,8 @@ export class HostNames {
   readonly #accepted = new Set<string>();
 
   /**
-   * Accepts the configured names, the hosts of allowed origins, the machine's name and the names in the current
-   * certificate. A `*` in either list accepts every name.
+   * Accepts the configured names, the hosts of allowed origins, the machine's name and the names in the
+   * current certificate. A `*` in either list accepts every name.
    */
   constructor(
     names: readonly string[],

@@ -183,7 +183,10 @@ const PARTS = [
 /** The path prefix that replaces `/topics/:topic` when the topic is given as `?topic=`. */
 const IN_QUERY = "/topic";
 
-/** Rewrites a request target to have its topic in the path. Throws `invalid_request` for a missing or malformed topic. */
+/**
+ * Rewrites a request target to have its topic in the path. Throws `invalid_request` for a missing or
+ * malformed topic.
+ */
 export function withTopicInPath(url: string): string {
   const path = pathOf(url);
   if (path === IN_QUERY || path.startsWith(`${IN_QUERY}/`)) {

@@ -201,8 +201,8 @@ export function parseHistoryRequest(
 }
 
 /**
- * Sets the headers of a history response and returns its body. `linkPrefix` is the start of the links to other
- * pages, to which the range parameters are appended.
+ * Sets the headers of a history response and returns its body. `linkPrefix` is the start of the links to
+ * other pages, to which the range parameters are appended.
  */
 export function respondWithPage(
   context: HttpContext,

@@ -56,7 +56,9 @@ function isNullable({ type, anyOf = [] }: JsonSchema): boolean {
   return [type].flat().includes("null") || anyOf.some(isNullable);
 }
 
-/** Converts fields to the JSON Schema of an object, and moves the named schemas among them to `components`. */
+/**
+ * Converts fields to the JSON Schema of an object, and moves the named schemas among them to `components`.
+ */
 function convert(fields: ParameterSchemas, components: Components): JsonSchema {
   const text = JSON.stringify(z.toJSONSchema(z.object(fields), { io: "input" }));
   const { $defs = {}, ...schema }: JsonSchema = JSON.parse(text, (_key, value) => {

@@ -28,7 +28,9 @@ interface Page {
 
 const hashOf = (content: string | Buffer): string => createHash("sha256").update(content).digest("base64");
 
-/** A Content Security Policy that allows only the node's own files and API, and the page's inline import maps. */
+/**
+ * A Content Security Policy that allows only the node's own files and API, and the page's inline import maps.
+ */
 function policyOf(html: string): string {
   const inline = [...html.matchAll(/<script type="importmap">([\s\S]*?)<\/script>/g)];
   const scripts = inline.map(([, text = ""]) => `'sha256-${hashOf(text)}'`);

@@ -25,8 +25,8 @@
  * undeclared input, `before`, path, query, body.
  *
  * Routes other than GET reject the parameters, conditional headers and body that they do not declare (see
- * `assertNoUndeclaredInput`), because the client may have meant them to restrict the change. For the same reason, their
- * body schemas use `z.strictObject`.
+ * `assertNoUndeclaredInput`), because the client may have meant them to restrict the change. For the same
+ * reason, their body schemas use `z.strictObject`.
  *
  * A route's memory use is bounded automatically: the body is measured before it is parsed, reads and large
  * bodies are queued, and a large response is built outside the JavaScript heap.
@@ -92,8 +92,8 @@ export interface RouteResponse<Body extends Content | undefined = Content | unde
 }
 
 /**
- * A route without its handler. A schema with `.meta({ id })` becomes a component of that name in /openapi.json, and a type of that
- * name in generated clients. Every JSON body needs one.
+ * A route without its handler. A schema with `.meta({ id })` becomes a component of that name in
+ * /openapi.json, and a type of that name in generated clients. Every JSON body needs one.
  */
 export interface Operation {
   readonly operationId: string;

@@ -78,7 +78,8 @@ function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders
 }
 
 /**
- * A function that authenticates the request and calls `authorize` with the client's identity, like `Guard.admit`.
+ * A function that authenticates the request and calls `authorize` with the client's identity, like
+ * `Guard.admit`.
  */
 type Admit = <Result>(authorize: (identity: Identity) => Result) => Promise<Result>;
 

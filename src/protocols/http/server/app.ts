@@ -134,8 +134,8 @@ export class RouteTable {
   }
 
   /**
-   * Removes the extra leading and trailing slashes that come from joining URLs. Below /topics/ a trailing slash stays,
-   * because it may end a topic name.
+   * Removes the extra leading and trailing slashes that come from joining URLs. Below /topics/ a trailing
+   * slash stays, because it may end a topic name.
    */
   withoutSlashes(url: string): string {
     const tidy = url.startsWith("//") ? url.replace(/^\/+/, "/") : url;

@@ -1,6 +1,6 @@
 /**
- * The HTTP server: a listener, fastify as the router, and the routes. Publishes and streams leave fastify once they are
- * routed, and work on Node's own request and response.
+ * The HTTP server: a listener, fastify as the router, and the routes. Publishes and streams leave fastify
+ * once they are routed, and work on Node's own request and response.
  */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";

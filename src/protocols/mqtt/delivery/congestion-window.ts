@@ -1,6 +1,7 @@
 /**
- * Limits the unacknowledged bytes of QoS 1 and 2 to one client. A reply such as PINGRESP cannot overtake bytes in the socket's buffer, which
- * takes long on a slow network. So the window starts small, grows while acknowledgements come quickly, and shrinks when they do not.
+ * Limits the unacknowledged bytes of QoS 1 and 2 to one client. A reply such as PINGRESP cannot overtake
+ * bytes in the socket's buffer, which takes long on a slow network. So the window starts small, grows while
+ * acknowledgements come quickly, and shrinks when they do not.
  */
 import { limits } from "../../../base/limits/limits.js";
 import type { Cancel, Clock } from "../../../base/runtime/clock.js";

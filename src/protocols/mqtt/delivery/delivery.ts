@@ -9,7 +9,8 @@
  * - sender.ts decides whether, when and how an offered message is sent.
  * - outbox.ts writes packets to the socket, as far as flow control allows.
  * - exchanges.ts and progress.ts handle acknowledgements and record them in the replicated state.
- * - shared-subscription-windows.ts limits how many messages each shared subscription may assign to the client.
+ * - shared-subscription-windows.ts limits how many messages each shared subscription may assign to the
+ *   client.
  *
  * Each shared subscription takes turns with the others and with the client's non-shared subscriptions. For
  * non-shared subscriptions, retained messages are sent before later live messages, because clients treat the

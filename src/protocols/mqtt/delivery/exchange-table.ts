@@ -47,7 +47,8 @@ const BYTES = 3;
 const FIELDS = 4;
 
 /**
- * The base of the slot numbers for the overflow map `#overflow`, in which an entry has the number `OVERFLOW + id`.
+ * The base of the slot numbers for the overflow map `#overflow`, in which an entry has the number
+ * `OVERFLOW + id`.
  */
 const OVERFLOW = 0x1_0000;
 

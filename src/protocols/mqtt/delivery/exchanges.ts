@@ -200,9 +200,9 @@ export class Exchanges {
   }
 
   /**
-   * Returns `hasCapacity`, and schedules a progress report if it is false. A report may free capacity, because
-   * the cursor may have passed positions recorded in the replicated state, or exchanges from an earlier
-   * connection.
+   * Returns `hasCapacity`, and schedules a progress report if it is false. A report may free capacity,
+   * because the cursor may have passed positions recorded in the replicated state, or exchanges from an
+   * earlier connection.
    */
   #orReport(hasCapacity: boolean): boolean {
     if (!hasCapacity) this.reporter.later();

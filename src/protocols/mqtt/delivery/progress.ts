@@ -1,7 +1,7 @@
 /**
  * Records a client's acknowledgements in the replicated state. A `Reporter` serves one connection. A
- * `SourceProgress` tracks one message source of the session: what earlier connections completed, and what remains
- * to be reported. It uses three positions:
+ * `SourceProgress` tracks one message source of the session: what earlier connections completed, and what
+ * remains to be reported. It uses three positions:
  *
  * - `cursor`: the source has offered every message up to this position for sending.
  * - `sentThrough`: messages up to this position may have been sent to the client.

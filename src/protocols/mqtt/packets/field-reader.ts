@@ -1,4 +1,7 @@
-/** Reads a packet's fields in order (MQTT 5.0, 1.5; 3.1.1 has a subset of the types). A missing or invalid field is a malformed packet. */
+/**
+ * Reads a packet's fields in order (MQTT 5.0, 1.5; 3.1.1 has a subset of the types). A missing or invalid
+ * field is a malformed packet.
+ */
 import { isUtf8 } from "node:buffer";
 import { isPrintable } from "../../../base/topic-names/topic-name.js";
 import { byteAt, uint16At } from "./protocol.js";

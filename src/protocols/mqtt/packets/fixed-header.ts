@@ -1,4 +1,7 @@
-/** Checks fixed headers (MQTT 5.0, 2.1): the types, flags and lengths that a client may send. The framer buffers no body before this check. */
+/**
+ * Checks fixed headers (MQTT 5.0, 2.1): the types, flags and lengths that a client may send. The framer
+ * buffers no body before this check.
+ */
 import { limits } from "../../../base/limits/limits.js";
 import { malformed, protocolError } from "./field-reader.js";
 import { LEVEL_3_1_1, LEVEL_5, PacketType, type ProtocolLevel, packetType, qosBits } from "./protocol.js";

@@ -1,4 +1,7 @@
-/** Writes packets field by field (MQTT 5.0, 1.5). It allocates for each field, so the hot path does not use it. */
+/**
+ * Writes packets field by field (MQTT 5.0, 1.5). It allocates for each field, so the hot path does not use
+ * it.
+ */
 /**
  * The maximum number of UTF-16 code units that always fit in an MQTT string. The length prefix has 16 bits,
  * and each code unit needs up to three bytes in UTF-8.

@@ -1,4 +1,7 @@
-/** Properties (MQTT 5.0, 2.2.2): their types, the client packets that may carry each, and a reader that enforces both. */
+/**
+ * Properties (MQTT 5.0, 2.2.2): their types, the client packets that may carry each, and a reader that
+ * enforces both.
+ */
 
 import { isUtf8 } from "node:buffer";
 import { limits } from "../../../base/limits/limits.js";
@@ -172,8 +175,8 @@ export class Properties {
 export const NO_PACKET_PROPERTIES = new Properties(new Map(), NO_PROPERTIES);
 
 /**
- * Reads the property length and the properties. Throws `PacketRefused` for an unreadable, unknown or misplaced property (malformed, 2.2.2.2),
- * and for a duplicate or an invalid value (protocol error).
+ * Reads the property length and the properties. Throws `PacketRefused` for an unreadable, unknown or
+ * misplaced property (malformed, 2.2.2.2), and for a duplicate or an invalid value (protocol error).
  */
 export function readProperties(reader: FieldReader, rules: PropertyRules): Properties {
   const length = reader.variableInteger();

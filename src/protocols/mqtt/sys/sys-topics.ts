@@ -1,6 +1,6 @@
 /**
- * The values of a node's `$SYS` topics (MQTT 5.0, 4.7.2). The names follow mosquitto's, so that its monitoring tools work here. "Messages" are
- * PUBLISH packets.
+ * The values of a node's `$SYS` topics (MQTT 5.0, 4.7.2). The names follow mosquitto's, so that its
+ * monitoring tools work here. "Messages" are PUBLISH packets.
  */
 
 import type { Clock } from "../../../base/runtime/clock.js";

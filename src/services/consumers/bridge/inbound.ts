@@ -36,8 +36,8 @@ interface Waiting {
 
 /**
  * Error codes that mean the cluster has no capacity for an incoming message. These errors tend to persist, so
- * the connection stays open for `NO_CAPACITY_MS` to let outgoing messages through before the bridge reconnects
- * and retries.
+ * the connection stays open for `NO_CAPACITY_MS` to let outgoing messages through before the bridge
+ * reconnects and retries.
  */
 const NO_CAPACITY: ReadonlySet<ErrorCode> = new Set([
   "disk_full",
