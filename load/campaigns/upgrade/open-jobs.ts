@@ -53,11 +53,11 @@ async function queue(cluster: Cluster): Promise<Feature> {
   const [leased, resting, dead] = (await pull(3)).map(({ receipt }) => receipt);
   const dueMs = performance.now() + REST_SECONDS * 1_000;
   await answer({ retry: [{ receipt: resting, afterSeconds: REST_SECONDS }], dead: [dead] });
-  await publishBacklog(cluster, "maintenance");
-  await reach(cluster, "maintenance", { open: 1, dead: 1 });
+  await publishBacklog(cluster, "chores");
+  await reach(cluster, "chores", { open: 1, dead: 1 });
   const total = TOPICS * EACH + 6;
   const check = async (): Promise<string> => {
-    await reach(cluster, "maintenance", { open: 1, dead: 1, done: 0 });
+    await reach(cluster, "chores", { open: 1, dead: 1, done: 0 });
     await answer({ done: [leased] });
     const next = new Map([
       ["chores/leased", 1],
@@ -83,7 +83,7 @@ async function queue(cluster: Cluster): Promise<Feature> {
     if (String(redriven.map(({ payload }) => payload)) !== "dead 0")
       throw new Error(`the redrive brought ${JSON.stringify(redriven)}`);
     await answer({ done: redriven.map(({ receipt }) => receipt) });
-    await reach(cluster, "maintenance", { lag: 0, dead: 0, lost: 0, done: total });
+    await reach(cluster, "chores", { lag: 0, dead: 0, lost: 0, done: total });
     return `a queue finished ${total} jobs`;
   };
   return { check };

@@ -39,7 +39,7 @@ export const BRIDGES: readonly Mutant[] = [
     edits: edit(
       `${BRIDGE}/outbound.js`,
       "this.#queue.pop();",
-      'this.#queue.pop(); if (message !== null) this.#parts.answers.add(ackOf(taken.lease, "done"));',
+      'this.#queue.pop(); if (message !== null) this.#parts.acks.add(ackOf(taken.lease, "done"));',
     ),
     shows: /which its endpoint never said|which it has finished/,
   },
@@ -65,7 +65,7 @@ export const BRIDGES: readonly Mutant[] = [
     name: "bridges: one lost connection makes a dead letter",
     rule: "an outage is a backlog",
     ...OF_ONE_NODE,
-    edits: edit(`${BRIDGE}/suspects.js`, "Math.max(ENDS_MIN, settings.maxAttempts)", "1"),
+    edits: edit(`${BRIDGE}/poison-message-detector.js`, "Math.max(ENDS_MIN, settings.maxAttempts)", "1"),
     shows: /as dead, which its endpoint never said/,
   },
 ];

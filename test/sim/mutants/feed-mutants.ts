@@ -64,7 +64,7 @@ export const FEED: readonly Mutant[] = [
     rule: SAME_STATE,
     nodes: 1,
     conditions: withEdges(),
-    edits: edit(FEED_OF_ONE, "onDrain: () => this.#onRoom?.(),", ""),
+    edits: edit(FEED_OF_ONE, "onDrain: () => this.#onCapacity?.(),", ""),
     shows: /is not admitted|every edge has applied|not within/,
   },
   {

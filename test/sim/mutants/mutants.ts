@@ -175,7 +175,7 @@ const DISKS: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${LOG}/frame-reader.js`,
-      "body.byteLength < header.bodyBytes || !bodyChecks(body, header, this.#seed)",
+      "body.byteLength < header.bodyBytes || !isBodyIntact(body, header, this.#seed)",
       "body.byteLength < header.bodyBytes",
     ),
     conditions: DECAYING_DISKS,
@@ -221,7 +221,7 @@ const DISKS: readonly Mutant[] = [
     rule: "src/store/retention/copy-run.ts: a packed segment has every live message",
     nodes: 1,
     conditions: REWRITTEN,
-    edits: edit(`${STORE}/retention/copy-run.js`, "await packer?.finish();", ""),
+    edits: edit(`${STORE}/retention/copy-run.js`, "await compressor?.finish();", ""),
     shows: MISSING,
   },
   {
@@ -340,7 +340,7 @@ const SESSIONS: readonly Mutant[] = [
     edits: edit(
       `${MQTT}/publisher.js`,
       "this.#submit(packet, target);",
-      "{ if (packet.qos === 2) this.#window.answer(PacketType.Pubrec, packet.packetId); this.#submit(packet, target); }",
+      "{ if (packet.qos === 2) this.#window.ack(PacketType.Pubrec, packet.packetId); this.#submit(packet, target); }",
     ),
     shows: /pubrec for/,
   },
@@ -541,7 +541,7 @@ const UPKEEP: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       "dist/cluster/cluster-versions.js",
-      "return answers.includes(null) ? null : Math.min(this.limit, ...answers.map(Number));",
+      "return versions.includes(null) ? null : Math.min(this.limit, ...versions.map(Number));",
       "return this.limit;",
     ),
     shows: /knows behaviour 1, the group works by \d/,

@@ -58,7 +58,7 @@ export const PRESENCE: readonly Mutant[] = [
     rule: "a presence needs the right to write its topic",
     nodes: 1,
     conditions: withTabs({ hasUsers: true, strokeMs: 1_000 }),
-    edits: edit(SERVICE, "isTouched(request.login) && !this.#mayHold(request)", "false"),
+    edits: edit(SERVICE, "isTouched(request.identity) && !this.#mayHold(request)", "false"),
     shows: /outlives the right/,
   },
   {

@@ -30,8 +30,8 @@ export const PROMISES: readonly Mutant[] = [
     nodes: 3,
     // A batch whose callers were answered is also marked as late before it is sent again.
     edits: [
-      ...edit(SUBMITTER, "const DEADLINE_SHARE = 0.9;", "const DEADLINE_SHARE = 2;"),
-      ...edit(SUBMITTER, "overdue(batch.payload)", "batch.payload"),
+      ...edit(SUBMITTER, "const DEADLINE_RATIO = 0.9;", "const DEADLINE_RATIO = 2;"),
+      ...edit(SUBMITTER, "markOverdue(batch.payload)", "batch.payload"),
     ],
     conditions: struckBy("cut"),
     shows: /^order: h\d/,
@@ -48,7 +48,7 @@ export const PROMISES: readonly Mutant[] = [
     name: "order: last words count after the next connection has published",
     rule: ORDER,
     nodes: 3,
-    edits: edit(`${MACHINE}/topics/rules/publish.js`, "endedConnections.spoke(speaker);", ""),
+    edits: edit(`${MACHINE}/topics/rules/publish.js`, "endedConnections.recordPublish(connection);", ""),
     conditions: struckBy("cut", "freeze"),
     shows: /^order: v\d\S+ is stored behind/,
   },
@@ -86,7 +86,7 @@ export const PROMISES: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       "dist/src/replica/admission/process-checks.js",
-      "unreadMs() > limits.submitPatienceMs",
+      "unreadMs() > limits.submitTimeoutMs",
       "false",
     ),
     conditions: struckBy("freeze"),

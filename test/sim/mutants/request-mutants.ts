@@ -18,7 +18,7 @@ export const REQUESTS: readonly Mutant[] = [
     rule: OWN_REPLY,
     nodes: 1,
     conditions: calling(),
-    edits: edit("dist/src/services/requests/topic-reply.js", "packed(correlationData)", '""'),
+    edits: edit("dist/src/services/requests/topic-reply.js", "toLatin1(correlationData)", '""'),
     shows: /of another request/,
   },
   {

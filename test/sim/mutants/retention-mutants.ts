@@ -54,7 +54,7 @@ export const RETENTION: readonly Mutant[] = [
     conditions: withRules({ retentionPeriodMs: 1_000 }),
     edits: edit(
       "dist/src/state-machine/topics/rules/publish.js",
-      "refusalOfBudgets(state, needsOf(state, command))",
+      "checkRetentionBudgets(state, needsOf(state, command))",
       "null",
     ),
     shows: /beyond its budget/,
@@ -64,7 +64,7 @@ export const RETENTION: readonly Mutant[] = [
     rule: "a repair takes no room from a budget",
     nodes: 3,
     conditions: REPAIRS_UNDER_RULES,
-    edits: edit(`${STORE}/repair/segment-repairs.js`, "policy.mayPack === true", "false"),
+    edits: edit(`${STORE}/repair/segment-repairs.js`, "policy.mayCompress === true", "false"),
     shows: /unpacked/,
   },
   {

@@ -13,7 +13,7 @@ const CONSUMERS: readonly Mutant[] = [
     conditions: consuming({ ceilings: SMALL_WINDOW }),
     edits: edit(
       `${MACHINE}/consumers/consumer-state.js`,
-      "this.cursor = hasRoom ? position : position - 1;",
+      "this.cursor = hasCapacity ? position : position - 1;",
       "this.cursor = position;",
     ),
     shows: /lacks the end of|out of order|from a taker that waits/,
@@ -217,7 +217,11 @@ const DELAYS: readonly Mutant[] = [
     rule: "what is due waits for room",
     nodes: 1,
     conditions: delaying({ hasFullDisks: true }),
-    edits: edit("dist/src/replica/due-message-gate.js", "return withoutRoom(payload)", "return payload"),
+    edits: edit(
+      "dist/src/replica/due-message-gate.js",
+      "return markLacksCapacity(payload)",
+      "return payload",
+    ),
     shows: /every disk is full/,
   },
   {
@@ -271,7 +275,7 @@ const DELAYS: readonly Mutant[] = [
     conditions: delaying({ hasUsers: true }),
     edits: edit(
       `${MACHINE}/delays/rules/delay-commands.js`,
-      "!state.access.rightsOf(login, clientId).mayWrite(topic, clientId)",
+      "!state.access.permissionsOf(identity, clientId).mayWrite(topic, clientId)",
       "false",
     ),
     shows: /appear where/,
