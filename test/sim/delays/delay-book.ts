@@ -146,7 +146,8 @@ export class DelayBook {
     for (const [key, waiting] of this.#waiting) {
       const { schedule } = waiting.command;
       const everyMs = schedule !== undefined && "everyMs" in schedule ? schedule.everyMs : 0;
-      if (!this.#isDated(waiting) || waiting.dueMs === UNTIMED) continue;
+      const catchesUp = this.#behaviour >= 9 && everyMs > 0 && stepMs > 0 && stepMs <= 1_000;
+      if (!(catchesUp || this.#isDated(waiting)) || waiting.dueMs === UNTIMED) continue;
       let dueMs = waiting.dueMs - stepMs;
       if (schedule !== undefined && stepMs <= -60_000 && dueMs > this.#timeMs)
         dueMs = everyMs === 0 ? UNTIMED : this.#timeMs + 1 + ((dueMs - this.#timeMs - 1) % everyMs);

@@ -55,6 +55,19 @@ it("moves what waits for a date, once, and stores that", () => {
   expect(minutesLeft(driver)).toEqual({ delay: 10, period: 10, at: 6, grid: 6, cron: 6, postponed: 56 });
 });
 
+it.each([
+  [9, 600, 9.99],
+  [9, 1_200, 10],
+  [8, 600, 10],
+])(
+  "in cluster version %i, a step of %i ms leaves an interval %f minutes",
+  (clusterVersion, stepMs, period) => {
+    const driver = waiting();
+    driver.apply({ kind: "adopt-behaviour", clusterVersion }, correct(stepMs));
+    expect(minutesLeft(driver)).toMatchObject({ delay: 10, period });
+  },
+);
+
 it("lets a schedule begin anew after a step back, without an occurrence", () => {
   const driver = waiting();
   driver.apply(correct(-150 * MINUTE));

@@ -2,21 +2,31 @@
  * Reschedules delayed publishes after a clock correction. A publish that is due at a date follows the
  * corrected clock, and one that is due after a duration is unaffected.
  */
+import { MAJORITY_TIME_SINCE } from "../../cluster-version.js";
 import type { State } from "../../state.js";
 import { type PendingPublish, RepeatingPublish } from "../delays.js";
 import { nextOnGrid, UNTIMED } from "../schedule-times.js";
 
 /** The smallest backward clock correction after which a schedule's next date is recomputed. */
 const RETIMED_FROM_MS = 60_000;
+/**
+ * The largest forward clock correction that also moves schedules with a plain interval. Such a small step
+ * makes up for the milliseconds that the cluster's clock loses in an election. Ignoring it would make those
+ * schedules a little later after each election.
+ */
+const CATCH_UP_MS_MAX = 1_000;
 
 /**
  * Reschedules the publishes that are due at a date, after the clock was corrected by `stepMs`. A positive
  * step is forward.
  */
 export function followDates(state: State, stepMs: number): void {
-  state.delays.retime((waiting) =>
-    waitsForDate(state, waiting, stepMs) ? dueMsAfter(state, waiting, stepMs) : 0,
-  );
+  const isCatchUp = state.clusterVersion >= MAJORITY_TIME_SINCE && stepMs > 0 && stepMs <= CATCH_UP_MS_MAX;
+  state.delays.retime((waiting) => {
+    const hasInterval = waiting instanceof RepeatingPublish && "everyMs" in waiting.schedule;
+    const moves = (isCatchUp && hasInterval) || waitsForDate(state, waiting, stepMs);
+    return moves ? dueMsAfter(state, waiting, stepMs) : 0;
+  });
 }
 
 /**
