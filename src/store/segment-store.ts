@@ -184,6 +184,7 @@ export class SegmentStore implements MessageStore {
       const trimsFile = await recovery.segments();
       const table = new TopicTable(resolve, mark.position);
       table.restoreFloors(trimsFile.trims.floors, mark.position);
+      table.restoreBacklogFloors(trimsFile.trims.backlogFloors);
       await recovery.count(table);
       const recent = new RecentMessages(recentBytesMax, mark.position);
       const writer = new SegmentWriter({

@@ -3,6 +3,7 @@
  * topic is trimmed. Messages at or below it are no longer read, and a reader that starts below it is notified
  * of a gap.
  */
+
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { TopicRef } from "../../state-machine/effects.js";
 import type { TopicSelection } from "../message-store.js";
@@ -10,6 +11,7 @@ import { ORDINARY, type RetentionAccount } from "./account.js";
 import { ENCODED_BYTES_MAX, PAYLOAD_BYTES, QOS, TIMESTAMP } from "./message-page.js";
 import { Qos0Runs, type TopicQos } from "./qos0-runs.js";
 import type { RecentMessages } from "./recent-messages.js";
+import type { BacklogFloor } from "./trims.js";
 
 export interface StoredTopicState extends TopicQos {
   ref: TopicRef;
@@ -104,6 +106,31 @@ export class TopicTable {
     for (const [topicId, floor] of this.#floorsAhead) add(topicId, floor);
     for (const [topicId, { floor }] of this.#states) add(topicId, moved.get(topicId)?.floor ?? floor);
     return floors.subarray(0, at);
+  }
+
+  /**
+   * Lists the topics whose most recently removed messages all had QoS 0, so that persistent sessions are not
+   * told of a loss after a restart. `moved` has the removals that are about to happen, and `onlyQos0` the
+   * topics among them in which sessions lose nothing.
+   */
+  backlogFloors(
+    moved: ReadonlyMap<number, { readonly floor: number }>,
+    onlyQos0: ReadonlySet<number>,
+  ): BacklogFloor[] {
+    const floors: BacklogFloor[] = [];
+    for (const [topicId, { floor, backlogFloor }] of this.#states) {
+      const rises = (moved.get(topicId)?.floor ?? floor) > floor;
+      if (rises ? onlyQos0.has(topicId) : backlogFloor < floor) floors.push([topicId, backlogFloor]);
+    }
+    return floors;
+  }
+
+  /** Restores a stored result of `backlogFloors` at startup. Call it after `restoreFloors`. */
+  restoreBacklogFloors(floors: readonly BacklogFloor[] = []): void {
+    for (const [topicId, position] of floors) {
+      const state = this.#states.get(topicId);
+      if (state !== undefined) state.backlogFloor = position;
+    }
   }
 
   /**

@@ -37,6 +37,13 @@ export interface Drops {
   readonly dropped: readonly Range[];
 }
 
+/**
+ * The position up to which persistent sessions have lost messages of a topic. Above it, retention has removed
+ * only QoS 0 messages, which those sessions would not get anyway. It is stored as a hole that ends at 0,
+ * which release 1.0.0 ignores.
+ */
+export type BacklogFloor = readonly [topicId: number, position: number];
+
 export interface Trims extends Drops {
   readonly version: 1 | 2 | 3;
   /**
@@ -49,6 +56,7 @@ export interface Trims extends Drops {
    * because every topic may have an entry.
    */
   readonly floors: Float64Array;
+  readonly backlogFloors?: readonly BacklogFloor[];
 }
 
 export const NO_TRIMS: Trims = Object.freeze({
@@ -98,10 +106,12 @@ export function wantsRanges({ dropped }: Drops): boolean {
   return dropped.reduce((count, [first, last]) => count + last - first + 1, 0) > LISTED_MAX;
 }
 
-export function encodeTrims({ version, floors, dropped, droppedThrough, lost = [] }: Trims): Buffer {
+export function encodeTrims(trims: Trims): Buffer {
+  const { version, floors, dropped, droppedThrough, lost = [], backlogFloors = [] } = trims;
   const numbers = dropped.flatMap(([first, last]) =>
     version > 1 ? [first, last] : Array.from({ length: last - first + 1 }, (_, i) => first + i),
   );
+  for (const [topicId, position] of backlogFloors) numbers.push(topicId, position, 0, 0);
   for (const { topicId, after, through, messages } of lost) numbers.push(topicId, after, through, messages);
   const droppedAt = HEADER_BYTES + floors.byteLength;
   const bytes = Buffer.alloc(droppedAt + numbers.length * 8);
@@ -109,7 +119,7 @@ export function encodeTrims({ version, floors, dropped, droppedThrough, lost = [
   bytes.writeUInt32LE(version, 4);
   bytes.writeUInt32LE(floors.length / 2, 12);
   bytes.writeUInt32LE(version > 1 ? dropped.length : numbers.length, 16);
-  bytes.writeUInt32LE(lost.length, 20);
+  bytes.writeUInt32LE(backlogFloors.length + lost.length, 20);
   bytes.writeDoubleLE(droppedThrough, 24);
   for (let i = 0; i < floors.length; i += 1) bytes.writeDoubleLE(floors[i] ?? 0, HEADER_BYTES + i * 8);
   for (const [i, number] of numbers.entries()) bytes.writeDoubleLE(number, droppedAt + i * 8);
@@ -147,18 +157,22 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
     dropped.push([numberAt(at), numberAt(at + dropBytes - 8)]);
   }
   const lost: Hole[] = [];
+  const backlogFloors: BacklogFloor[] = [];
   for (let at = holesAt; at < bytes.length; at += HOLE_BYTES) {
-    lost.push({
+    const hole = {
       topicId: numberAt(at),
       after: numberAt(at + 8),
       through: numberAt(at + 16),
       messages: numberAt(at + 24),
-    });
+    };
+    if (hole.through === 0) backlogFloors.push([hole.topicId, hole.after]);
+    else lost.push(hole);
   }
   return {
     version,
     floors,
     ...(holes > 0 && { lost }),
+    ...(backlogFloors.length > 0 && { backlogFloors }),
     ...withDropped({ dropped, droppedThrough: numberAt(24) }, []),
   };
 }

@@ -40,6 +40,8 @@ export class Reclaimer {
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
   #isSparseKnown = false;
+  /** Whether all members can read version 3 of the trims file, which came with compressed segments. */
+  #mayWriteHoles = false;
   #lastRewrite: RewriteRound | null = null;
   /** The removable QoS 0 messages that the last retention round found, for the rewrite that follows it. */
   #unneededQos0: UnneededQos0 | null = null;
@@ -78,6 +80,7 @@ export class Reclaimer {
   async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const { writer } = this.#parts;
     this.#isSparseKnown = policy.isSparseKnown === true;
+    this.#mayWriteHoles = policy.mayCompress === true;
     const round = new RetentionRound(this.#parts, policy);
     // Check `isClosed` after every await, because installing a snapshot may reopen the store at any time.
     if (writer.isClosed) return NOTHING_LOST;
@@ -210,7 +213,8 @@ export class Reclaimer {
     // messages are still needed.
     for (const number of catalog.suspects.miscounted) drops.delete(number);
     if (catalog.active !== null && drops.has(catalog.active.number)) await writer.seal();
-    const needless = drops.size + plan.moved().size > 0 ? await this.#persist(plan.trims, drops) : [];
+    const needless =
+      drops.size + plan.moved().size > 0 ? await this.#persist(plan.trims, drops, [], round.qos0Trimmed) : [];
     this.#hide(round);
     if (drops.size > 0) catalog.drop(drops);
     remove(needless);
@@ -229,6 +233,7 @@ export class Reclaimer {
     moved: ReadonlyMap<number, TopicTrim>,
     dropped: ReadonlySet<number>,
     holes: readonly Hole[] = [],
+    onlyQos0: ReadonlySet<number> = new Set(),
   ): Promise<string[]> {
     const { catalog, table, isSparseKnown } = this.#parts;
     const before = this.trimsFile;
@@ -236,10 +241,12 @@ export class Reclaimer {
     const version = wantsRanges(drops) && isSparseKnown() ? 2 : 1;
     const lost = withoutCovered(holes.concat(before.trims.lost ?? [])).filter((hole) => isLive(table, hole));
     lost.sort((a, b) => a.after - b.after);
+    const backlogFloors = this.#mayWriteHoles ? table.backlogFloors(moved, onlyQos0) : [];
     const trims: Trims = {
-      version: lost.length > 0 ? 3 : version,
+      version: lost.length + backlogFloors.length > 0 ? 3 : version,
       floors: table.floors(moved),
       lost,
+      backlogFloors,
       ...drops,
     };
     const bytes = encodeTrims(trims);

@@ -69,6 +69,7 @@ describe.each([
     store = await opened(disk.copy(), mark, SMALL_FILES);
     await expectEvents(store, stream);
     expect((await readAll(store)).gaps).toEqual([100]);
+    expect((await readAll(store, { isBacklog: true })).gaps).toEqual([]);
   });
 
   it("stay as far as a consumer needs them", async () => {
@@ -88,6 +89,23 @@ describe.each([
     expect((await store.retain(limits(undefined, 0))).lostMessages).toBeGreaterThanOrEqual(20);
     expect((await readAll(store, { isBacklog: true })).gaps).not.toEqual([]);
   });
+});
+
+it("reports an event that is lost after QoS 0 pictures, also after a restart", async () => {
+  const disk = new SimulatedDisk();
+  const store = await opened(disk, EMPTY_MARK, SMALL_FILES);
+  const stream = new Stream();
+  for (const [qos, gaps] of [
+    [0, []],
+    [1, [2]],
+    [0, [2]],
+  ] as const) {
+    store.append([stream.message(PICTURES, { qos, payload: picture(30_000) })]);
+    await store.retain(limits(undefined, 0));
+    const mark = await store.sync();
+    const restarted = await opened(disk.copy(), mark, SMALL_FILES);
+    expect((await readAll(restarted, { isBacklog: true })).gaps).toEqual(gaps);
+  }
 });
 
 /** Counts the bytes that are read from the files which are opened from now on. */
