@@ -5,8 +5,10 @@
  * data directory that node contacts nobody, so it only learns of its old cluster when a member connects to
  * it.
  */
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { ClusterError } from "../../cluster/base/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { PeerIdentity } from "../../cluster/transport/handshake.js";
 import { DEFAULT_TIMINGS } from "../../cluster/transport/timings.js";
@@ -44,25 +46,35 @@ export class WipedFounderGuard {
     }
     this.#raft().expelled(
       "member_wiped",
-      `node ${id} at ${address} has this node as a member, but with another data directory: start with that directory, ` +
-        "or remove this member at another node and join with a new --node-id and an empty --data-dir. " +
-        "If you do want a new cluster, stop the members of the old one",
+      `node ${id} at ${address} has this node as a member, but with another data directory: ${this.#remedy}`,
     );
   };
 
   /**
    * Delays serving clients, so that members of a previous cluster have time to connect and reveal that this
-   * node lost its data. The delay applies only at a directory's first startup, and after this guard has
-   * stopped the node. Otherwise each automatic restart would briefly accept writes.
+   * node lost its data. The delay applies only at a directory's first startup. Once a member has revealed it,
+   * every later startup fails, even while the other members are down.
    */
   async waitForFormerPeers(): Promise<void> {
     const { config, directory, lifecycle } = this.#parts;
+    if (!this.#isLoneFounder()) return;
+    if (existsSync(this.#marker))
+      throw new ClusterError(
+        "member_wiped",
+        `another cluster has this node as a member, but with another data directory: ${this.#remedy}`,
+      );
     const hasKnownPort = (peerSettings(config)?.port ?? 0) !== 0;
-    if (!hasKnownPort || !this.#isLoneFounder() || (directory.hasLog && !existsSync(this.#marker))) return;
+    if (!hasKnownPort || directory.hasLog) return;
     lifecycle.awaited = () =>
       "members of an earlier cluster, which would dial this node if it had lost its disk";
     await lifecycle.unlessFailed(sleep(systemClock, REDIAL_MS));
-    rmSync(this.#marker, { force: true });
+  }
+
+  get #remedy(): string {
+    return (
+      "start with that directory, or remove this member at another node and join with a new --node-id and an empty --data-dir. " +
+      `If you do want a new cluster, stop the members of the old one and delete ${this.#marker}`
+    );
   }
 
   /**

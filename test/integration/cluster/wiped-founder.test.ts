@@ -1,4 +1,5 @@
 /** The first node of a grown cluster loses its disk, and starts with its unchanged command. */
+import { rmSync } from "node:fs";
 import { expect, it, vi } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import { silentLogger } from "../../../src/base/runtime/logger.js";
@@ -21,6 +22,9 @@ it.each(["--peer-port", "--initial-cluster"])(
     await expect(cluster.start(1, ...flags)).rejects.toMatchObject({ code: "member_wiped" });
 
     await cluster.node(2).stop();
+    const refusal = await cluster.start(1, ...flags).catch((error) => error);
+    expect(refusal.code).toBe("member_wiped");
+    rmSync(/delete (.*disputed)/.exec(refusal.message)![1]!);
     expect(await publishTo((await cluster.start(1, ...flags)).url, "a", "b")).toBe("stored");
   },
 );
