@@ -62,6 +62,19 @@ it.each([
   }
 });
 
+it("a publish with two warnings gets each of them once", async () => {
+  const { headers } = await fetch(`${node.url}/topics/t/messages?delay=2M&every=3M&key=k`, {
+    method: "POST",
+    body: "x",
+  });
+  expect(
+    headers
+      .get("jangada-warning")
+      ?.match(/\d months/g)
+      ?.sort(),
+  ).toEqual(["2 months", "3 months"]);
+});
+
 it("?expires= takes units, but no doubtful one, since it never has", async () => {
   const post = (text: string) => fetch(`${node.url}/topics/t/messages?expires=${text}`, { method: "POST" });
   const answers = await Promise.all(["90", "1h30m", "1M", "500ms", "0"].map(post));

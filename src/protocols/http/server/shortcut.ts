@@ -215,7 +215,7 @@ class ShortResponse implements WholeResponse {
   readonly destroyed = false;
   readonly #send: Send;
   #head = "";
-  #extra = "";
+  #extra: Record<string, string> | undefined;
   #isLast = false;
 
   constructor(request: RequestHead, send: Send) {
@@ -228,11 +228,12 @@ class ShortResponse implements WholeResponse {
   }
 
   setHeader(name: string, value: string): void {
-    this.#extra += `${name}: ${value}\r\n`;
+    this.#extra = { ...this.#extra, [name]: value };
   }
 
   writeHead(status: number, headers: Readonly<Record<string, string | number>>): void {
-    this.#head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${this.#extra}`;
+    this.#head = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
+    for (const name in this.#extra) this.#head += `${name}: ${this.#extra[name]}\r\n`;
     for (const name in headers) this.#head += `${name}: ${headers[name]}\r\n`;
     this.#isLast = headers["Connection"] === "close";
   }
