@@ -395,7 +395,7 @@ const storage = {
     name: "message-segment-bytes",
     kind: bytes(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
     defaultValue: limits.messageSegmentBytes,
-    help: "the size of each message segment file; the oldest messages are removed in steps of this size",
+    help: "the size of each message segment file; disk space is freed by deleting or rewriting whole files",
   },
   snapshotLogBytes: {
     name: "snapshot-log-bytes",
