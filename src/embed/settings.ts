@@ -11,7 +11,7 @@ export interface BrokerSettings {
   readonly dataDir?: string | URL | undefined;
   /**
    * The address on which MQTT and HTTP listen; 0.0.0.0 lets other machines connect; on any address other than
-   * loopback, clients must log in; 127.0.0.1 and localhost also listen on ::1. Default: 127.0.0.1.
+   * loopback, clients must authenticate; 127.0.0.1 and localhost also listen on ::1. Default: 127.0.0.1.
    */
   readonly host?: string | undefined;
   /** The port for MQTT; 0 picks a free port. Default: 0. */
@@ -19,31 +19,31 @@ export interface BrokerSettings {
   /** The port for HTTP, the dashboard and MQTT over WebSocket; 0 picks a free port. Default: 0. */
   readonly httpPort?: number | undefined;
   /**
-   * Let clients do everything without a login even if host is not loopback, until the first user is added.
-   * Default: false.
+   * Give unauthenticated clients full access even if host is not loopback, until the first user is added. Default:
+   * false.
    */
   readonly allowAnonymous?: boolean | undefined;
   /**
-   * The origins of web pages and apps that may call this node, separated by commas; wildcards work as in
+   * The origins of web pages and apps that may call this node (CORS), separated by commas; wildcards work as in
    * https://*.example.com and http://localhost:*, and * alone allows every origin.
    */
   readonly corsOrigins?: string | readonly string[] | undefined;
   /**
-   * More host names that HTTP requests may use, separated by commas, or * for any name; IP addresses, localhost,
-   * this machine's name and the names in tlsCert and corsOrigins always work; without this setting, a node whose
-   * host is not loopback accepts any name.
+   * Additional host names to accept in the HTTP Host header, separated by commas, or * for any name; IP addresses,
+   * localhost, this machine's name and the names in tlsCert and corsOrigins always work; without this setting, a
+   * node whose host is not loopback accepts any name.
    */
   readonly httpHosts?: string | readonly string[] | undefined;
   /**
-   * The server's certificate with its chain; with it the node opens the TLS ports, and the plain ports listen only
-   * on loopback; the node reloads the file when it changes.
+   * The file with the server's TLS certificate and its chain; if it is set, the node opens the TLS ports, and the
+   * plain ports listen only on loopback; the node reloads the file when it changes.
    */
   readonly tlsCert?: string | URL | undefined;
-  /** The certificate's private key; leave it out if the key is in the file of tlsCert. */
+  /** The file with the TLS certificate's private key; omit it if the tlsCert file contains the key. */
   readonly tlsKey?: string | URL | undefined;
   /**
-   * Let clients log in with a certificate from one of the CAs in this file; the certificate's CN is the user's
-   * name, and each O is a group.
+   * Enable mutual TLS (mTLS): clients may authenticate with a certificate from one of the CAs in this file; the
+   * certificate's CN is the user's name, and each O is a group.
    */
   readonly tlsClientCa?: string | URL | undefined;
   /**
@@ -51,18 +51,21 @@ export interface BrokerSettings {
    * unencrypted. Default: false.
    */
   readonly allowPlainMqtt?: boolean | undefined;
-  /** The port for MQTT over TLS, which opens with tlsCert; 0 picks a free port, and off opens none. Default: 0. */
+  /**
+   * The port for MQTT over TLS, which opens with tlsCert; 0 picks a free port, and off disables the listener.
+   * Default: 0.
+   */
   readonly mqttsPort?: number | "off" | undefined;
   /** The port for HTTPS and secure WebSockets, which opens with tlsCert; 0 picks a free port. Default: 0. */
   readonly httpsPort?: number | undefined;
   /**
-   * The addresses or networks of load balancers that may send the client's address in a PROXY header (version 1 or
-   * 2), separated by commas.
+   * The addresses or networks of load balancers that may send the client's address in a PROXY protocol header
+   * (version 1 or 2), separated by commas.
    */
   readonly proxyProtocolFrom?: string | readonly string[] | undefined;
   /**
-   * Ask the service at this address about the passwords and tokens that the cluster does not know; this closes the
-   * cluster for good, as the first user does.
+   * The URL of an external authentication service (the login service) that checks passwords and tokens unknown to
+   * the cluster; like adding the first user, this permanently enables authentication for the cluster.
    */
   readonly loginUrl?: string | URL | undefined;
   /** The file with a secret that the node sends to loginUrl as a bearer token. */
@@ -70,17 +73,18 @@ export interface BrokerSettings {
   /** Trust only the CAs in this file for the certificate of loginUrl. */
   readonly loginCa?: string | URL | undefined;
   /**
-   * How long the login service may take to answer; after that the client is told to try again. Text has a unit, as
-   * in "5m"; a number counts milliseconds. Default: 5s.
+   * How long the login service may take to respond; after that the client is told to try again. Text has a unit,
+   * as in "5m"; a number counts milliseconds. Default: 5s.
    */
   readonly loginTimeout?: number | string | undefined;
   /**
-   * How long the node remembers that the login service has accepted a client; a password that was changed there
-   * works for this long. Text has a unit, as in "5m"; a number counts milliseconds. Default: 1m.
+   * How long the node caches a successful authentication by the login service; after a password is changed there,
+   * the old one can still work for this long. Text has a unit, as in "5m"; a number counts milliseconds. Default:
+   * 1m.
    */
   readonly loginCache?: number | string | undefined;
   /**
-   * The most questions that the login service gets at once from this node; further logins wait their turn.
+   * The maximum number of concurrent requests from this node to the login service; further requests are queued.
    * Default: 32.
    */
   readonly loginConcurrency?: number | undefined;
@@ -93,13 +97,13 @@ export interface BrokerSettings {
   /** Run as an edge of the members at these HTTP addresses: serve clients, but store nothing and never vote. */
   readonly edgeOf?: string | URL | readonly (string | URL)[] | undefined;
   /**
-   * Serve the clients in this many child processes, to use more cores; auto takes one for each core but one, and
-   * none below 3 cores. Default: 0.
+   * The number of worker processes that serve clients, to use more CPU cores; auto starts up to one fewer than the
+   * number of cores, and none with fewer than 3 cores. Default: 0.
    */
   readonly workers?: number | "auto" | undefined;
   /**
    * The address on which this node listens for other nodes; by default it is the host in peerAdvertise or
-   * initialCluster (0.0.0.0 if that is a host name), or 127.0.0.1 without those.
+   * initialCluster (0.0.0.0 if that is a host name), or 127.0.0.1 if neither is set.
    */
   readonly peerHost?: string | undefined;
   /**
@@ -110,14 +114,14 @@ export interface BrokerSettings {
   /** The address at which other nodes reach this one, if it differs from the address that this node listens on. */
   readonly peerAdvertise?: string | undefined;
   /**
-   * How long the leader may be silent before the others elect a new one; a longer time tolerates longer pauses of
-   * a node, and a shorter time resumes writes sooner after a failure. Text has a unit, as in "5m"; a number counts
-   * milliseconds. Default: 1s.
+   * How long the leader may be silent before the other nodes elect a new one; a longer time tolerates longer
+   * pauses of a node, and a shorter time resumes writes sooner after a failure. Text has a unit, as in "5m"; a
+   * number counts milliseconds. Default: 1s.
    */
   readonly electionTimeout?: number | string | undefined;
   /**
-   * Keep the cluster from adopting a higher cluster version (behaviour), so that you can roll back an upgrade;
-   * release 1.0.0 has version 8.
+   * The highest cluster version (called behaviour in the API) that the cluster may adopt; set it so that you can
+   * roll back an upgrade; release 1.0.0 has version 8.
    */
   readonly maxClusterVersion?: number | undefined;
   /**
@@ -132,45 +136,42 @@ export interface BrokerSettings {
    * failure loses the latest messages and usually makes the node's data directory unusable. Default: fsync.
    */
   readonly durability?: "fsync" | "os" | undefined;
-  /**
-   * Log lines of this level and of more severe ones; audit lines are logged at every level except silent. Default:
-   * info.
-   */
+  /** The minimum severity to log; audit events are logged at every level except silent. Default: info. */
   readonly logLevel?: "debug" | "info" | "warn" | "error" | "fatal" | "silent" | undefined;
-  /** The largest payload that a message may have. Default: 2MiB. */
+  /** The maximum size of a message payload. Default: 2MiB. */
   readonly maxPayloadBytes?: number | string | undefined;
   /**
-   * The most connections that the node accepts; MQTT and HTTP each get this many, and with workers they do so at
-   * each worker process. Default: 20000.
+   * The maximum number of client connections; it applies separately to MQTT and HTTP, and with workers to each
+   * worker process. Default: 20000.
    */
   readonly maxConnections?: number | undefined;
-  /** The most topic filters that one MQTT client may subscribe to. Default: 50000. */
+  /** The maximum number of topic filters that one MQTT client may subscribe to. Default: 50000. */
   readonly maxSubscriptions?: number | undefined;
   /**
-   * The most new connections that each MQTT port (plain and TLS) accepts in a second; further clients wait their
-   * turn.
+   * The maximum number of new connections per second on each MQTT port (plain and TLS); further connections are
+   * queued.
    */
   readonly admissionRate?: number | undefined;
   /**
    * The address at which MQTT clients reach this node (its TLS port, with tlsCert); the dashboard shows it, and
-   * other nodes send their clients to it when they stop; by default it is the address that the node listens on,
-   * unless that is 0.0.0.0 or ::.
+   * other nodes redirect their clients to it when they shut down; by default it is the address that the node
+   * listens on, unless that is 0.0.0.0 or ::.
    */
   readonly mqttAdvertise?: string | undefined;
   /**
-   * The longest time for which an MQTT session is kept after its client disconnects; 4294967295s means for ever.
-   * Text has a unit, as in "5m"; a number counts seconds. Default: 4294967295s.
+   * The maximum time for which a persistent MQTT session is kept after its client disconnects; 4294967295s means
+   * forever. Text has a unit, as in "5m"; a number counts seconds. Default: 4294967295s.
    */
   readonly maxSessionExpiry?: number | string | undefined;
   /**
-   * The longest keep-alive that an MQTT client may have; an MQTT 5.0 client that asks for more, or for none, is
-   * told to use this one; an MQTT 3.1.1 client cannot be told, and is disconnected if it stays silent for longer.
-   * Text has a unit, as in "5m"; a number counts seconds. Default: 65535s.
+   * The maximum keep-alive interval of an MQTT client; an MQTT 5.0 client that asks for more, or for none, is told
+   * to use this one; an MQTT 3.1.1 client cannot be notified, but the limit still applies to it, so it may be
+   * disconnected while idle. Text has a unit, as in "5m"; a number counts seconds. Default: 65535s.
    */
   readonly maxKeepAlive?: number | string | undefined;
   /**
-   * The disk space, on top of retentionBytes, for messages that are past their retention but that a kept session
-   * or a consumer has not received yet. Default: 1GiB.
+   * The disk space, on top of retentionBytes, for messages that are past their retention but that a persistent
+   * session or a consumer has not received yet. Default: 1GiB.
    */
   readonly sessionBacklogBytes?: number | string | undefined;
   /**
@@ -189,21 +190,24 @@ export interface BrokerSettings {
    * milliseconds. Default: 10s.
    */
   readonly sysInterval?: number | string | undefined;
-  /** The most topics that may exist; each takes about 1 KiB of the node's memory. Default: 500000. */
+  /** The maximum number of topics; each uses about 1 KiB of the node's memory. Default: 500000. */
   readonly maxTopics?: number | undefined;
   /**
-   * How long messages are kept, unless their topic has a retention rule or its own age. Text has a unit, as in
-   * "5m"; a number counts milliseconds. Default: 24h.
+   * How long messages are kept, unless their topic has a retention rule or its own retention age. Text has a unit,
+   * as in "5m"; a number counts milliseconds. Default: 24h.
    */
   readonly retentionAge?: number | string | undefined;
   /**
-   * The disk space for the messages of all topics together, beside the budgets of retention rules; it must be more
-   * than twice messageSegmentBytes. Default: 1GiB.
+   * The disk space for the messages of all topics together, excluding the budgets of retention rules; it must be
+   * more than twice messageSegmentBytes. Default: 1GiB.
    */
   readonly retentionBytes?: number | string | undefined;
-  /** The size of one file of the Raft log. Default: 64MiB. */
+  /** The size of each segment file of the Raft log. Default: 64MiB. */
   readonly logSegmentBytes?: number | string | undefined;
-  /** The size of one file of messages; the oldest messages are removed in steps of this size. Default: 64MiB. */
+  /**
+   * The size of each message segment file; disk space is freed by deleting or rewriting whole files. Default:
+   * 64MiB.
+   */
   readonly messageSegmentBytes?: number | string | undefined;
   /** The node takes a snapshot each time the Raft log has grown by this much. Default: 128MiB. */
   readonly snapshotLogBytes?: number | string | undefined;

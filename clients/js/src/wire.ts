@@ -1,49 +1,49 @@
 /**
  * The named schemas of /openapi.json, by openapi-typescript. `npm run suite snippets -- wire --update` writes this file.
- * Hash of the schemas and these types: b88f0a0ccb29a86f166ca99a36b1f1e8de97f6ce5eaccc09e363efff38a9ee5f
+ * Hash of the schemas and these types: 2ffd51bc433f90c4733ec0cdbd3e97d2e93b768d96d0c05561d04441d7de263f
  */
 export interface components {
     schemas: {
-        /** The payload. */
+        /** The message payload. */
         readonly JsonPayload: unknown;
         readonly Published: {
             readonly topic: string;
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly id: string;
-            /** The place in the topic: contiguous from 0. */
+            /** The message's sequence number within its topic, contiguous from 0. */
             readonly offset: number;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly timestamp: number;
         };
         readonly PublishedBatch: {
             readonly topic: string;
             readonly count: number;
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly firstId: string;
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly lastId: string;
-            /** The place in the topic: contiguous from 0. */
+            /** The message's sequence number within its topic, contiguous from 0. */
             readonly firstOffset: number;
-            /** The place in the topic: contiguous from 0. */
+            /** The message's sequence number within its topic, contiguous from 0. */
             readonly lastOffset: number;
         };
         readonly Delayed: {
             readonly topic: string;
-            /** With the topic, it replaces or cancels the message. */
+            /** The key that identifies the delayed message within its topic. Use it to replace or cancel the message. */
             readonly key: string;
-            /** When it is published next, in milliseconds since 1970. */
+            /** When the message will next be published, in milliseconds since 1970. */
             readonly due: number;
-            /** The period of a schedule, with a unit. */
+            /** The schedule's repeat interval, such as `10m`. */
             readonly every?: string;
-            /** The expression of a schedule. */
+            /** The schedule's cron expression. */
             readonly cron?: string;
-            /** The time zone of `cron`. */
+            /** The time zone in which `cron` is evaluated. */
             readonly zone?: string;
         };
         readonly PublishedRecords: {
             readonly topic: string;
             readonly ids: readonly string[];
-            /** The place in the topic: contiguous from 0. */
+            /** The message's sequence number within its topic, contiguous from 0. */
             readonly firstOffset: number;
             readonly timestamp: number;
         };
@@ -57,58 +57,58 @@ export interface components {
         };
         readonly Topic: {
             readonly name: string;
-            /** How many are kept. */
+            /** The number of stored messages. */
             readonly messages: number;
-            /** Of the kept messages. */
+            /** The size of the stored messages in bytes. */
             readonly bytes: number;
-            /** The offset that the next message will have: so many were published in all. */
+            /** The offset of the next message, which equals the number of messages published so far. */
             readonly nextOffset: number;
-            /** The event id of the newest message; null while there was none. */
+            /** The event id of the newest message. Null if none has been published. */
             readonly newestId: string | null;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly createdAt: number;
             readonly retention: components["schemas"]["Retention"];
             readonly retentionInForce: components["schemas"]["RetentionInForce"];
             readonly rates: {
-                /** Per second, over the last 5 to 10 seconds. */
+                /** The rate per second, averaged over the last 5 to 10 seconds. */
                 readonly messagesIn: number;
-                /** Per second, over the last 5 to 10 seconds. */
+                /** The rate per second, averaged over the last 5 to 10 seconds. */
                 readonly bytesIn: number;
             };
         };
         readonly RetentionInForce: {
-            /** Such as "30d" or "forever". */
+            /** The maximum age of messages, such as "30d" or "forever". */
             readonly age: string;
-            /** Null for no limit, as in `bytes` and `last`. */
+            /** The maximum age in milliseconds. Null for no limit. */
             readonly ageMs: number | null;
             readonly ageFrom: "topic" | "rule" | "node";
-            /** The topic's own limit on its payloads. */
+            /** The topic's own limit on its total payload size. Null for no limit. */
             readonly bytes: number | null;
-            /** From the rule, unless the topic has a retention of its own. */
+            /** The number of newest messages kept. It comes from the rule, unless the topic has its own retention. Null for no limit. */
             readonly last: number | null;
-            /** The most specific rule that matches. */
+            /** The most specific retention rule that matches the topic. */
             readonly rule: components["schemas"]["RetentionRule"] | null;
-            /** The node's limit, against which the topic counts unless its rule has `bytes`. */
+            /** The node's storage limit in bytes. The topic counts against it unless its rule sets `bytes`. */
             readonly nodeBytes: number;
-            /** The rule's budget is full, and new messages are refused. */
+            /** Whether new messages are being refused because the rule's disk budget is full. */
             readonly refusing: boolean;
         };
         readonly RetentionRule: {
             readonly filter: string;
-            /** Such as "30d" or "forever". Null where the rule does not say. */
+            /** The maximum age of messages, such as "30d" or "forever". Null if the rule sets none. */
             readonly age: string | null;
-            /** Null for no limit, as in `bytes` and `last`. */
+            /** The maximum age in milliseconds. Null for no limit. */
             readonly ageMs: number | null;
-            /** The budget on disk of all its topics together. */
+            /** The disk budget shared by all of the rule's topics. Null for no limit. */
             readonly bytes: number | null;
-            /** Messages of each topic. */
+            /** The number of newest messages kept per topic. Null for no limit. */
             readonly last: number | null;
-            /** Whether a full budget drops its oldest messages or refuses new ones. */
+            /** Whether to drop the oldest messages or refuse new ones when the rule's disk budget is full. */
             readonly whenFull: "drop" | "refuse";
         };
         readonly TopicPage: {
             readonly topics: readonly components["schemas"]["Topic"][];
-            /** `cursor` of the next page; null on the last. */
+            /** The `cursor` value for the next page, or null on the last page. */
             readonly next: string | null;
         };
         readonly TopicChange: {
@@ -125,69 +125,69 @@ export interface components {
                 /** What the member is doing; null once it is done. */
                 readonly pending: string | null;
             }[];
-            /** Members that are down, or of an older release. */
+            /** The members that did not respond, because they are down or run an older release. */
             readonly unanswered: readonly string[];
         };
         readonly TreePage: {
             readonly rows: readonly components["schemas"]["TreeRow"][];
-            /** The number of the first row. */
+            /** The index of the first row of this page. */
             readonly offset: number;
-            /** The rows of all pages. */
+            /** The total number of rows in all pages. */
             readonly total: number;
-            /** The topics in the branch, or those that the search found. */
+            /** The number of topics in the branch, or in the search results. */
             readonly topics: number;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly now: number;
         };
         readonly TreeRow: {
             readonly name: string;
-            /** The end of the name. Levels with a single child are joined into one row. */
+            /** The name relative to the parent row. Levels with a single child are merged into one row. */
             readonly label: string;
-            /** The number of unfolded rows above this one in the tree. */
+            /** The row's nesting depth: the number of its ancestor rows. */
             readonly depth: number;
-            /** The place among its siblings, from 0. */
+            /** The row's index among its siblings, from 0. */
             readonly index: number;
-            /** The number of children of its parent. */
+            /** The number of children of the row's parent. */
             readonly siblings: number;
             readonly isTopic: boolean;
-            /** The topics beneath it; above 0 for a branch. */
+            /** The number of topics under this row. It is greater than 0 for a branch. */
             readonly topics: number;
             readonly open: boolean;
-            /** Messages ever published to it and to the topics beneath it. */
+            /** The number of messages ever published to this topic and the topics under it. */
             readonly published: number;
             /** Whether the topic has a retained message. */
             readonly retained: boolean;
-            /** The newest kept message, or else the retained one. */
+            /** A preview of the newest stored message, or else of the retained message. */
             readonly value: components["schemas"]["Preview"] | null;
         };
         readonly Preview: {
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly id: string;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly timestamp: number;
-            /** The size of the whole payload. */
+            /** The size of the whole payload in bytes. */
             readonly bytes: number;
-            /** The payload's first 160 bytes at most, if they are text. */
+            /** Up to the first 160 bytes of the payload, if they are text. */
             readonly text?: string;
-            /** Otherwise its first 16 bytes at most. */
+            /** Up to the first 16 bytes of the payload in hexadecimal, if it is not text. */
             readonly hex?: string;
             readonly truncated: boolean;
-            /** Up to 6 fields of a JSON object of at most 4096 bytes; readings that change come first. */
+            /** Up to 6 fields of the payload, if it is a JSON object of at most 4096 bytes. Fields whose values change come first. */
             readonly fields?: readonly {
                 readonly path: string;
-                /** As JSON. A long one is cut, and ends in an ellipsis. */
+                /** The field's value as JSON. A long value is truncated and ends with an ellipsis. */
                 readonly value: string;
-                /** Whether it had another value in a recent message. */
+                /** Whether the field had a different value in a recent message. */
                 readonly changes: boolean;
             }[];
-            /** The format of a raster image, also of one in base64. */
+            /** The image format, if the payload is a raster image (binary or base64). */
             readonly image?: "jpeg" | "png" | "gif" | "webp" | "avif" | "bmp";
         };
         readonly DeletedTopics: {
             readonly topics: number;
             readonly messages: number;
             readonly bytes: number;
-            /** The first ten names. */
+            /** The names of the first ten topics. */
             readonly first: readonly string[];
         };
         readonly RetentionRules: {
@@ -200,65 +200,65 @@ export interface components {
         };
         readonly ListedRetentionRule: {
             readonly filter: string;
-            /** Such as "30d" or "forever". Null where the rule does not say. */
+            /** The maximum age of messages, such as "30d" or "forever". Null if the rule sets none. */
             readonly age: string | null;
-            /** Null for no limit, as in `bytes` and `last`. */
+            /** The maximum age in milliseconds. Null for no limit. */
             readonly ageMs: number | null;
-            /** The budget on disk of all its topics together. */
+            /** The disk budget shared by all of the rule's topics. Null for no limit. */
             readonly bytes: number | null;
-            /** Messages of each topic. */
+            /** The number of newest messages kept per topic. Null for no limit. */
             readonly last: number | null;
-            /** Whether a full budget drops its oldest messages or refuses new ones. */
+            /** Whether to drop the oldest messages or refuse new ones when the rule's disk budget is full. */
             readonly whenFull: "drop" | "refuse";
             readonly state: "ok" | "filling" | "cut_short" | "refusing";
-            /** Those with messages. */
+            /** The number of the rule's topics that have messages. */
             readonly topics: number;
             readonly messages: number;
-            /** On this member's disk. */
+            /** The disk space that the rule's topics use on this member. */
             readonly usedBytes: number;
-            /** The age of the oldest message; null without one. */
+            /** The age of the oldest message. Null if there are no messages. */
             readonly reachMs: number | null;
-            /** How far back a full budget would reach at the rate so far. */
+            /** The time span of history that the disk budget would hold at the publish rate so far. */
             readonly budgetReachMs: number | null;
         };
-        /** A limit that is left out or null does not apply. */
+        /** The limits of a retention rule. A limit that is omitted or null does not apply. */
         readonly RetentionLimits: {
-            /** It is a duration with a unit, such as "12h", "30d" or "1y", or "forever". */
+            /** The maximum age of messages: a duration with a unit, such as "12h", "30d" or "1y", or "forever". */
             readonly age?: string | null;
-            /** In place of `age`. */
+            /** The maximum age in milliseconds, as an alternative to `age`. */
             readonly ageMs?: number | null;
-            /** The budget on disk of all its topics together: a size, such as "500MiB" or "20GiB", or a whole number of bytes. */
+            /** The disk budget shared by all of the rule's topics: a size, such as "500MiB" or "20GiB", or a whole number of bytes. */
             readonly bytes?: (string | number) | null;
-            /** Messages of each topic. */
+            /** The number of newest messages to keep per topic. */
             readonly last?: number | null;
             /**
-             * Whether a full budget drops its oldest messages or refuses new ones.
+             * Whether to drop the oldest messages or refuse new ones when the rule's disk budget is full.
              * @default drop
              */
             readonly whenFull?: "drop" | "refuse";
         };
         readonly RetentionChange: {
             readonly dryRun: boolean;
-            /** Null after a removal. */
+            /** The new rule. Null if the request removes the rule. */
             readonly rule: components["schemas"]["RetentionRule"] | null;
             /** The rule that is replaced or removed. */
             readonly previous: components["schemas"]["RetentionRule"] | null;
-            /** The present topics for which the rule holds, or held until its removal. */
+            /** The number of existing topics to which the rule applies, or applied before its removal. */
             readonly topics: number;
-            /** The messages that those topics had before the change. */
+            /** The number of messages in the rule's topics before the change. */
             readonly messages: number;
-            /** The kept messages that go because of this change. */
+            /** The stored messages that this change deletes. */
             readonly removes: components["schemas"]["Removals"];
             readonly warnings: readonly string[];
         };
         readonly Removals: {
             readonly topics: number;
             readonly messages: number;
-            /** Of payloads. */
+            /** The total payload size in bytes. */
             readonly bytes: number;
         };
         readonly RetentionPreview: {
-            /** The kept messages that go because of this change. */
+            /** The stored messages that this change deletes. */
             readonly removes: components["schemas"]["Removals"];
         };
         readonly PostponedRemovals: {
@@ -266,30 +266,30 @@ export interface components {
             readonly members: readonly {
                 readonly node: string;
                 readonly messages: number;
-                /** Of payloads. */
+                /** The total payload size in bytes. */
                 readonly bytes: number;
-                /** The running time after which it would have gone ahead by itself. */
+                /** The remaining grace period, counted in the member's running time. */
                 readonly leftMs: number;
                 readonly cause: string;
             }[];
-            /** Members that are down, or of an older release. */
+            /** The members that did not respond, because they are down or run an older release. */
             readonly unanswered: readonly string[];
         };
         readonly RetentionReason: {
-            /** Such as "30d" or "forever". */
+            /** The maximum age of messages, such as "30d" or "forever". */
             readonly age: string;
-            /** Null for no limit, as in `bytes` and `last`. */
+            /** The maximum age in milliseconds. Null for no limit. */
             readonly ageMs: number | null;
             readonly ageFrom: "topic" | "rule" | "node";
-            /** The topic's own limit on its payloads. */
+            /** The topic's own limit on its total payload size. Null for no limit. */
             readonly bytes: number | null;
-            /** From the rule, unless the topic has a retention of its own. */
+            /** The number of newest messages kept. It comes from the rule, unless the topic has its own retention. Null for no limit. */
             readonly last: number | null;
-            /** The most specific rule that matches. */
+            /** The most specific retention rule that matches the topic. */
             readonly rule: components["schemas"]["RetentionRule"] | null;
-            /** The node's limit, against which the topic counts unless its rule has `bytes`. */
+            /** The node's storage limit in bytes. The topic counts against it unless its rule sets `bytes`. */
             readonly nodeBytes: number;
-            /** The rule's budget is full, and new messages are refused. */
+            /** Whether new messages are being refused because the rule's disk budget is full. */
             readonly refusing: boolean;
             readonly topic: string;
             /** The other rules that match, the most specific first. */
@@ -307,52 +307,52 @@ export interface components {
             readonly until: string | null;
             readonly where: readonly string[];
             readonly mutedUntil: number | null;
-            /** False if setting the rule was interrupted before it watched all present topics: set it again. */
+            /** False if setting the rule was interrupted before all existing topics were watched. In that case, set the rule again. */
             readonly complete: boolean;
             readonly watched: number;
             readonly raised: number;
             readonly waiting: number;
             readonly unreadable: number;
-            /** The raised ones, then the unreadable ones, then those that wait; at most `limit`. */
+            /** Up to `limit` topics: first those with a raised alarm, then unreadable ones, then waiting ones. */
             readonly topics: readonly components["schemas"]["AlarmTopic"][];
         };
         readonly AlarmTopic: {
             readonly topic: string;
-            /** "waiting": `when` holds, but not for long enough yet. */
+            /** The topic's alarm state. `waiting` means that `when` is true, but not yet for long enough. */
             readonly state: "raised" | "waiting" | "normal";
             /** When the silence or the condition began. */
             readonly since: number | null;
             readonly value: number | string | null;
-            /** The last message had no value that the rule can compare. */
+            /** Whether the topic's last message had no value that the rule can compare. */
             readonly unreadable: boolean;
         };
         readonly AlarmSettings: {
             readonly filter: string;
-            /** Raises an alarm for a topic without a message for so long. */
+            /** Raises an alarm when a topic receives no message for this duration. */
             readonly silent?: string | null;
-            /** In place of `silent`: raises an alarm while this condition holds. */
+            /** Raises an alarm while this condition is true. A rule has either `when` or `silent`. */
             readonly when?: string | null;
-            /** How long `when` has to hold. */
+            /** How long the `when` condition must be true before the alarm is raised. */
             readonly for?: string | null;
-            /** Clears the alarm. Left out, it is cleared when `when` does not hold. */
+            /** The condition that clears the alarm. By default, the alarm clears when `when` is no longer true. */
             readonly until?: string | null;
-            /** Only messages that meet all of these count. */
+            /** Restricts the rule to messages that meet all of these conditions. */
             readonly where?: (string | readonly string[]) | null;
         };
         readonly AlarmChange: {
             readonly dryRun: boolean;
             readonly rule: components["schemas"]["AlarmRule"];
-            /** The rule that is replaced. */
+            /** The rule that this request replaces, if any. */
             readonly previous: components["schemas"]["AlarmRule"] | null;
-            /** The present topics that the rule watches. */
+            /** The number of existing topics that the rule watches. */
             readonly topics: number;
-            /** Those whose alarm is raised now, unless the rule is muted. */
+            /** The number of topics whose alarm is raised now, unless the rule is muted. */
             readonly raised: number;
-            /** Those for which `when` holds, but not for long enough yet. */
+            /** The number of topics for which `when` is true, but not yet for long enough. */
             readonly waiting: number;
-            /** Those whose last message has no value that the rule can compare. */
+            /** The number of topics whose last message has no value that the rule can compare. */
             readonly unreadable: number;
-            /** The first 100 of the raised ones. */
+            /** The first 100 topics with a raised alarm. */
             readonly raisedTopics: readonly string[];
             readonly warnings: readonly string[];
         };
@@ -366,7 +366,7 @@ export interface components {
             readonly where: readonly string[];
         };
         readonly AlarmMuting: {
-            /** Such as "8h". "0" ends the muting. */
+            /** How long to mute the rule, such as "8h". "0" unmutes it. */
             readonly for: string;
         };
         readonly ForgottenTopic: {
@@ -375,32 +375,32 @@ export interface components {
         readonly HistoryPage: {
             readonly messages: readonly components["schemas"]["Envelope"][];
             readonly next: string | null;
-            /** Only with `before`: the `before` of the older page. Null on the oldest, and in a range that is read forwards. */
+            /** The `before` value for the page of older messages. Present only if the request has `before`. Null on the oldest page, and when a range is read forwards. */
             readonly previous?: string | null;
             readonly gap?: components["schemas"]["Gap"];
         };
         readonly Envelope: {
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly id: string;
             readonly topic: string;
-            /** The place in the topic: contiguous from 0. */
+            /** The message's sequence number within its topic, contiguous from 0. */
             readonly offset: number;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly timestamp: number;
-            /** The payload's own text, JSON or not. */
+            /** The payload as a string, if it is valid UTF-8. JSON payloads are not parsed. */
             readonly payload?: string;
-            /** When it is not UTF-8. */
+            /** The payload in base64, if it is not valid UTF-8. */
             readonly payloadBase64?: string;
             readonly contentType?: string;
-            /** Only if the publisher set the retain flag. */
+            /** True if the publisher set the retain flag, and otherwise omitted. */
             readonly retain?: boolean;
-            /** Only if the message expires: when, in milliseconds since 1970. A publish sets it with `expires`. */
+            /** When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`. */
             readonly expiresAt?: number;
-            /** The name from `?event=`, or from the user property `jangada-event`. */
+            /** The event name, set with `?event=` or the user property `jangada-event`. */
             readonly event?: string;
-            /** Only on a message with `?end=true`, or the user property `jangada-end`. */
+            /** True if the message marks the end of a stream, set with `?end=true` or the user property `jangada-end`. */
             readonly end?: boolean;
-            /** In their order; a name may come several times. */
+            /** The MQTT 5 user properties, as ordered `[name, value]` pairs. Names may repeat. */
             readonly userProperties?: readonly (readonly [
                 string,
                 string
@@ -409,9 +409,9 @@ export interface components {
             readonly correlationData?: string;
         };
         readonly Gap: {
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly after: string;
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly resumedAt: string;
         };
         /** The fields to set; null removes one (RFC 7396). */
@@ -419,16 +419,16 @@ export interface components {
             readonly [key: string]: unknown;
         };
         readonly Transaction: {
-            /** All must hold before the first change. */
+            /** Conditions that must all be true before any change is made. */
             readonly if?: readonly (components["schemas"]["VersionCondition"] | components["schemas"]["AbsenceCondition"] | components["schemas"]["Receipt"])[] | null;
-            /** Published in this order, with no other message between them. */
+            /** The messages to publish, in this order and with no other message between them. */
             readonly publish?: readonly components["schemas"]["TransactionMessage"][] | null;
-            /** These jobs must still be held, and are finished. */
+            /** The jobs to acknowledge as completed. Their leases must still be valid. */
             readonly done?: readonly components["schemas"]["Receipt"][] | null;
         };
         readonly VersionCondition: {
             readonly topic: string;
-            /** null means absent. */
+            /** The expected version of the retained message (compare-and-swap). Null requires that there is none. */
             readonly version: string | null;
         };
         readonly AbsenceCondition: {
@@ -436,25 +436,25 @@ export interface components {
             readonly absent: boolean;
         };
         readonly Receipt: {
-            /** 1 to 128 letters, digits, `.`, `_` and `-`, beginning with a letter or a digit. */
+            /** The consumer's name: 1 to 128 letters, digits, `.`, `_` and `-`, beginning with a letter or a digit. */
             readonly consumer: string;
             readonly receipt: string;
         };
         readonly TransactionMessage: {
             readonly topic: string;
             readonly payload?: string;
-            /** When it is not UTF-8. */
+            /** The payload in base64, if it is not valid UTF-8. */
             readonly payloadBase64?: string;
             readonly contentType?: string;
-            /** With an empty payload, it clears the retained message. */
+            /** Whether to retain the message. With an empty payload, this clears the retained message. */
             readonly retain?: boolean;
-            /** Of a record that is published again. Only `expires` sets an expiry. */
+            /** Accepted so that a received record can be republished. It sets no expiry; use `expires` for that. */
             readonly expiresAt?: number;
-            /** Names the event for streams with `event=name`; in a batch, every message without a name of its own. Not gap, deleted, binary, position, end, error or open. */
+            /** The SSE event name, used by streams with `event=name`. In a batch, it applies to every message without its own name. The names gap, deleted, binary, position, end, error and open are reserved. */
             readonly event?: string;
-            /** Ends the streams with `until=end`. */
+            /** Marks the message as final, which closes streams that have `until=end`. */
             readonly end?: boolean;
-            /** In their order; a name may come several times. */
+            /** The MQTT 5 user properties, as ordered `[name, value]` pairs. Names may repeat. */
             readonly userProperties?: readonly (readonly [
                 string,
                 string
@@ -462,130 +462,130 @@ export interface components {
             readonly responseTopic?: string;
             readonly correlationData?: string;
             readonly qos?: 0 | 1 | 2;
-            /** In seconds. */
+            /** The message's time to live (TTL), in seconds. */
             readonly expires?: number;
-            /** Publishes later. The delay is a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to 3660 days. */
+            /** Publishes the message after a delay, given as a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to 3660 days. */
             readonly delay?: string | number;
-            /** Publishes at a time with its zone, such as 2030-01-31T18:00:00Z, or milliseconds since 1970. A time that has passed means now. */
+            /** When to publish the message: a time with its zone, such as 2030-01-31T18:00:00Z, or milliseconds since 1970. If that time has passed, it is published immediately. */
             readonly at?: string | number;
-            /** With `delay` or `at`: replaces the waiting message of this topic and key. Left out, a key is made. `every` and `cron` need one. */
+            /** Identifies a delayed message or schedule, and replaces any pending one with the same topic and key. Required with `every` and `cron`. With only `delay` or `at`, a key is generated by default. */
             readonly key?: string;
-            /** Repeats the publish. The period is a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to 3660 days, and at least 1s. */
+            /** Repeats the publish at a fixed interval, given as a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to 3660 days, and at least 1s. */
             readonly every?: string;
-            /** Repeats the publish by the calendar. The expression is minute, hour, day, month and weekday, such as 0 3 * * MON-FRI, with optional seconds before them, or a name such as @daily. */
+            /** Repeats the publish on a cron schedule. The expression is minute, hour, day, month and weekday, such as 0 3 * * MON-FRI, with optional seconds before them, or a name such as @daily. */
             readonly cron?: string;
-            /** With `cron`: UTC or the IANA name of a time zone, such as Europe/Berlin. Left out, it is UTC. */
+            /** The time zone for `cron`: UTC or the IANA name of a time zone, such as Europe/Berlin. Defaults to UTC. */
             readonly zone?: string;
         };
         readonly Committed: {
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly timestamp: number;
-            /** In the order of `publish`. */
+            /** The result for each message, in the order of `publish`. */
             readonly published: readonly (components["schemas"]["CommittedMessage"] | components["schemas"]["Delayed"])[];
         };
         readonly CommittedMessage: {
             readonly topic: string;
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly id: string;
-            /** The place in the topic: contiguous from 0. */
+            /** The message's sequence number within its topic, contiguous from 0. */
             readonly offset: number;
         };
         readonly Series: {
-            /** Days, months and years of the calendar differ from it. */
+            /** The nominal length of a step. Calendar days, months and years may be longer or shorter. */
             readonly stepMs: number;
-            /** Left out for a request of only a field, a range and a step. */
+            /** How the values were interpreted. May be absent if the request has only a field, a range and a step. */
             readonly kind?: "reading" | "counter" | "state";
-            /** Oldest first. */
+            /** The data points, oldest first. */
             readonly points: readonly components["schemas"]["SeriesPoint"][];
-            /** Messages of the range that have no number in the field. */
+            /** The number of messages in the range that have no numeric value in the field. */
             readonly skipped: number;
-            /** Only if every message was skipped: what the newest one has. */
+            /** Describes the content of the newest message. Present only if every message was skipped. */
             readonly hint?: string;
-            /** Messages that were left out because they have expired. */
+            /** The number of messages omitted because they have expired. */
             readonly expired?: number;
-            /** Messages that `where` left out. */
+            /** The number of messages omitted because they do not meet `where`. */
             readonly unselected?: number;
-            /** Readings that were left out because their time is unreadable. */
+            /** The number of readings omitted because their timestamp could not be parsed. */
             readonly badTimes?: number;
-            /** Only if retention has cut the range: when the oldest message was stored. */
+            /** When the oldest remaining message was stored. Present only if retention has removed part of the range. */
             readonly keptSince?: number;
-            /** What is missing from the points, and why, for a person. */
+            /** Human-readable explanations of any data that is missing from the points. */
             readonly warnings?: readonly string[];
         };
         readonly SeriesPoint: {
             /** The start of the step, in milliseconds since 1970. */
             readonly time: number;
-            /** The readings of the step. Only a state has points without any. */
+            /** The number of readings in the step. It can be 0 only with `kind=state`. */
             readonly count: number;
             readonly min: number;
             readonly max: number;
-            /** That of a state is weighted by time. */
+            /** The mean value. With `kind=state`, it is weighted by time. */
             readonly mean: number;
             readonly last: number;
-            /** Only with `sum=true`. */
+            /** The sum of the readings. Present only with `sum=true`. */
             readonly sum?: number;
-            /** Only of a counter: its gain since the last reading before the step. */
+            /** The increase since the last reading before the step. Present only with `kind=counter`. */
             readonly increase?: number;
-            /** Only of a state: its value times hours. */
+            /** The value integrated over time, in hours. Present only with `kind=state`. */
             readonly integral?: number;
         };
         readonly SeriesList: {
-            /** Days, months and years of the calendar differ from it. */
+            /** The nominal length of a step. Calendar days, months and years may be longer or shorter. */
             readonly stepMs: number;
-            /** Left out for a request of only a field, a range and a step. */
+            /** How the values were interpreted. May be absent if the request has only a field, a range and a step. */
             readonly kind?: "reading" | "counter" | "state";
-            /** By topic. */
+            /** One time series per topic and field, sorted by topic. */
             readonly series: readonly components["schemas"]["SeriesLine"][];
         };
         readonly SeriesLine: {
             readonly topic: string;
             readonly field: string;
-            /** Oldest first. */
+            /** The data points, oldest first. */
             readonly points: readonly components["schemas"]["SeriesPoint"][];
-            /** Messages of the range that have no number in the field. */
+            /** The number of messages in the range that have no numeric value in the field. */
             readonly skipped: number;
-            /** Only if every message was skipped: what the newest one has. */
+            /** Describes the content of the newest message. Present only if every message was skipped. */
             readonly hint?: string;
-            /** Messages that were left out because they have expired. */
+            /** The number of messages omitted because they have expired. */
             readonly expired?: number;
-            /** Messages that `where` left out. */
+            /** The number of messages omitted because they do not meet `where`. */
             readonly unselected?: number;
-            /** Readings that were left out because their time is unreadable. */
+            /** The number of readings omitted because their timestamp could not be parsed. */
             readonly badTimes?: number;
-            /** Only if retention has cut the range: when the oldest message was stored. */
+            /** When the oldest remaining message was stored. Present only if retention has removed part of the range. */
             readonly keptSince?: number;
-            /** What is missing from the points, and why, for a person. */
+            /** Human-readable explanations of any data that is missing from the points. */
             readonly warnings?: readonly string[];
         };
         readonly RetainedPage: {
             readonly messages: readonly components["schemas"]["Envelope"][];
-            /** `cursor` of the next page; null on the last. */
+            /** The `cursor` value for the next page, or null on the last page. */
             readonly next: string | null;
         };
         readonly DelayedPage: {
             readonly delayed: readonly components["schemas"]["DelayedMessage"][];
-            /** `cursor` of the next page; null on the last. */
+            /** The `cursor` value for the next page, or null on the last page. */
             readonly next: string | null;
         };
         readonly DelayedMessage: {
             readonly topic: string;
-            /** With the topic, it replaces or cancels the message. */
+            /** The key that identifies the delayed message within its topic. Use it to replace or cancel the message. */
             readonly key: string;
-            /** When it is published next, in milliseconds since 1970. */
+            /** When the message will next be published, in milliseconds since 1970. */
             readonly due: number;
-            /** The period of a schedule, with a unit. */
+            /** The schedule's repeat interval, such as `10m`. */
             readonly every?: string;
-            /** The expression of a schedule. */
+            /** The schedule's cron expression. */
             readonly cron?: string;
-            /** The time zone of `cron`. */
+            /** The time zone in which `cron` is evaluated. */
             readonly zone?: string;
-            /** Why it will be dropped when it is due, unless that changes: its publisher may not write the topic, or the topic is missing and is not created automatically. */
+            /** Why the message will be dropped when it is due, unless the cause is fixed: its publisher may not write the topic, or the topic does not exist and is not created automatically. */
             readonly stopped?: "not_authorized" | "topic_not_found";
-            /** Its messages: several for a batch. */
+            /** The number of messages, which is more than 1 for a batch. */
             readonly count: number;
-            /** Of the payloads. */
+            /** The total payload size in bytes. */
             readonly bytes: number;
-            /** The publisher; empty without a login. Another user's name needs the right to read $SYS/#, else it is null. */
+            /** The publisher's user name, or empty if it was unauthenticated. Null if it is another user and the client may not read $SYS/#. */
             readonly user: string | null;
         };
         readonly ClearedDelayed: {
@@ -594,79 +594,79 @@ export interface components {
         };
         readonly ConsumerPage: {
             readonly consumers: readonly components["schemas"]["Consumer"][];
-            /** `cursor` of the next page; null on the last. */
+            /** The `cursor` value for the next page, or null on the last page. */
             readonly next: string | null;
         };
         readonly Consumer: {
             readonly name: string;
-            /** Those that the client may read wholly; all for the consumer's workers. */
+            /** The consumer's topic filters. Its workers see all of them; other clients see only those that they may read in full. */
             readonly filters: readonly string[];
-            /** The address, with all that may be secret masked; `***` for a client that is no administrator; null if workers pull. */
+            /** The URL of the webhook or bridge, with possible secrets masked. Non-administrators see `***`. Null for a pull consumer. */
             readonly to: string | null;
-            /** What a webhook sends: the JSON record, or the bare payload. */
+            /** What a webhook sends: the JSON record, or the raw payload. */
             readonly body: "record" | "payload";
-            /** A webhook's own headers, for administrators; each value is `***`. */
+            /** The webhook's custom headers, shown only to administrators. Each value is masked as `***`. */
             readonly headers?: {
                 readonly [key: string]: string;
             };
-            /** The most messages a second, if that is set; for administrators. */
+            /** The rate limit in messages per second, if one is set. Shown only to administrators. */
             readonly maxRate?: number | null;
-            /** The user with whose rights it reads. Without one it reads everything. */
+            /** The user whose permissions the consumer reads with. If null, it may read all topics. */
             readonly as: string | null;
-            /** The users and groups that may pull, if it names them. */
+            /** The users and groups that may pull, if the consumer has such a list. */
             readonly workers?: readonly string[];
-            /** With `topic`, the messages of each topic are handled one at a time. */
+            /** The ordering guarantee. With `topic`, the messages of each topic are processed one at a time. */
             readonly order: "none" | "topic";
-            /** How many messages may be leased or pushed at a time. */
+            /** The maximum number of messages that are leased or being pushed at a time. */
             readonly maxOpen: number;
-            /** The length of a lease, and the time that an endpoint has to answer. */
+            /** The duration of a worker's lease, or the timeout for an endpoint's response. */
             readonly ackWaitSeconds: number;
-            /** After so many failed attempts, a job becomes a dead letter. */
+            /** The number of failed attempts after which a job becomes a dead letter. */
             readonly maxAttempts: number;
-            /** The waits before the retries; the last one repeats. */
+            /** The delay before each retry. The last value applies to all further retries. */
             readonly backoffSeconds: readonly number[];
-            /** Whether `maxAttempts` or `backoffSeconds` was given; a webhook then counts a 500 even in an outage. Send it back as it was read, so that the defaults do not pass for given. */
+            /** Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values. */
             readonly ownRetries?: boolean;
-            /** Only a webhook or a bridge has it. */
+            /** How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Absent for a pull consumer. */
             readonly giveUpSeconds?: number;
             readonly paused: boolean;
-            /** `down`: its endpoint does not answer, or its link cannot be made. `unauthorized`: its user may read none of its filters. */
+            /** The consumer's state. `down`: the webhook does not respond, or the bridge cannot connect. `unauthorized`: the consumer's user may read none of its filters. */
             readonly state: "active" | "paused" | "down" | "unauthorized";
-            /** The node that pushes it. */
+            /** The node that runs the webhook or bridge. */
             readonly node: string | null;
-            /** Messages that are not finished, the open ones among them. */
+            /** The number of messages that are not yet completed, including those in progress. */
             readonly lag: number;
-            /** False for an estimate. */
+            /** Whether `lag` is exact rather than an estimate. */
             readonly lagExact: boolean;
-            /** Messages that are leased to a worker, or being pushed. */
+            /** The number of messages that are leased to a worker or being pushed. */
             readonly open: number;
             readonly waitingPulls: number;
             readonly done: number;
-            /** Failed attempts that were followed by another. */
+            /** The number of failed attempts that were retried. */
             readonly retried: number;
-            /** Messages that retention removed while they waited for an attempt. */
+            /** The number of messages that retention removed while they were waiting for delivery. */
             readonly lost: number;
-            /** Dead letters that were neither redriven nor discarded. */
+            /** The number of dead letters that have not been redriven or discarded. */
             readonly dead: number;
-            /** The message is `***` but for administrators, and for the workers that pull the consumer. */
+            /** The most recent error. Its message is masked as `***`, except for administrators and the workers of a pull consumer. */
             readonly lastError: {
                 readonly message: string;
-                /** Milliseconds since 1970. */
+                /** A Unix timestamp in milliseconds. */
                 readonly at: number;
             } | null;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly createdAt: number;
-            /** Only a bridge has it. Its settings are shown to administrators alone. */
+            /** The connection state, present only for a bridge. A bridge's settings are shown only to administrators. */
             readonly link?: {
                 readonly connected: boolean;
-                /** When the link came up or went down; null before the first try. */
+                /** When the bridge last connected or disconnected. Null before the first attempt. */
                 readonly since: number | null;
-                /** `5.0` or `3.1.1`; null without a connection. */
+                /** The MQTT version in use, `5.0` or `3.1.1`. Null while disconnected. */
                 readonly protocol: string | null;
             };
-            /** Messages that came in by a bridge. */
+            /** The number of messages that the bridge has received. */
             readonly received?: number;
-            /** Messages that came in and could not be stored. */
+            /** The number of messages that the bridge received but could not store. */
             readonly refused?: number;
             readonly prefix?: string | null;
             readonly localPrefix?: string | null;
@@ -688,50 +688,50 @@ export interface components {
             readonly notifications?: ("off" | "local" | "both") | null;
             readonly notificationTopic?: string | null;
             readonly roundRobin?: boolean | null;
-            /** The key of the signatures; only in the answer that made it. */
+            /** The webhook's signing secret. It is returned only by the request that generated it. */
             readonly secret?: string;
         };
         readonly BridgeMapping: {
-            /** A filter, to which the prefixes are put; if it is empty, they are whole topics. */
+            /** A topic filter that is appended to each prefix. If it is empty, the prefixes are complete topic names. */
             readonly pattern: string;
             readonly direction: "out" | "in" | "both";
             readonly localPrefix?: string;
             readonly prefix?: string;
-            /** With `drop`, its messages cross only while the link is up. The default is `keep`, or `drop` with `cleanSession`, under which only outgoing messages can be kept. */
+            /** What happens to this mapping's messages while the bridge is disconnected: `keep` delivers them later, and `drop` discards them. The default is `keep`. With `cleanSession`, the default is `drop` and only outgoing messages can be kept. */
             readonly outage?: "keep" | "drop";
         };
         readonly ConsumerSettings: {
-            /** Only a bridge may have none; its filters are what goes out. */
+            /** The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none. */
             readonly filters?: readonly string[];
-            /** `latest` (the default), `earliest`, or an event id to start after. It counts only for a new consumer. */
+            /** Where a new consumer starts: `latest` (the default), `earliest`, or after an event id. Ignored if the consumer exists. */
             readonly from?: string;
-            /** A webhook (http, https), or the broker of a bridge (mqtt, mqtts, ws, wss); without one, workers pull. */
+            /** The URL of a webhook (http, https) or of a bridge's remote broker (mqtt, mqtts, ws, wss). Without it, workers pull the messages. */
             readonly to?: string | null;
-            /** What a push carries: the JSON record (the default), or the bare payload. */
+            /** What a webhook sends: the JSON record (the default), or the raw payload. */
             readonly body?: "record" | "payload";
-            /** All headers that a webhook adds to its requests. A value is shown as `***`, which on input keeps the present one. */
+            /** The complete set of custom headers for a webhook's requests. Responses show each value as `***`; send that to keep the current value. */
             readonly headers?: {
                 readonly [key: string]: string;
             } | null;
-            /** The most messages a second that a webhook or a bridge sends. */
+            /** The maximum number of messages per second that a webhook or bridge sends. */
             readonly maxRate?: number | null;
-            /** It reads with this user's grants, and the user may pull from it. Without one it reads everything. */
+            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. */
             readonly as?: string | null;
-            /** Only these users and @groups may pull, besides `as` and administrators; they need no grant. Without it, a login may pull if it may read all filters, and with `as` the grants of @everyone and @anonymous do not count for that. */
+            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that. */
             readonly workers?: readonly string[] | null;
-            /** `topic`: one open message for each topic. The default is `topic` for a webhook, and else `none`. */
+            /** The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise. */
             readonly order?: "none" | "topic";
-            /** Open messages at a time: 1000 for pulling, 16 for a webhook and 2000 for a bridge, unless it is set. */
+            /** The maximum number of messages in progress at a time. Defaults to 1000 for a pull consumer, 16 for a webhook and 2000 for a bridge. */
             readonly maxOpen?: number;
-            /** The length of a lease, and the time that an endpoint has to answer; 30 unless it is set. */
+            /** The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds. */
             readonly ackWaitSeconds?: number;
-            /** After so many failed attempts a message goes to `$dead/NAME`; 5 unless it is set. */
+            /** The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5. */
             readonly maxAttempts?: number | null;
-            /** The pause after each failed attempt; the last one repeats. [1, 5, 30, 120] unless it is set. */
+            /** The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120]. */
             readonly backoffSeconds?: readonly number[] | null;
-            /** Whether `maxAttempts` or `backoffSeconds` was given; a webhook then counts a 500 even in an outage. Send it back as it was read, so that the defaults do not pass for given. */
+            /** Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values. */
             readonly ownRetries?: boolean;
-            /** When a webhook or a bridge has delivered nothing for so long, one message that keeps failing becomes a dead letter; 259200 unless it is set. */
+            /** How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Defaults to 259200 seconds. */
             readonly giveUpSeconds?: number | null;
             readonly prefix?: string | null;
             readonly localPrefix?: string | null;
@@ -755,35 +755,35 @@ export interface components {
             readonly roundRobin?: boolean | null;
         };
         readonly ConsumerChange: {
-            /** Only a bridge may have none; its filters are what goes out. */
+            /** The topic filters to consume. For a bridge, they select the outgoing messages. Only a bridge may have none. */
             readonly filters?: readonly string[];
-            /** A webhook (http, https), or the broker of a bridge (mqtt, mqtts, ws, wss); without one, workers pull. */
+            /** The URL of a webhook (http, https) or of a bridge's remote broker (mqtt, mqtts, ws, wss). Without it, workers pull the messages. */
             readonly to?: string | null;
-            /** What a push carries: the JSON record (the default), or the bare payload. */
+            /** What a webhook sends: the JSON record (the default), or the raw payload. */
             readonly body?: "record" | "payload";
-            /** All headers that a webhook adds to its requests. A value is shown as `***`, which on input keeps the present one. */
+            /** The complete set of custom headers for a webhook's requests. Responses show each value as `***`; send that to keep the current value. */
             readonly headers?: {
                 readonly [key: string]: string;
             } | null;
-            /** The most messages a second that a webhook or a bridge sends. */
+            /** The maximum number of messages per second that a webhook or bridge sends. */
             readonly maxRate?: number | null;
-            /** It reads with this user's grants, and the user may pull from it. Without one it reads everything. */
+            /** The user whose permissions the consumer reads with. This user may also pull from it. Without a user, the consumer may read all topics. */
             readonly as?: string | null;
-            /** Only these users and @groups may pull, besides `as` and administrators; they need no grant. Without it, a login may pull if it may read all filters, and with `as` the grants of @everyone and @anonymous do not count for that. */
+            /** The users and @groups that may pull, in addition to the `as` user and administrators. They need no grant. Without this list, any client that may read all of the filters may pull; if `as` is set, grants to @everyone and @anonymous do not count for that. */
             readonly workers?: readonly string[] | null;
-            /** `topic`: one open message for each topic. The default is `topic` for a webhook, and else `none`. */
+            /** The ordering guarantee. With `topic`, only one message per topic is in progress at a time. Defaults to `topic` for a webhook, and to `none` otherwise. */
             readonly order?: "none" | "topic";
-            /** Open messages at a time: 1000 for pulling, 16 for a webhook and 2000 for a bridge, unless it is set. */
+            /** The maximum number of messages in progress at a time. Defaults to 1000 for a pull consumer, 16 for a webhook and 2000 for a bridge. */
             readonly maxOpen?: number;
-            /** The length of a lease, and the time that an endpoint has to answer; 30 unless it is set. */
+            /** The duration of a worker's lease, or the timeout for an endpoint's response. Defaults to 30 seconds. */
             readonly ackWaitSeconds?: number;
-            /** After so many failed attempts a message goes to `$dead/NAME`; 5 unless it is set. */
+            /** The number of failed attempts after which a message goes to the dead-letter topic `$dead/NAME`. Defaults to 5. */
             readonly maxAttempts?: number | null;
-            /** The pause after each failed attempt; the last one repeats. [1, 5, 30, 120] unless it is set. */
+            /** The delay before each retry. The last value applies to all further retries. Defaults to [1, 5, 30, 120]. */
             readonly backoffSeconds?: readonly number[] | null;
-            /** Whether `maxAttempts` or `backoffSeconds` was given; a webhook then counts a 500 even in an outage. Send it back as it was read, so that the defaults do not pass for given. */
+            /** Whether `maxAttempts` or `backoffSeconds` was set explicitly. If so, a webhook counts a 500 response as a failed attempt even during an outage. When writing settings back, send this field unchanged so that defaults are not mistaken for explicit values. */
             readonly ownRetries?: boolean;
-            /** When a webhook or a bridge has delivered nothing for so long, one message that keeps failing becomes a dead letter; 259200 unless it is set. */
+            /** How long a webhook or bridge may deliver nothing before one repeatedly failing message becomes a dead letter. Defaults to 259200 seconds. */
             readonly giveUpSeconds?: number | null;
             readonly prefix?: string | null;
             readonly localPrefix?: string | null;
@@ -806,55 +806,55 @@ export interface components {
             readonly notificationTopic?: string | null;
             readonly roundRobin?: boolean | null;
             readonly paused?: boolean;
-            /** `earliest`, `latest`, or an event id to go on after. Open receipts become stale. */
+            /** Moves the consumer's cursor to `earliest`, to `latest`, or to just after an event id. Outstanding receipts become stale. */
             readonly seek?: string;
         };
         readonly Redriven: {
             readonly redriven: number;
         };
         readonly SecretRotation: {
-            /** For so long a push is signed with the old secret too; 86400 unless it is set. */
+            /** How long requests are also signed with the old secret. Defaults to 86400 seconds. */
             readonly graceSeconds?: number;
         };
         readonly FailedJobPage: {
             readonly jobs: readonly components["schemas"]["FailedJob"][];
-            /** `cursor` of the next page; null on the last. */
+            /** The `cursor` value for the next page, or null on the last page. */
             readonly next: string | null;
         };
         readonly FailedJob: {
-            /** The message's event id, as workers and webhooks get it. */
+            /** The message's event id, as delivered to workers and webhooks. */
             readonly id: string;
-            /** The event id of its dead letter, if it is one or was redriven from one. */
+            /** The event id of the dead letter, if the job is one or was redriven from one. */
             readonly letterId: string | null;
             readonly topic: string;
-            /** `open`: it is being tried. `held`: the other side has taken nothing since it last failed. */
+            /** The job's state. `open`: an attempt is in progress. `held`: the destination has accepted no message since this job last failed, so it may be down. */
             readonly state: "waiting" | "open" | "held" | "dead";
             readonly attempts: number;
-            /** Why it last failed. */
+            /** The reason for the job's most recent failure. */
             readonly reason: string;
-            /** The end of its back-off. */
+            /** When the job's retry backoff ends. */
             readonly nextAttemptAt: number | null;
             readonly diedAt: number | null;
-            /** The size of the payload. */
+            /** The size of the payload in bytes. */
             readonly bytes: number;
             /** The first 2000 bytes of the payload, if they are text. */
             readonly preview: string | null;
         };
         readonly JobWithMessage: {
-            /** The message's event id, as workers and webhooks get it. */
+            /** The message's event id, as delivered to workers and webhooks. */
             readonly id: string;
-            /** The event id of its dead letter, if it is one or was redriven from one. */
+            /** The event id of the dead letter, if the job is one or was redriven from one. */
             readonly letterId: string | null;
             readonly topic: string;
-            /** `open`: it is being tried. `held`: the other side has taken nothing since it last failed. */
+            /** The job's state. `open`: an attempt is in progress. `held`: the destination has accepted no message since this job last failed, so it may be down. */
             readonly state: "waiting" | "open" | "held" | "dead";
             readonly attempts: number;
-            /** Why it last failed. */
+            /** The reason for the job's most recent failure. */
             readonly reason: string;
-            /** The end of its back-off. */
+            /** When the job's retry backoff ends. */
             readonly nextAttemptAt: number | null;
             readonly diedAt: number | null;
-            /** The size of the payload. */
+            /** The size of the payload in bytes. */
             readonly bytes: number;
             /** The first 2000 bytes of the payload, if they are text. */
             readonly preview: string | null;
@@ -868,82 +868,82 @@ export interface components {
         };
         readonly Pulled: {
             readonly messages: readonly components["schemas"]["PulledJob"][];
-            /** The length of the leases. */
+            /** The duration of each message's lease. */
             readonly ackWaitSeconds: number;
         };
         readonly PulledJob: {
-            /** An event id: opaque, the place in the whole stream. */
+            /** An opaque event id, which identifies a message's position across all topics. */
             readonly id: string;
             readonly topic: string;
-            /** The place in the topic: contiguous from 0. */
+            /** The message's sequence number within its topic, contiguous from 0. */
             readonly offset: number;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly timestamp: number;
-            /** The payload's own text, JSON or not. */
+            /** The payload as a string, if it is valid UTF-8. JSON payloads are not parsed. */
             readonly payload?: string;
-            /** When it is not UTF-8. */
+            /** The payload in base64, if it is not valid UTF-8. */
             readonly payloadBase64?: string;
             readonly contentType?: string;
-            /** Only if the publisher set the retain flag. */
+            /** True if the publisher set the retain flag, and otherwise omitted. */
             readonly retain?: boolean;
-            /** Only if the message expires: when, in milliseconds since 1970. A publish sets it with `expires`. */
+            /** When the message expires, in milliseconds since 1970. Omitted if it has no TTL, which a publish sets with `expires`. */
             readonly expiresAt?: number;
-            /** The name from `?event=`, or from the user property `jangada-event`. */
+            /** The event name, set with `?event=` or the user property `jangada-event`. */
             readonly event?: string;
-            /** Only on a message with `?end=true`, or the user property `jangada-end`. */
+            /** True if the message marks the end of a stream, set with `?end=true` or the user property `jangada-end`. */
             readonly end?: boolean;
-            /** In their order; a name may come several times. */
+            /** The MQTT 5 user properties, as ordered `[name, value]` pairs. Names may repeat. */
             readonly userProperties?: readonly (readonly [
                 string,
                 string
             ])[];
             readonly responseTopic?: string;
             readonly correlationData?: string;
-            /** Opaque; good at every node. */
+            /** An opaque token for acknowledging the message. It is valid on every node. */
             readonly receipt: string;
             readonly attempt: number;
-            /** Its last lease ran out, so it comes alone: it may be what crashes workers. */
+            /** Present if the message is delivered alone because its last lease expired, which suggests that it may crash workers. */
             readonly alone?: true;
         };
         readonly Acknowledgement: {
-            /** These never come again. */
+            /** Receipts of completed messages, which are not delivered again. */
             readonly done?: readonly string[] | null;
-            /** These failed, and come again until `maxAttempts` is reached. */
+            /** Receipts of failed messages, which are redelivered until `maxAttempts` is reached. */
             readonly retry?: readonly (string | components["schemas"]["JobFailure"])[] | null;
-            /** Their leases begin anew. */
+            /** Receipts of messages whose leases should be renewed. */
             readonly extend?: readonly string[] | null;
-            /** These go to `$dead/NAME` at once. */
+            /** Receipts of messages to send to the dead-letter topic `$dead/NAME` immediately. */
             readonly dead?: readonly (string | components["schemas"]["JobFailure"])[] | null;
-            /** These were not worked on: they come again at once, and spend no attempt. */
+            /** Receipts of unprocessed messages, which are redelivered immediately without using up an attempt. */
             readonly release?: readonly string[] | null;
         };
         readonly JobFailure: {
             readonly receipt: string;
-            /** For `retry`, in place of the consumer's back-off. */
+            /** The delay before a `retry`. It overrides the consumer's backoff. */
             readonly afterSeconds?: number | null;
-            /** For the last error and the dead letter; cut at 500 characters. */
+            /** The failure reason, recorded in the consumer's last error and in the dead letter. Truncated to 500 characters. */
             readonly reason?: string | null;
         };
         readonly Acknowledged: {
-            /** Receipts that did nothing: the message is finished already, or its lease has ended. */
+            /** Receipts that had no effect, because the message was already completed or its lease had ended. */
             readonly stale: readonly string[];
         };
         readonly Overview: {
             readonly nodeId: string;
             readonly at: number;
-            /** The rules that the cluster follows now. Left out before 1.0. */
+            /** The current cluster version. Omitted by releases before 1.0. */
             readonly behaviour?: number;
-            /** The worst first. */
+            /** The current problems, most severe first. */
             readonly problems: readonly {
                 readonly kind: string;
                 readonly severity: "critical" | "warning";
-                /** Null for the whole cluster. */
+                /** The affected node, or null for a cluster-wide problem. */
                 readonly node: string | null;
-                /** The client, share, consumer, user or ceiling; may be empty. */
+                /** The affected client, shared subscription, consumer, user or limit. May be empty. */
                 readonly subject: string;
                 readonly cause: string;
                 readonly remedy: string;
-                /** Affected topics that the user may read. */
+                /** The affected topics that the caller may read. */
                 readonly topics: readonly string[];
             }[];
             readonly now: components["schemas"]["OverviewPoint"];
@@ -955,72 +955,73 @@ export interface components {
                 readonly id: string;
                 readonly role: string;
                 readonly alive: boolean;
-                /** Left out without an answer, and by a release before 1.0. */
+                /** The node's software version. Omitted if the node did not respond or runs a release before 1.0. */
                 readonly build?: {
                     readonly version: string;
-                    /** The newest that this build knows. */
+                    /** The highest cluster version that this build supports. */
                     readonly behaviour: number;
                 };
-                /** Null without an answer; the node's clients are then left out. */
+                /** The node's current statistics. Null if it did not respond, in which case its clients are omitted. */
                 readonly now: components["schemas"]["OverviewPoint"] | null;
             }[];
-            /** By name. An older release leaves the field out. */
+            /** The cluster's edges, identified by name. Omitted by older releases. */
             readonly edges?: readonly {
                 readonly id: string;
-                /** Left out without an answer, and by a release before 1.0. */
+                /** The node's software version. Omitted if the node did not respond or runs a release before 1.0. */
                 readonly build?: {
                     readonly version: string;
-                    /** The newest that this build knows. */
+                    /** The highest cluster version that this build supports. */
                     readonly behaviour: number;
                 };
-                /** Null without an answer, as for a node. */
+                /** The edge's current statistics, or null if it did not respond. */
                 readonly now: components["schemas"]["OverviewPoint"] | null;
             }[];
             readonly publishers: readonly components["schemas"]["OverviewClient"][];
             readonly subscribers: readonly components["schemas"]["OverviewClient"][];
             readonly slow: readonly components["schemas"]["OverviewClient"][];
+            /** The shared subscriptions with the highest lag. */
             readonly shares: readonly {
                 readonly name: string;
-                /** Kept messages that match and are not yet sent or acknowledged. */
+                /** The number of matching stored messages that are not yet sent or acknowledged. */
                 readonly lag: number;
-                /** False for an estimate. */
+                /** Whether `lag` is exact. If false, it is an estimate. */
                 readonly lagExact: boolean;
-                /** The lag's growth in messages a second; null while unknown. */
+                /** The change in lag, in messages per second, or null if unknown. */
                 readonly lagTrend: number | null;
             }[];
-            /** Those that are not active or have dead letters first, then by lag. An older release leaves the field out. */
+            /** The consumers that most need attention: those that are inactive or have dead letters first, then by lag. Omitted by older releases. */
             readonly consumers?: readonly {
                 readonly name: string;
-                /** One of active, paused, down, unauthorized. */
+                /** The consumer's state: one of active, paused, down, unauthorized. */
                 readonly state: string;
-                /** Kept messages that match and are not yet sent or acknowledged. */
+                /** The number of matching stored messages that are not yet sent or acknowledged. */
                 readonly lag: number;
-                /** False for an estimate. */
+                /** Whether `lag` is exact. If false, it is an estimate. */
                 readonly lagExact: boolean;
-                /** The lag's growth in messages a second; null while unknown. */
+                /** The change in lag, in messages per second, or null if unknown. */
                 readonly lagTrend: number | null;
                 readonly open: number;
-                /** Dead letters that have not been redriven. */
+                /** The number of dead letters that have not been redriven. */
                 readonly dead: number;
             }[];
-            /** The rules whose filters the user may read, those in trouble first. An older release leaves the field out. */
+            /** The retention rules whose filters the caller may read, starting with those that have problems. Omitted by older releases. */
             readonly retention?: readonly {
                 readonly filter: string;
-                /** Null for no limit, as in `bytes` and `last`. */
+                /** The maximum message age. Null means no limit, as it does for `bytes` and `last`. */
                 readonly ageMs: number | null;
                 readonly bytes: number | null;
                 readonly last: number | null;
-                /** drop or refuse. */
+                /** What happens when the budget is full: `drop` the oldest messages, or `refuse` new ones. */
                 readonly whenFull: string;
-                /** One of ok, filling, cut_short, refusing. */
+                /** The rule's state: one of ok, filling, cut_short, refusing. */
                 readonly state: string;
                 readonly topics: number;
                 readonly messages: number;
-                /** On this node's disk. */
+                /** The disk space that the rule's messages use on this node. */
                 readonly usedBytes: number;
-                /** The age of the oldest message; null without one. */
+                /** The age of the rule's oldest message, or null if it has none. */
                 readonly reachMs: number | null;
-                /** How far back a full budget would reach at the rate so far. */
+                /** How much history the rule's budget can hold at the publish rate so far. */
                 readonly budgetReachMs: number | null;
             }[];
             readonly topics: readonly {
@@ -1033,7 +1034,7 @@ export interface components {
         };
         readonly OverviewPoint: {
             readonly at: number;
-            /** Messages a second in the whole cluster; all else is of one node. */
+            /** Messages published per second in the whole cluster. All other fields describe a single node. */
             readonly published: number;
             readonly messagesIn: number;
             readonly bytesIn: number;
@@ -1055,18 +1056,18 @@ export interface components {
             readonly edge: "mqtt" | "sse" | "http";
             readonly user: string;
             readonly address: string;
-            /** Per second, over the last 5 to 10 seconds. `In` is published, `Out` is delivered. */
+            /** Rates per second, averaged over the last 5 to 10 seconds. `In` counts publishes, and `Out` deliveries. */
             readonly rates: {
                 readonly messagesIn: number;
                 readonly bytesIn: number;
                 readonly messagesOut: number;
                 readonly bytesOut: number;
             };
-            /** Kept messages that match and are not yet sent or acknowledged. */
+            /** The number of matching stored messages that are not yet sent or acknowledged. */
             readonly lag: number;
-            /** False for an estimate. */
+            /** Whether `lag` is exact. If false, it is an estimate. */
             readonly lagExact: boolean;
-            /** The lag's growth in messages a second; null while unknown. */
+            /** The change in lag, in messages per second, or null if unknown. */
             readonly lagTrend: number | null;
         };
         readonly Status: {
@@ -1079,7 +1080,7 @@ export interface components {
                 readonly freeBytes: number;
                 readonly totalBytes: number;
                 readonly takesPublishes: boolean;
-                /** By the reason they stay. */
+                /** The bytes that cannot be freed, by reason. */
                 readonly heldBytes: {
                     readonly [key: string]: number;
                 };
@@ -1088,7 +1089,7 @@ export interface components {
                     readonly topic: number;
                 };
             };
-            /** Present while files wait for their repair. */
+            /** The number of damaged files awaiting repair, if any. */
             readonly damagedFiles?: number;
         };
         readonly Node: {
@@ -1096,85 +1097,85 @@ export interface components {
             readonly version: string;
             /** The port that the node listens on for MQTT. */
             readonly mqttPort: number;
-            /** With a certificate: the port of MQTT over TLS. */
+            /** The port for MQTT over TLS, if the node has a certificate. */
             readonly mqttsPort?: number;
-            /** With a certificate: the port of HTTPS and WSS. */
+            /** The port for HTTPS and WSS, if the node has a certificate. */
             readonly httpsPort?: number;
-            /** The `host:port` of `--mqtt-advertise`. */
+            /** The MQTT `host:port` set with `--mqtt-advertise`. */
             readonly mqttAdvertise: string | null;
             readonly durability: "fsync" | "os";
-            /** 0: the node has no `$SYS` topics. */
+            /** The interval between updates of the `$SYS` topics. 0 if they are disabled. */
             readonly sysIntervalMs: number;
-            /** Writes are refused with `disk_full`. */
+            /** Whether writes are being refused with `disk_full`. */
             readonly diskFull: boolean;
         };
         readonly SessionPage: {
             readonly sessions: readonly components["schemas"]["Session"][];
-            /** `cursor` of the next page; null on the last. */
+            /** The `cursor` value for the next page, or null on the last page. */
             readonly next: string | null;
         };
         readonly Session: {
             readonly clientId: string;
-            /** Empty without a login. */
+            /** The user name. Empty for an unauthenticated client. */
             readonly user: string;
             readonly connected: boolean;
-            /** The node or the edge that it is connected to. */
+            /** The node or edge that the client is connected to. */
             readonly node: string | null;
-            /** Its subscriptions and progress are replicated: any node goes on with it. */
+            /** Whether this is a persistent session. Its subscriptions and progress are then replicated, so it can resume on any node. */
             readonly kept: boolean;
-            /** How long it outlives its connection; null for ever. */
+            /** The session expiry interval: how long the session lasts after a disconnect. Null if it never expires. */
             readonly expirySeconds: number | null;
-            /** When it ends if its client does not return. */
+            /** When the session expires unless its client reconnects. */
             readonly endsAt: number | null;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly createdAt: number;
-            /** When the present connection began, or the last one ended. */
+            /** When the current connection began, or the last one ended. */
             readonly since: number;
-            /** Replicated ones; those of a session that is not kept are its node's. */
+            /** The number of replicated subscriptions. Those of a non-persistent session are local to its node. */
             readonly subscriptions: number;
-            /** Kept messages that match and are not yet sent or acknowledged. */
+            /** The number of matching stored messages that are not yet sent or acknowledged. */
             readonly lag: number;
-            /** False for an estimate. */
+            /** Whether `lag` is exact rather than an estimate. */
             readonly lagExact: boolean;
-            /** Growth in messages a second; null while unknown. */
+            /** The growth of `lag` in messages per second. Null while unknown. */
             readonly lagTrend: number | null;
-            /** Messages of shares, and of QoS 2 between PUBREC and PUBCOMP. */
+            /** The number of in-flight messages from shared subscriptions, plus QoS 2 messages between PUBREC and PUBCOMP. */
             readonly inFlight: number;
             readonly will: boolean;
         };
         readonly SessionDetails: {
             readonly clientId: string;
-            /** Empty without a login. */
+            /** The user name. Empty for an unauthenticated client. */
             readonly user: string;
             readonly connected: boolean;
-            /** The node or the edge that it is connected to. */
+            /** The node or edge that the client is connected to. */
             readonly node: string | null;
-            /** Its subscriptions and progress are replicated: any node goes on with it. */
+            /** Whether this is a persistent session. Its subscriptions and progress are then replicated, so it can resume on any node. */
             readonly kept: boolean;
-            /** How long it outlives its connection; null for ever. */
+            /** The session expiry interval: how long the session lasts after a disconnect. Null if it never expires. */
             readonly expirySeconds: number | null;
-            /** When it ends if its client does not return. */
+            /** When the session expires unless its client reconnects. */
             readonly endsAt: number | null;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly createdAt: number;
-            /** When the present connection began, or the last one ended. */
+            /** When the current connection began, or the last one ended. */
             readonly since: number;
-            /** Replicated ones; those of a session that is not kept are its node's. */
+            /** The number of replicated subscriptions. Those of a non-persistent session are local to its node. */
             readonly subscriptions: number;
-            /** Kept messages that match and are not yet sent or acknowledged. */
+            /** The number of matching stored messages that are not yet sent or acknowledged. */
             readonly lag: number;
-            /** False for an estimate. */
+            /** Whether `lag` is exact rather than an estimate. */
             readonly lagExact: boolean;
-            /** Growth in messages a second; null while unknown. */
+            /** The growth of `lag` in messages per second. Null while unknown. */
             readonly lagTrend: number | null;
-            /** Messages of shares, and of QoS 2 between PUBREC and PUBCOMP. */
+            /** The number of in-flight messages from shared subscriptions, plus QoS 2 messages between PUBREC and PUBCOMP. */
             readonly inFlight: number;
             readonly will: boolean;
-            /** Only the filters that the login may read wholly. */
+            /** The subscriptions, limited to the filters that the caller may read in full. */
             readonly filters: readonly components["schemas"]["SessionFilter"][];
         };
         readonly SessionFilter: {
-            /** With `$share/name/` where it is shared. */
+            /** The topic filter, prefixed with `$share/name/` for a shared subscription. */
             readonly filter: string;
             readonly qos: number;
             readonly noLocal: boolean;
@@ -1184,39 +1185,39 @@ export interface components {
         };
         readonly ClientPage: {
             readonly clients: readonly components["schemas"]["Client"][];
-            /** `cursor` of the next page; null on the last. */
+            /** The `cursor` value for the next page, or null on the last page. */
             readonly next: string | null;
-            /** Has this node's id if one of its workers did not answer, whose clients are then missing. */
+            /** Contains this node's id if one of its worker processes did not respond. That worker's clients are then missing from the list. */
             readonly unanswered?: readonly string[];
         };
         readonly Client: {
             readonly id: string;
-            /** `http` only with `sort`. */
+            /** The client's protocol. HTTP publishers (`http`) are listed only if `sort` is given. */
             readonly edge: "mqtt" | "sse" | "http";
-            /** The version of MQTT, or that of HTTP for a stream. */
+            /** The MQTT version, or the HTTP version for a stream. */
             readonly protocol?: "3.1" | "3.1.1" | "5.0" | "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
-            /** Empty without a login. */
+            /** The user name. Empty for an unauthenticated client. */
             readonly user: string;
             readonly address: string;
-            /** Milliseconds since 1970. */
+            /** A Unix timestamp in milliseconds. */
             readonly connectedAt: number;
-            /** Only the filters that the login may read wholly. */
+            /** The subscriptions, limited to the filters that the caller may read in full. */
             readonly subscriptions: readonly string[];
             readonly rates: {
-                /** Per second, over the last 5 to 10 seconds. */
+                /** The rate per second, averaged over the last 5 to 10 seconds. */
                 readonly messagesIn: number;
-                /** Per second, over the last 5 to 10 seconds. */
+                /** The rate per second, averaged over the last 5 to 10 seconds. */
                 readonly bytesIn: number;
-                /** Per second, over the last 5 to 10 seconds. */
+                /** The rate per second, averaged over the last 5 to 10 seconds. */
                 readonly messagesOut: number;
-                /** Per second, over the last 5 to 10 seconds. */
+                /** The rate per second, averaged over the last 5 to 10 seconds. */
                 readonly bytesOut: number;
             };
-            /** Kept messages that match and are not yet sent or acknowledged. */
+            /** The number of matching stored messages that are not yet sent or acknowledged. */
             readonly lag: number;
-            /** False for an estimate. */
+            /** Whether `lag` is exact rather than an estimate. */
             readonly lagExact: boolean;
-            /** Growth in messages a second; null while unknown. */
+            /** The growth of `lag` in messages per second. Null while unknown. */
             readonly lagTrend: number | null;
             readonly behind: boolean;
         };
@@ -1226,170 +1227,171 @@ export interface components {
                 readonly edge: "mqtt" | "sse" | "http";
                 readonly user: string;
                 readonly address: string;
-                /** False where no client id is known: `id` is then the address, or user@address. */
+                /** Whether the client id is known. If false, `id` is the client's address or user@address. */
                 readonly named: boolean;
-                /** `away`: its session waits for it. `left`: it has no session. `refused`: its last attempt failed. */
+                /** The client's state. `away`: offline with a persistent session. `left`: offline without a session. `refused`: its last attempt was rejected. */
                 readonly state: "connected" | "refused" | "away" | "left";
-                /** Where it is connected, or was last seen. */
+                /** The node where the client is connected or was last seen. */
                 readonly node: string | null;
-                /** Milliseconds since 1970. */
+                /** A timestamp in milliseconds since 1970. */
                 readonly since: number;
-                /** The first few, if the login may read them. */
+                /** The client's first few topic filters, omitting those that the caller may not read. */
                 readonly subscriptions: readonly string[];
-                /** Per second, over the last 5 to 10 seconds. `In` is published, `Out` is delivered. */
+                /** Rates per second, averaged over the last 5 to 10 seconds. `In` counts publishes, and `Out` deliveries. */
                 readonly rates: {
                     readonly messagesIn: number;
                     readonly bytesIn: number;
                     readonly messagesOut: number;
                     readonly bytesOut: number;
                 };
-                /** Kept messages that match and are not yet sent or acknowledged. */
+                /** The number of matching stored messages that are not yet sent or acknowledged. */
                 readonly lag: number;
-                /** False for an estimate. */
+                /** Whether `lag` is exact. If false, it is an estimate. */
                 readonly lagExact: boolean;
-                /** The lag's growth in messages a second; null while unknown. */
+                /** The change in lag, in messages per second, or null if unknown. */
                 readonly lagTrend: number | null;
                 readonly hasSession: boolean;
-                /** Why it is not connected, or what was refused since it connected. */
+                /** The event that explains why the client is not connected, or its latest rejection since it connected. */
                 readonly event: {
-                    /** What happened. */
+                    /** The type of the event. */
                     readonly kind: "connected" | "disconnected" | "connect_refused" | "publish_refused" | "subscribe_refused" | "will_refused" | "request_refused";
-                    /** The code of the log and of docs/reference/errors.md; empty for `connected`. */
+                    /** The reason code, as used in the node's log and in docs/reference/errors.md. Empty for `connected`. */
                     readonly code: string;
-                    /** The code, or a finer cause of `login_failed` such as `wrong_password`. */
+                    /** The same as `code`, or a more specific cause of `login_failed`, such as `wrong_password`. */
                     readonly cause: string;
-                    /** What the log says. */
+                    /** The details of the event, as written to the node's log. */
                     readonly detail: string;
-                    /** The refused topic or filter; empty unless the login may read it. */
+                    /** The topic or filter that was rejected. Empty unless the caller has permission to read it. */
                     readonly topic: string;
-                    /** Empty without a login, and for a name that is no user's. */
+                    /** The client's user name. Empty if it sent no credentials or an unknown name. */
                     readonly user: string;
-                    /** Of the last time. */
+                    /** The remote address of the most recent occurrence. */
                     readonly address: string;
-                    /** How often it happened between `firstAt` and `lastAt`. */
+                    /** The number of times the event occurred between `firstAt` and `lastAt`. */
                     readonly count: number;
-                    /** Milliseconds since 1970. */
+                    /** A timestamp in milliseconds since 1970. */
                     readonly firstAt: number;
-                    /** Milliseconds since 1970. */
+                    /** A timestamp in milliseconds since 1970. */
                     readonly lastAt: number;
                     readonly node: string;
-                    /** In whole sentences. */
+                    /** An explanation of what happened, in complete sentences. */
                     readonly reason: string;
-                    /** Empty if there is nothing to do. */
+                    /** How to fix the problem. Empty if no action is needed. */
                     readonly remedy: string;
                 } | null;
             }[];
-            /** More clients match than `limit`. */
+            /** Whether more than `limit` clients match. */
             readonly more: boolean;
-            /** The node that gave this answer. */
+            /** The node that served this request. */
             readonly nodeId: string;
-            /** Nodes and edges that are down, late or of an older release, and nodes with such a worker. Only the sessions of their clients are known. */
+            /** The nodes and edges that did not respond because they, or one of their workers, are down, timed out or run an older release. Only session data is available for their clients. */
             readonly unanswered: readonly string[];
         };
         readonly ClientReport: {
             readonly id: string;
             readonly edge: "mqtt" | "sse" | "http";
-            /** `unknown`: no node that answered remembers the id. */
+            /** The client's state. `unknown` means that no responding node has a record of the client id. */
             readonly state: "connected" | "refused" | "away" | "left" | "unknown";
             readonly diagnosis: {
-                /** In whole sentences. */
+                /** An explanation of what happened, in complete sentences. */
                 readonly reason: string;
-                /** Empty if there is nothing to do. */
+                /** How to fix the problem. Empty if no action is needed. */
                 readonly remedy: string;
                 readonly isProblem: boolean;
             };
             readonly connection: {
                 readonly node: string;
-                /** The version of MQTT, or that of HTTP for a stream. */
+                /** The MQTT version, or the HTTP version for an SSE stream. */
                 readonly protocol: string | null;
-                /** Whether it reaches the node by TLS; null except for MQTT. */
+                /** Whether the connection to the node uses TLS. Null for non-MQTT clients. */
                 readonly encrypted: boolean | null;
-                /** 0 if it is switched off; null except for MQTT. */
+                /** The MQTT Keep Alive interval, or 0 if it is disabled. Null for non-MQTT clients. */
                 readonly keepAliveSeconds: number | null;
                 readonly user: string;
                 readonly address: string;
-                /** Milliseconds since 1970. */
+                /** A timestamp in milliseconds since 1970. */
                 readonly connectedAt: number;
-                /** Per second, over the last 5 to 10 seconds. `In` is published, `Out` is delivered. */
+                /** Rates per second, averaged over the last 5 to 10 seconds. `In` counts publishes, and `Out` deliveries. */
                 readonly rates: {
                     readonly messagesIn: number;
                     readonly bytesIn: number;
                     readonly messagesOut: number;
                     readonly bytesOut: number;
                 };
-                /** Kept messages that match and are not yet sent or acknowledged. */
+                /** The number of matching stored messages that are not yet sent or acknowledged. */
                 readonly lag: number;
-                /** False for an estimate. */
+                /** Whether `lag` is exact. If false, it is an estimate. */
                 readonly lagExact: boolean;
-                /** The lag's growth in messages a second; null while unknown. */
+                /** The change in lag, in messages per second, or null if unknown. */
                 readonly lagTrend: number | null;
             } | null;
             readonly session: {
                 readonly user: string;
-                /** Null while its client is away. */
+                /** The node that the client is connected to, or null if it is offline. */
                 readonly node: string | null;
+                /** Whether this is a persistent session. */
                 readonly kept: boolean;
-                /** Milliseconds since 1970. */
+                /** A timestamp in milliseconds since 1970. */
                 readonly since: number;
-                /** How long it outlives its connection; null for ever. */
+                /** How long the session persists after its connection closes, or null if it never expires. */
                 readonly expirySeconds: number | null;
                 readonly endsAt: number | null;
                 readonly inFlight: number;
-                /** Kept messages that match and are not yet sent or acknowledged. */
+                /** The number of matching stored messages that are not yet sent or acknowledged. */
                 readonly lag: number;
-                /** False for an estimate. */
+                /** Whether `lag` is exact. If false, it is an estimate. */
                 readonly lagExact: boolean;
-                /** The lag's growth in messages a second; null while unknown. */
+                /** The change in lag, in messages per second, or null if unknown. */
                 readonly lagTrend: number | null;
             } | null;
-            /** Of the first 1,000, those that the login may read wholly. */
+            /** The client's first 1,000 subscriptions, omitting filters that the caller may not read in full. */
             readonly subscriptions: readonly {
                 readonly filter: string;
-                /** Null for a stream. */
+                /** The subscription's QoS level, or null for an SSE stream. */
                 readonly qos: number | null;
             }[];
-            /** Of all for a login that may read `#`, otherwise of those shown. */
+            /** The total number of subscriptions if the caller may read `#`, otherwise the number listed. */
             readonly subscriptionCount: number;
             readonly will: {
-                /** Null, like `payload`, unless the login may read the topic. */
+                /** The will message's topic. Both this and `payload` are null unless the caller may read the topic. */
                 readonly topic: string | null;
-                /** Its first 256 bytes, read as UTF-8. */
+                /** The first 256 bytes of the will message, decoded as UTF-8. */
                 readonly payload: string | null;
                 readonly qos: number;
                 readonly retain: boolean;
                 readonly delaySeconds: number;
             } | null;
-            /** Of all nodes, the newest first. */
+            /** The client's recent events from all nodes, newest first. */
             readonly events: readonly {
-                /** What happened. */
+                /** The type of the event. */
                 readonly kind: "connected" | "disconnected" | "connect_refused" | "publish_refused" | "subscribe_refused" | "will_refused" | "request_refused";
-                /** The code of the log and of docs/reference/errors.md; empty for `connected`. */
+                /** The reason code, as used in the node's log and in docs/reference/errors.md. Empty for `connected`. */
                 readonly code: string;
-                /** The code, or a finer cause of `login_failed` such as `wrong_password`. */
+                /** The same as `code`, or a more specific cause of `login_failed`, such as `wrong_password`. */
                 readonly cause: string;
-                /** What the log says. */
+                /** The details of the event, as written to the node's log. */
                 readonly detail: string;
-                /** The refused topic or filter; empty unless the login may read it. */
+                /** The topic or filter that was rejected. Empty unless the caller has permission to read it. */
                 readonly topic: string;
-                /** Empty without a login, and for a name that is no user's. */
+                /** The client's user name. Empty if it sent no credentials or an unknown name. */
                 readonly user: string;
-                /** Of the last time. */
+                /** The remote address of the most recent occurrence. */
                 readonly address: string;
-                /** How often it happened between `firstAt` and `lastAt`. */
+                /** The number of times the event occurred between `firstAt` and `lastAt`. */
                 readonly count: number;
-                /** Milliseconds since 1970. */
+                /** A timestamp in milliseconds since 1970. */
                 readonly firstAt: number;
-                /** Milliseconds since 1970. */
+                /** A timestamp in milliseconds since 1970. */
                 readonly lastAt: number;
                 readonly node: string;
-                /** In whole sentences. */
+                /** An explanation of what happened, in complete sentences. */
                 readonly reason: string;
-                /** Empty if there is nothing to do. */
+                /** How to fix the problem. Empty if no action is needed. */
                 readonly remedy: string;
             }[];
-            /** The node that gave this answer. */
+            /** The node that served this request. */
             readonly nodeId: string;
-            /** Nodes and edges that are down, late or of an older release, and nodes with such a worker. Only the sessions of their clients are known. */
+            /** The nodes and edges that did not respond because they, or one of their workers, are down, timed out or run an older release. Only session data is available for their clients. */
             readonly unanswered: readonly string[];
         };
         readonly Cluster: {
@@ -1399,7 +1401,7 @@ export interface components {
             readonly commitIndex: number;
             readonly appliedIndex: number;
             readonly members: readonly components["schemas"]["Member"][];
-            /** Those of the members that answer, by name. */
+            /** The edges of all members that responded, sorted by name. */
             readonly edges: readonly components["schemas"]["Edge"][];
         };
         readonly Member: {
@@ -1408,40 +1410,40 @@ export interface components {
             readonly peer: string | null;
             readonly alive: boolean;
             readonly matchIndex: number;
-            /** Its running workers; 0 also if it does not answer. */
+            /** The number of running worker processes. 0 if the member does not respond. */
             readonly workers: number;
             readonly catchUp?: {
                 readonly by: "log" | "snapshot";
                 readonly bytesLeft: number;
                 readonly bytesTotal: number;
-                /** `null` while the member does not gain on the leader. */
+                /** The estimated time to catch up. Null while the member is not gaining on the leader. */
                 readonly secondsLeft: number | null;
             };
         };
         readonly Edge: {
-            /** New at each start. */
+            /** The edge's name, which changes at each startup. */
             readonly name: string;
-            /** The id of the member that feeds it. */
+            /** The id of the member that the edge replicates from. */
             readonly member: string;
             readonly version: string;
-            /** The `host:port` that it listens on; empty while it starts. */
+            /** The `host:port` on which the edge listens for MQTT. Empty during startup. */
             readonly mqtt: string;
             readonly http: string;
             readonly clients: number;
-            /** Entries of the log that its member has applied and the edge has not. */
+            /** The number of log entries that the member has applied but the edge has not. */
             readonly lag: number;
-            /** When it connected to this member. */
+            /** When the edge connected to its member. */
             readonly since: number;
         };
         readonly NewMember: {
-            /** Never used before or again. */
+            /** The member's id. Ids are never reused. */
             readonly id: string;
-            /** Where peers dial it: `host:port`, IPv6 in brackets. */
+            /** The address that other members connect to: `host:port`, with IPv6 in brackets. */
             readonly peer: string;
-            /** Of its data directory; left out for a node that is not there yet. */
+            /** The tag that identifies the node's data directory. Omit it if the node does not exist yet. */
             readonly tag?: string;
             /**
-             * Never votes.
+             * If true, the node remains a non-voting learner.
              * @default false
              */
             readonly learner?: boolean;
@@ -1449,13 +1451,13 @@ export interface components {
         readonly JoinTicket: {
             readonly clusterId: string;
             readonly members: readonly {
-                /** Never used before or again. */
+                /** The member's id. Ids are never reused. */
                 readonly id: string;
-                /** Where peers dial it: `host:port`, IPv6 in brackets. */
+                /** The address that other members connect to: `host:port`, with IPv6 in brackets. */
                 readonly peer: string;
                 readonly role: string;
             }[];
-            /** The settings that the new node uses unless it has its own. */
+            /** The retention settings that the new node uses unless it has its own. */
             readonly retention?: {
                 readonly retentionAgeMs: number;
                 readonly retentionBytes: number;
@@ -1463,57 +1465,57 @@ export interface components {
             };
         };
         readonly MemberId: {
-            /** Never used before or again. */
+            /** The member's id. Ids are never reused. */
             readonly id: string;
         };
         readonly NewLeader: {
-            /** Never used before or again. */
+            /** The member's id. Ids are never reused. */
             readonly id?: string;
         };
         readonly LeaderId: {
-            /** Never used before or again. */
+            /** The member's id. Ids are never reused. */
             readonly leaderId: string;
         };
         readonly DamageReport: {
             readonly nodeId: string;
             readonly files: readonly {
-                /** Within the data directory. */
+                /** The file's path, relative to the data directory. */
                 readonly path: string;
                 readonly state: "repairing" | "unanswered" | "no-room" | "no-copy" | "beyond-repair";
-                /** How many cannot be read, at most. */
+                /** An upper bound on the number of unreadable messages in the file. */
                 readonly messages: number;
-                /** The first 100 runs of such messages. */
+                /** The first 100 ranges of unreadable messages. */
                 readonly holes: readonly {
-                    /** Null if the index is lost too, so that the topics are unknown. */
+                    /** The topic of the unreadable messages, or null if it is unknown because the index is lost too. */
                     readonly topic: string | null;
-                    /** Without a topic, an upper bound. */
+                    /** The number of unreadable messages. An upper bound if `topic` is null. */
                     readonly messages: number;
                     readonly firstId: string;
                     readonly lastId: string;
                 }[];
             }[];
-            /** A check that was asked for has not ended yet. */
+            /** Whether a requested check of the files is still in progress. */
             readonly checking: boolean;
-            /** When the node last finished reading its files. */
+            /** When the node last finished checking its files for corruption. */
             readonly checkedAt: number | null;
-            /** When it last replaced a damaged file, since its start. */
+            /** When the node last replaced a damaged file, or null if it has not done so since startup. */
             readonly repairedAt: number | null;
         };
-        /** All three as in GET /damage. */
+        /** The node, file and message count, as reported by GET /damage. */
         readonly GiveUp: {
             readonly nodeId: string;
             readonly path: string;
-            /** No more than these are given up. */
+            /** The maximum number of messages to give up as lost. */
             readonly messages: number;
         };
         readonly GivenUp: {
-            /** How many cannot be read, at most. */
+            /** An upper bound on the number of unreadable messages in the file. */
             readonly messages: number;
-            /** The first 100 runs of such messages. */
+            /** The first 100 ranges of unreadable messages. */
             readonly holes: readonly {
-                /** Null if the index is lost too, so that the topics are unknown. */
+                /** The topic of the unreadable messages, or null if it is unknown because the index is lost too. */
                 readonly topic: string | null;
-                /** Without a topic, an upper bound. */
+                /** The number of unreadable messages. An upper bound if `topic` is null. */
                 readonly messages: number;
                 readonly firstId: string;
                 readonly lastId: string;
@@ -1526,17 +1528,17 @@ export interface components {
             readonly pins: readonly string[];
         };
         readonly Identity: {
-            /** The nodes have no users and allow everything. */
+            /** Whether authentication is off, so that every client may do everything. */
             readonly open: boolean;
-            /** Null without a login. */
+            /** The user name. Null for an unauthenticated client. */
             readonly user: string | null;
             readonly groups: readonly string[];
             readonly admin: boolean;
-            /** Topic filters. */
+            /** The topic filters that the caller may read. */
             readonly read: readonly string[];
-            /** Topic filters. */
+            /** The topic filters that the caller may write. */
             readonly write: readonly string[];
-            /** For a page of another site: its cookie will not be sent. */
+            /** Warns a cross-site page that the browser will not send the login cookie. */
             readonly warning?: string;
         };
         readonly Credentials: {
@@ -1545,13 +1547,13 @@ export interface components {
         };
         readonly TicketRequest: {
             /**
-             * The filters. Only a ticket with a presence may have none.
+             * The topic filters to subscribe to. Required unless the ticket has a `presence`.
              * @default []
              */
             readonly topics?: readonly string[];
-            /** The presence that the stream holds; a topic alone will do. The holder may add `info` and `grace` where they are left out. */
+            /** The presence that the stream announces, as an object or just a topic name. If `info` or `grace` is omitted, the ticket's holder may supply it. */
             readonly presence?: components["schemas"]["TicketPresence"] | null;
-            /** A day by default. A ticket never outlasts its login. */
+            /** The ticket's lifetime. Defaults to one day. A ticket never outlasts the credentials that created it. */
             readonly expiresSeconds?: number | null;
         };
         readonly TicketPresence: {
@@ -1560,9 +1562,9 @@ export interface components {
             readonly grace?: number | string | null;
         };
         readonly Ticket: {
-            /** For `new EventSource(url)`. Keep it as secret as a password. */
+            /** The URL to pass to `new EventSource(url)`. Keep it as secret as a password. */
             readonly url: string;
-            /** Milliseconds since 1970. */
+            /** When the ticket expires, in milliseconds since 1970. */
             readonly expires: number;
         };
         readonly UserPage: {
@@ -1572,44 +1574,44 @@ export interface components {
         readonly User: {
             readonly name: string;
             readonly hasPassword: boolean;
-            /** With their `@`. */
+            /** The group names, each starting with `@`. */
             readonly groups: readonly string[];
             readonly blocked: boolean;
         };
         readonly NewUser: {
             readonly name: string;
-            /** Generated when left out; null for a user of tokens. */
+            /** The password. If omitted, one is generated. Use null for a user who authenticates with tokens. */
             readonly password?: string | null;
-            /** With their `@`. */
+            /** The group names, each starting with `@`. */
             readonly groups?: readonly string[];
         };
         readonly AddedUser: {
             readonly name: string;
             readonly groups: readonly string[];
-            /** If it was generated; it is never shown again. */
+            /** The password, if it was generated. It is never shown again. */
             readonly password?: string;
-            /** This request closed the cluster to clients without a login. */
+            /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
         };
         readonly UserChange: {
-            /** Null for a user who logs in only with a token or a certificate. */
+            /** The new password. Use null for a user who authenticates only with a token or a certificate. */
             readonly password?: string | null;
-            /** Makes a new password, which only the answer shows. */
+            /** Generates a new password, which is shown only in this response. */
             readonly generatePassword?: boolean;
-            /** All groups of the user, with their `@`. A group exists as soon as it is named. */
+            /** The complete list of the user's groups, each starting with `@`. Groups do not have to be created first. */
             readonly groups?: readonly string[];
-            /** Ends the user's connections and refuses further logins. It also works for a name that only tokens have. */
+            /** If true, closes the user's connections and rejects further authentication. This also works for users who exist only in tokens. */
             readonly blocked?: boolean;
         };
         readonly ChangedUser: {
             readonly name: string;
             readonly hasPassword: boolean;
-            /** With their `@`. */
+            /** The group names, each starting with `@`. */
             readonly groups: readonly string[];
             readonly blocked: boolean;
-            /** If it was generated; it is never shown again. */
+            /** The password, if it was generated. It is never shown again. */
             readonly password?: string;
-            /** This request closed the cluster to clients without a login. */
+            /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
         };
         readonly AccessDocument: {
@@ -1621,35 +1623,35 @@ export interface components {
         };
         readonly DocumentUser: {
             readonly name: string;
-            /** The stored one stays when left out; null removes it. */
+            /** The password hash. Omit it to keep the stored hash, or send null to remove the password. */
             readonly passwordHash?: string | null;
             /**
-             * With their `@`.
+             * The group names, each starting with `@`.
              * @default []
              */
             readonly groups?: readonly string[];
             readonly blocked?: boolean;
         };
         readonly Grant: {
-            /** A user, or a group with its `@`. */
+            /** A user name, or a group name starting with `@`. */
             readonly to: string;
             readonly right: "read" | "write";
-            /** A topic filter; `%u` stands for the user, `%c` for the MQTT client id. */
+            /** A topic filter, in which `%u` is replaced by the user name and `%c` by the MQTT client id. */
             readonly filter: string;
         };
         readonly DocumentLimits: {
-            /** A user, or a group with its `@`. */
+            /** A user name, or a group name starting with `@`. */
             readonly to: string;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node, or 0 for no limit. */
             readonly connections?: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node, or 0 for no limit. */
             readonly subscriptions?: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node, or 0 for no limit. */
             readonly publishesPerSecond?: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node, or 0 for no limit. */
             readonly bytesPerSecond?: number;
         };
-        /** The fields of `Issuer`. */
+        /** A token issuer, with the same fields as `Issuer`. */
         readonly DocumentIssuer: {
             readonly name: string;
         } & {
@@ -1657,9 +1659,9 @@ export interface components {
         };
         readonly AccessChanges: {
             readonly changes: readonly string[];
-            /** This request closed the cluster to clients without a login. */
+            /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
-            /** About new grants that are valid but probably unintended. */
+            /** Warnings about new grants that are valid but probably unintended. */
             readonly warnings?: readonly string[];
         };
         readonly AccessImport: {
@@ -1668,12 +1670,12 @@ export interface components {
             /** The text of a mosquitto ACL file. */
             readonly acl?: string;
             /**
-             * As mosquitto's `allow_anonymous`.
+             * The value of mosquitto's `allow_anonymous` option.
              * @default false
              */
             readonly anonymous?: boolean;
             /**
-             * Changes nothing, and only counts and lists the differences.
+             * Reports the counts and differences, without changing anything.
              * @default false
              */
             readonly dryRun?: boolean;
@@ -1681,7 +1683,7 @@ export interface components {
         readonly ImportedAccess: {
             readonly users: number;
             readonly grants: number;
-            /** This request closed the cluster to clients without a login. */
+            /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
             readonly differenceCount?: number;
             readonly differences?: readonly components["schemas"]["ImportDifference"][];
@@ -1700,46 +1702,46 @@ export interface components {
             readonly grants: readonly components["schemas"]["Grant"][];
         };
         readonly NewGrant: {
-            /** A user, or a group with its `@`. */
+            /** A user name, or a group name starting with `@`. */
             readonly to: string;
             readonly rights: readonly ("read" | "write")[];
-            /** A topic filter; `%u` stands for the user, `%c` for the MQTT client id. */
+            /** A topic filter, in which `%u` is replaced by the user name and `%c` by the MQTT client id. */
             readonly filter: string;
         };
         readonly Granted: {
             readonly grants: readonly components["schemas"]["Grant"][];
-            /** About new grants that are valid but probably unintended. */
+            /** Warnings about new grants that are valid but probably unintended. */
             readonly warnings?: readonly string[];
         };
         readonly GrantReason: {
             readonly allowed: boolean;
             readonly reason: string;
-            /** Those that allow it, or else all that the user has of this right. */
+            /** The grants that allow the access or, if it is denied, all of the user's grants of this permission. */
             readonly grants: readonly components["schemas"]["Grant"][];
         };
         readonly LimitsList: {
             readonly limits: readonly components["schemas"]["ListedLimits"][];
         };
         readonly ListedLimits: {
-            /** A user, or a group with its `@`. */
+            /** A user name, or a group name starting with `@`. */
             readonly to: string;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node. 0 means no limit. */
             readonly connections: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node. 0 means no limit. */
             readonly subscriptions: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node. 0 means no limit. */
             readonly publishesPerSecond: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node. 0 means no limit. */
             readonly bytesPerSecond: number;
         };
         readonly LimitsChange: {
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node, or 0 for no limit. */
             readonly connections?: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node, or 0 for no limit. */
             readonly subscriptions?: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node, or 0 for no limit. */
             readonly publishesPerSecond?: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node, or 0 for no limit. */
             readonly bytesPerSecond?: number;
         };
         readonly UsageList: {
@@ -1754,45 +1756,45 @@ export interface components {
             readonly limits: components["schemas"]["UserLimits"];
         };
         readonly UserLimits: {
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node. 0 means no limit. */
             readonly connections: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node. 0 means no limit. */
             readonly subscriptions: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node. 0 means no limit. */
             readonly publishesPerSecond: number;
-            /** For each user on each node; 0 for no limit. */
+            /** The limit per user on each node. 0 means no limit. */
             readonly bytesPerSecond: number;
         };
         readonly IssuerList: {
             readonly issuers: readonly components["schemas"]["Issuer"][];
         };
         readonly Issuer: {
-            /** The `iss` of its tokens. */
+            /** The issuer's name, as in the `iss` claim of its tokens. */
             readonly name: string;
-            /** Must be in a token's `aud`. */
+            /** The value that a token's `aud` claim must contain. */
             readonly audience: string;
-            /** Such as `["RS256"]`. */
+            /** The accepted signature algorithms, such as `["RS256"]`. */
             readonly algorithms: readonly string[];
-            /** JSON Web Keys; either these or `jwksUrl`. Answers leave out shared secrets. */
+            /** The JSON Web Keys that verify tokens, as an alternative to `jwksUrl`. Responses omit shared secrets. */
             readonly keys?: readonly {
                 readonly [key: string]: unknown;
             }[];
             readonly jwksUrl?: string;
-            /** The claim with the user's name; `sub` unless it is set. */
+            /** The claim that contains the user name. Defaults to `sub`. */
             readonly userClaim?: string;
-            /** Without it, tokens give no groups. */
+            /** The claim that contains the user's groups. Without it, tokens assign no groups. */
             readonly groupsClaim?: string;
-            /** Keeps the users of several issuers apart. */
+            /** A prefix added to user names, to distinguish the users of different issuers. */
             readonly userPrefix?: string;
-            /** Tokens with this group in `groupsClaim` are administrators. Without it, none is. */
+            /** The group in `groupsClaim` that makes a token's user an administrator. Without it, no token does. */
             readonly adminGroup?: string;
         };
-        /** `audience`, `algorithms`, and `keys` (JWKs) or `jwksUrl`; optionally `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`. */
+        /** The issuer's settings. Required: `audience`, `algorithms`, and either `keys` (JWKs) or `jwksUrl`. Optional: `userClaim`, `groupsClaim`, `userPrefix` and `adminGroup`. */
         readonly IssuerSettings: {
             readonly [key: string]: unknown;
         };
         readonly TrustedIssuer: {
-            /** This request closed the cluster to clients without a login. */
+            /** Whether this request turned on authentication for the cluster. */
             readonly closed: boolean;
         };
         readonly Problem: {
@@ -1801,11 +1803,11 @@ export interface components {
             readonly status: number;
             readonly code: "invalid_topic" | "invalid_filter" | "invalid_request" | "invalid_cursor" | "forbidden" | "login_required" | "login_failed" | "not_authorized" | "user_exists" | "user_not_found" | "grant_not_found" | "issuer_not_found" | "access_full" | "upgrade_pending" | "quota_exceeded" | "rate_limited" | "misdirected_request" | "topic_not_found" | "topic_exists" | "session_not_found" | "session_displaced" | "too_many_sessions" | "consumer_not_found" | "consumer_exists" | "consumer_changed" | "consumer_pushed" | "job_not_found" | "too_many_consumers" | "alarm_not_found" | "too_many_alarms" | "rule_not_found" | "too_many_rules" | "retained_not_found" | "retained_not_json" | "precondition_failed" | "lease_lost" | "delayed_not_found" | "no_reply" | "client_not_connected" | "not_found" | "method_not_allowed" | "upgrade_required" | "payload_too_large" | "batch_too_large" | "too_many_topics" | "too_many_connections" | "too_many_subscriptions" | "retained_full" | "delayed_full" | "retention_full" | "idempotency_conflict" | "unsupported_media_type" | "not_acceptable" | "member_unknown" | "member_exists" | "member_removed" | "change_pending" | "quorum_at_risk" | "give_up_refused" | "transfer_failed" | "no_leader" | "outcome_unknown" | "not_ready" | "overloaded" | "disk_full" | "memory_full" | "shutting_down" | "internal";
             readonly detail: string;
-            /** With 412: the part of the transaction that failed, such as `if[0]`. */
+            /** For status 412, the part of the transaction that failed, such as `if[0]`. */
             readonly part?: string;
-            /** With `precondition_failed`. */
+            /** For `precondition_failed`, the topic whose condition was not met. */
             readonly topic?: string;
-            /** With `precondition_failed`: the current one, or null for none. */
+            /** For `precondition_failed`, the current version of the retained message, or null if there is none. */
             readonly version?: string | null;
         };
     };
