@@ -45,13 +45,17 @@ export interface LocalBrokerOptions extends MessageReaderOptions {
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly liveness: Pick<NodeLiveness, "otherNode">;
   /**
-   * Returns the event id formatter. It must not be called before the message stream has its tag; the
+   * Returns the converter between message positions and the event ids that clients see. An id includes a tag
+   * that identifies the cluster's message stream, so this must not be called before the tag exists. The
    * readiness check keeps clients out until then.
    */
   readonly eventIds: () => EventIds;
   readonly readiness: () => Readiness;
   readonly status: () => NodeStatus;
-  /** Returns this node's wall-clock time, unlike `nowMs`, which returns the cluster's log time. */
+  /**
+   * Returns the time on this node's own wall clock. `nowMs`, in contrast, reads the cluster's replicated
+   * clock.
+   */
   readonly wallMs: () => number;
 }
 
@@ -156,8 +160,8 @@ export class LocalBroker implements NodeBroker {
   }
 
   /**
-   * Marks the command to skip the topic that announces the client, if there is no capacity for that topic.
-   * The client can then still connect.
+   * Lets a client connect even if there is no capacity for the topic on which the broker announces that
+   * client's connection. In that case, returns the command with `withoutTopic` set.
    */
   #withTopicIfCapacity(command: OpenSessionCommand): Command {
     if (!this.state.presences.announcesClients) return command;
@@ -169,9 +173,11 @@ export class LocalBroker implements NodeBroker {
   }
 
   /**
-   * Sets a delayed message's due time so that it is never published early. This node learns log time from
-   * commits, so it may be one commit behind the node whose batch makes the message due. Counting the delay
-   * from the wall clock compensates for that. One extra millisecond covers the rounding of both clocks.
+   * Sets a delayed message's due time so that it is never published early.
+   *
+   * This node learns the cluster's replicated clock from commits, so its reading may be one commit behind
+   * another node's. The delay is therefore counted from the wall clock if that is ahead. One extra
+   * millisecond covers the rounding of both clocks.
    */
   #notEarly(command: DelayCommand): DelayCommand {
     if (command.delayMs === 0) return command;

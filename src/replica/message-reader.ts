@@ -127,8 +127,9 @@ export class MessageReader {
   }
 
   /**
-   * Aggregates a topic's next pages of messages in the background (see `MessageStore.scan`). Returns an empty
-   * list while the member is paused by a full disk.
+   * Computes aggregates over a topic's stored messages in the background, a few pages per call (see
+   * `MessageStore.scan`). Returns an empty list while this member has paused replication because its disk is
+   * full.
    */
   async scan(...asked: Parameters<Scan>): ReturnType<Scan> {
     const { store, isPaused } = this.#options;
@@ -183,8 +184,9 @@ export class MessageReader {
   }
 
   /**
-   * Returns the highest position above `after` that this node's retention has removed from the matching
-   * topics, or 0 if a subscriber at `after` has lost nothing. See `ReadQuery` for `isBacklog`.
+   * Checks whether a subscriber that has read up to position `after` has lost messages to this node's
+   * retention. Returns the position of the newest lost message that matches `filters`, or 0 if none was lost.
+   * See `ReadQuery` for `isBacklog`.
    */
   trimmedThrough(filters: FilterSet, after: number, through?: number, isBacklog?: boolean): number {
     const { store, brokers } = this.#options;
@@ -207,14 +209,15 @@ export class MessageReader {
       { ...query, bytesMax: historyBytesMax },
       hasExpired ? () => 0 : nowMs,
     );
-    // Also report a gap for messages that were trimmed before an empty topic was removed and created again.
+    // Retention may have emptied a topic that was then removed and created again. Report the old topic's
+    // messages as lost too.
     const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough(filters, query.after));
     return { ...page, trimmedThrough };
   }
 
   /**
-   * Returns the highest position above `after` that retention trimmed from matching topics that were later
-   * removed as empty, or 0 if there is none.
+   * Checks for lost messages in matching topics that retention emptied and that were then removed. Returns
+   * the position of the newest such message, or 0 if it is not newer than the reader's position `after`.
    */
   #endedThrough(filters: readonly string[], after: number): number {
     const through = this.#options.replica.machine.pastThrough(filters);

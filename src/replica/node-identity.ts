@@ -1,6 +1,6 @@
 /**
- * The format of node.json, which holds the node id, the directory tag and the incarnation. Parsing either
- * returns a complete identity or throws.
+ * The format of node.json, which holds the node id, a random id of the data directory, and a count of the
+ * node's startups. Parsing either returns a complete identity or throws.
  */
 import { crc32 } from "node:zlib";
 import { isCount, objectFields } from "../../cluster/log/snapshot-meta.js";
@@ -75,7 +75,7 @@ export function parseIdentity(path: string, text: string): NodeIdentity {
     );
   }
   if (version === 1) return { ...newIdentity(nodeId), version };
-  // Require an incarnation that can still be incremented, because each startup needs a higher one.
+  // `incarnation` is incremented at each startup, so reject a value that is too large to increment.
   const canGrow = isCount(incarnation) && isCount(incarnation + 1);
   if (typeof tag !== "string" || tag === "" || !canGrow || typeof hasRun !== "boolean") throw damaged(path);
   if (typeof place !== "string" || typeof isCopy !== "boolean") throw damaged(path);

@@ -23,8 +23,8 @@ export interface NodeLivenessOptions {
   readonly submit: (command: Command, done: Done) => void;
   readonly nodesUp: () => Iterable<LiveNode>;
   /**
-   * Returns the log time at which the next timed action is due, or 0 if there is none. See
-   * `Machine.nextDueMs`.
+   * Returns when the state machine's next timed action, such as an expiry or a delayed publish, is due on the
+   * cluster's replicated clock. Returns 0 if there is none. See `Machine.nextDueMs`.
    */
   readonly nextDueMs: () => number;
   readonly isLeader: () => boolean;
@@ -48,15 +48,16 @@ export interface NodeLivenessOptions {
    * member.
    */
   readonly edgeGoneAfterMs?: number;
-  /** The clock, whose `nowMs` must return the cluster's log time. */
+  /** A clock whose `nowMs` must return the cluster-wide time that is recorded in Raft log entries. */
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const PERIOD_MS = 250;
 /**
- * The longest interval between checks on an idle node. It is bounded because log time can jump ahead of a
- * timer, for example after the host was suspended.
+ * The longest time that an idle node sleeps between checks for due expiries and other timed actions. A limit
+ * is needed because the cluster's replicated clock can jump ahead of a local timer, for example after the
+ * host was suspended.
  */
 const REST_MS_MAX = 5_000;
 /**
@@ -119,7 +120,10 @@ export class NodeLiveness {
     });
   }
 
-  /** Updates the timers. Call this after each applied batch, which may add a node or an earlier due time. */
+  /**
+   * Updates the timers that detect unresponsive nodes and trigger timed actions such as expiries. Call this
+   * after applying each batch of commands, because it may have added a node or an action that is due sooner.
+   */
   applied(): void {
     if (this.#timer === null) return;
     this.#timer.wake();
@@ -140,8 +144,8 @@ export class NodeLiveness {
   }
 
   /**
-   * Returns how long the periodic check may be suspended. Only a leader without other nodes suspends it,
-   * until the next due time.
+   * Returns how long the periodic check for unresponsive nodes and due expiries may sleep. A leader that is
+   * the only running node may sleep until the next timed action is due. Every other node gets 0.
    */
   #restMs(): number {
     const { nodeId, nodesUp, nextDueMs, isLeader, clock } = this.#options;

@@ -11,7 +11,7 @@ import type { Machine } from "../state-machine/machine.js";
 import type { DeletedNames } from "../store/erased-dead-letters.js";
 
 export interface StoredPendingErasure {
-  /** The log time of the oldest deletion whose data has not been erased from disk. */
+  /** The time of the oldest topic deletion whose data is still on disk, on the cluster's replicated clock. */
   readonly sinceMs: number;
   readonly names: readonly (readonly [name: string, position: number])[];
 }
@@ -24,8 +24,8 @@ export interface ErasureBatch {
 
 export class PendingErasure {
   /**
-   * The deleted topics whose dead letters still have payloads on disk, each with the stream position at its
-   * deletion.
+   * The deleted topics whose payloads may still be on disk as copies in dead letters. Maps each topic name to
+   * the position of the cluster's newest message when the topic was deleted.
    */
   readonly names: Map<string, number>;
   /** The log index up to which all deleted data has been erased, as far as this process has observed. */
@@ -33,7 +33,8 @@ export class PendingErasure {
   readonly #machine: Machine;
   #sinceMs: number;
   /**
-   * The log time of the oldest deletion since the latest erasure run began, or `Infinity` if there is none.
+   * When the first topic was deleted after the latest erasure from disk began, or `Infinity` if none was.
+   * That erasure does not cover it. The time is on the cluster's replicated clock.
    */
   #laterSinceMs = Number.POSITIVE_INFINITY;
   #hasLetters = false;
@@ -50,8 +51,9 @@ export class PendingErasure {
   }
 
   /**
-   * Returns whether an erasure is due because a deletion at or before `timeMs` is still pending. Also returns
-   * true if too many topic names are pending, since every checkpoint writes them all.
+   * Returns whether the data of deleted topics should be erased from disk now. That is the case if a topic
+   * deleted at or before `timeMs` has not been erased yet. It is also the case if `names` has grown too
+   * large, because every checkpoint writes all of it.
    */
   reachesBackTo(timeMs: number): boolean {
     return this.#sinceMs <= timeMs || this.names.size > limits.erasureNamesMax;

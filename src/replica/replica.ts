@@ -44,12 +44,13 @@ export interface ReplicaOptions {
   /** Called just before the entries are applied, so that edges apply them at the same time. */
   readonly onEntries?: (entries: readonly CommittedEntry[]) => void;
   /**
-   * Called after a snapshot has replaced the state `before`. No effects are reported for the entries that the
-   * snapshot skipped.
+   * Called after a snapshot has been installed. `before` describes the state that it replaced. `onEffect` is
+   * not called for the log entries that the snapshot covers.
    */
   readonly onRestored?: (before: PreSnapshotState) => void;
   /**
-   * Returns the sessions and topics of the old state to keep for `onRestored` when a snapshot is installed.
+   * Called when a snapshot is about to replace the state. Returns which sessions and topics to save from the
+   * old state, so that `onRestored` can compare them with the new one.
    */
   readonly watched?: () => WatchedState;
   /** Overrides the state machine's default limits. */
@@ -64,7 +65,7 @@ export interface ReplicaOptions {
    * snapshots are replaced sooner.
    */
   readonly diskLeftBytes?: () => number | null;
-  /** The size of a message segment, if it is not the default. */
+  /** Overrides the default size of the message store's segment files. */
   readonly segmentBytes?: number;
   /**
    * Makes a checkpoint encode about `records` records at a time, and call `pause` in between to let other
@@ -78,8 +79,9 @@ export interface ReplicaOptions {
 }
 
 /**
- * The stored record of where the message store ended at a checkpoint. `isHollow` is the on-disk name of
- * `needsSnapshot`, and `unerased` describes the pending erasures.
+ * The record that each checkpoint writes to say where the message store ends. `isHollow` means that the
+ * messages were dropped to free disk space (`needsSnapshot`). `unerased` describes the deleted data that is
+ * still to be erased from disk.
  */
 type StoredMark = StoreMark & {
   readonly isHollow?: boolean;
@@ -98,31 +100,37 @@ const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
 const ENTRY_BYTES = 256;
 const SLICES_TO_DOUBLE = 32;
 /**
- * Applying yields to the event loop once entries have produced this fraction of a message segment beyond
- * their own size. Segments are smaller on a small disk, so the threshold scales with it.
+ * Limits how long applying log entries can block the event loop, since a small entry can generate a lot of
+ * data. The replica yields once the generated data reaches this fraction of a message segment file. Segments
+ * are smaller on a small disk, so the limit scales with the disk.
  */
 const STEP_RATIO = 1 / 16;
-/** Applying waits for the disk when unwritten messages exceed this fraction of a segment. */
+/**
+ * The limit on the message bytes waiting to be written to disk, as a fraction of a segment file's size. Above
+ * it, the replica waits for the disk before it applies more log entries.
+ */
 const UNWRITTEN_RATIO = 1 / 2;
 /**
- * The number of unwritten messages above which applying waits for the disk. Each message is a heap object,
- * however small its payload.
+ * The limit on the number of messages waiting to be written to disk. Above it, the replica waits for the disk
+ * before it applies more log entries. The number matters because each message is a heap object, however small
+ * its payload.
  */
 const UNWRITTEN_MESSAGES = { perSegmentByte: 1 / 512, min: 32_768 } as const;
 /**
- * The bytes applied since the last checkpoint at which applying waits for a new one. It is far above
- * `checkpointAt`, so it only affects a node that is replaying or catching up and has no periodic checkpoints
- * yet.
+ * After applying this many bytes without a checkpoint, the replica waits for one before it applies more log
+ * entries. Periodic checkpoints (`checkpointAt`) come much sooner. The limit therefore only affects a node
+ * that is replaying or catching up and has not started them yet.
  */
 const REPLAY_BYTES_MAX = 8 * limits.checkpointAt.logBytes;
 /**
- * The free space that a snapshot must leave, in message segments. It is about the level below which a disk
- * counts as full.
+ * The disk space that must remain free after a snapshot is written, as a multiple of the size of a message
+ * segment file. It is about the level below which a disk counts as full.
  */
 const SEGMENTS_LEFT_BY_SNAPSHOT = 3;
 /**
- * How many copies of its records a checkpoint holds. This matters for delayed messages, which share their
- * publisher's identity in memory but repeat it in each record.
+ * How many copies of each state record exist while a checkpoint is being written. It is used to estimate the
+ * checkpoint cost of delayed messages. They share their publisher's identity in memory, but each stored
+ * record repeats it.
  */
 const CHECKPOINT_COPIES = 3;
 const ENCODER = new TextEncoder();
@@ -140,17 +148,20 @@ export class Replica implements StateMachine {
   #dirty = false;
   #replayBytes = 0;
   /**
-   * The bytes that entries have produced beyond their own size (see `addedBytes`) since applying last
-   * yielded.
+   * The bytes generated by applying log entries since the replica last yielded to the event loop. The
+   * entries' own size is not counted. See `addedBytes`.
    */
   #stepBytes = 0;
   /** An upper bound on the messages that the store has not written yet. */
   #unwrittenMessages = 0;
-  /** The `replayBytes` of the checkpoint that is being written. */
+  /**
+   * The size of the log entries that the checkpoint in progress covers, plus the data that they generated. It
+   * is 0 if no checkpoint is being written.
+   */
   #committingBytes = 0;
   /**
-   * The size of the last snapshot state file divided by the memory size of that state, and at least 1. It is
-   * used to estimate the next file's size.
+   * How many bytes the state took in the last snapshot for each byte that it took in memory, and at least 1.
+   * It is used to estimate the size of the next snapshot's state file.
    */
   #filePerMemory = 1;
   /**
@@ -378,8 +389,9 @@ export class Replica implements StateMachine {
     // Compare sizes as well as names, because a rewritten file keeps its name but is smaller.
     const kept = files.filter(({ name, bytes }) => (sizes.get(name) ?? -1) >= bytes).map(({ name }) => name);
     const leftBytes = diskLeftBytes?.() ?? (this.#needsSnapshot ? Number.POSITIVE_INFINITY : null);
-    // On a full disk, estimate the new state file from the current state. Deleting state must free space even
-    // if a second copy of the old state file would not fit.
+    // On a full disk, estimate the size of the next snapshot's state file from the current state, which may
+    // have shrunk. Otherwise deleting state would free no space when a second file of the old size does not
+    // fit.
     const stateBytesMax =
       leftBytes === null ? undefined : this.#filePerMemory * (unsharedBytesOf(this.#machine) + 1);
     return isOutgrown(files, new Set(kept), leftBytes, segmentBytes, stateBytesMax);
@@ -473,10 +485,12 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Returns a check that aborts a snapshot with `disk_full` if it would leave too little free space, since a
-   * checkpoint would then fail and stop the node. A small snapshot may use half of the remaining space. A
-   * snapshot that cannot fit is aborted immediately; otherwise each attempt would briefly fill the disk and
-   * cause writes to be rejected.
+   * Returns a function that checks the free disk space while a snapshot is being written. It throws
+   * `disk_full` if the finished snapshot would leave too little, since a checkpoint would then fail and stop
+   * the node. A small snapshot may use half of the free space.
+   *
+   * A snapshot that cannot fit fails at the first check. Otherwise each attempt would briefly fill the disk
+   * and cause writes to be rejected.
    */
   #freeSpaceCheck(view: StateView): (writtenBytes: number) => Promise<void> {
     const { messageStore, diskLeftBytes, segmentBytes = limits.messageSegmentBytes } = this.#options;
@@ -574,8 +588,8 @@ export class Replica implements StateMachine {
     const { stateStore, messageStore, slices } = this.#options;
     const parts: (readonly StateChange[])[] = [];
     const records = slices?.records ?? Number.POSITIVE_INFINITY;
-    // Make each slice larger than the last, so that the loop finishes even though new entries are applied
-    // between slices.
+    // Collect the changed records a few at a time, pausing in between. Log entries applied during a pause add
+    // more changes, so take more records each time to make sure that the loop ends.
     for (let slice = 0; ; slice += 1) {
       const part = this.#machine.takeSomeChanges(records * (1 + slice / SLICES_TO_DOUBLE));
       parts.push(part.changes);
@@ -600,7 +614,8 @@ export class Replica implements StateMachine {
 }
 
 /**
- * Returns the memory that the state would use if no objects were shared. The size of its stored records is
+ * Returns the memory that the replicated state would use if each delayed message had its own copy of the
+ * objects that it shares with others. Stored records share nothing, so the state's size on disk is
  * proportional to this.
  */
 function unsharedBytesOf({ size, delays }: Machine): number {
@@ -608,10 +623,12 @@ function unsharedBytesOf({ size, delays }: Machine): number {
 }
 
 /**
- * Passes a snapshot's records through, and marks an erasure as pending since `timeMs` at the latest. A
- * snapshot does not show which topics were deleted since then, and their payloads may remain in the local log
- * and the state store's free pages. The peer's list of topic names is kept, because the message files come
- * from that peer too.
+ * Yields the records of a peer's snapshot, changed so that this node will erase deleted data from its disk
+ * after installing it. `timeMs` is the time of the state that the snapshot replaces.
+ *
+ * A snapshot does not show which topics were deleted since then, and their payloads may remain in the local
+ * log and the state store's free pages. The peer's list of deleted topics is kept, because the message files
+ * come from that peer too.
  */
 async function* withPendingErasure(
   timeMs: number,
@@ -643,22 +660,27 @@ function* drained(parts: (readonly StateChange[])[]): Iterable<StateChange> {
   for (let part = parts.shift(); part !== undefined; part = parts.shift()) yield* part;
 }
 
-/** A new snapshot must free this fraction of the old one, or snapshots would be taken too often. */
+/**
+ * The fraction of a snapshot's size that replacing it must normally free on disk. Without this minimum,
+ * snapshots would be taken too often.
+ */
 const FREED_RATIO_MIN = 1 / 4;
 /**
- * If replacing a snapshot frees more than this fraction of it, the new snapshot is cheap, and is worth taking
- * for as little as a sixteenth of a segment.
+ * A snapshot is cheap to replace if more than this fraction of its size is obsolete. It is then replaced even
+ * if that frees only a sixteenth of a message segment file.
  */
 const FREED_RATIO_HIGH = 3 / 4;
 
 /**
- * Returns whether a snapshot is worth replacing to free disk space. Its hard links keep segments on disk that
- * retention has removed.
+ * Returns whether the snapshot made of `files` is worth replacing to free disk space. A snapshot hard-links
+ * message segment files, so they stay on disk after retention has removed them. `kept` names the files that
+ * the message store still uses.
  *
- * Normally a replacement must free more than one segment and more than the fraction `FREED_RATIO_MIN` of the
- * snapshot. On a full disk (`leftBytes` is not `null`), it must free more than the state file that it writes,
- * and that file must fit. `kept` names the files that the message store still has. `stateBytesMax` bounds the
- * size of the new state file, since the state may have shrunk.
+ * Normally a new snapshot must free more than one segment, and more than the fraction `FREED_RATIO_MIN` of
+ * the old snapshot.
+ *
+ * On a full disk (`leftBytes` is not `null`), the new snapshot's state file must fit, and must be smaller
+ * than the space freed. `stateBytesMax` bounds that file's size, since the state may have shrunk.
  */
 export function isOutgrown(
   files: readonly Pick<SnapshotFile, "name" | "bytes">[],

@@ -39,7 +39,10 @@ export class Reserve {
     this.#bytes = (await stat(this.#path).catch(() => null))?.size ?? 0;
   }
 
-  /** Grows the file to this size. A failure leaves it smaller until the next call. */
+  /**
+   * Grows the reserve file, which sets disk space aside, to `bytes`. If a write fails, the file stays smaller
+   * until the next call.
+   */
   async fill(bytes: number): Promise<void> {
     if (this.#bytes >= bytes || this.#spending !== null) return;
     this.#wantedBytes = bytes;

@@ -220,7 +220,8 @@ export class ShadowDirectory {
       this.#descriptors.push(fs.openSync(path, "r"));
       return `/proc/self/fd/${this.#descriptors.at(-1)}`;
     } catch {
-      // Ignore the error here: the startup code will hit the same error and handle it.
+      // The file could not be opened. Ignore that here: the startup code will hit the same error and handle
+      // it.
       return path;
     }
   }
@@ -293,7 +294,10 @@ function realPathOf(path: string): string {
   return fs.existsSync(path) ? fs.realpathSync(path) : path;
 }
 
-/** A missing file is fine. Without `root`, the system's error is thrown as it is. */
+/**
+ * Throws if `path` exists but this process lacks the access permissions in `mode`. The error names the data
+ * directory `root` as unusable. Without `root`, the system's error is thrown unchanged.
+ */
 function assertAccess(path: string, mode: number, root?: string): void {
   try {
     fs.accessSync(path, mode);

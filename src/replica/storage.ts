@@ -143,8 +143,8 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
     bytesAbove: (floor) => disk.bytesAbove(floor) - store.unwrittenBytes,
     tightLogBytes() {
       if (disk.leftBytes === null) return null;
-      // Compacting the log requires a snapshot, so do it only if the state file fits and the log is at least
-      // as large as that file.
+      // Compacting the Raft log frees disk space, but first needs a snapshot, which writes a copy of the
+      // state. Do it only if that copy fits and the log is at least as large as the copy.
       const bytes = stateBytes();
       return bytes > disk.leftBytes / 2
         ? Number.POSITIVE_INFINITY
@@ -166,7 +166,10 @@ function watchedSpace(disk: DiskWatch, store: SegmentStore, snapshots: SnapshotS
   };
 }
 
-/** Returns the disk space interface that Raft replication uses. */
+/**
+ * Returns the object through which Raft replication checks this member's free disk space, and deletes its
+ * messages to make room for a snapshot.
+ */
 export function spaceOf(
   { space, store }: Storage,
   replica: Replica,

@@ -49,7 +49,10 @@ export interface SubmitterOptions {
   readonly hasDeadlines?: () => boolean;
   readonly admission: Pick<AdmissionControl, "reserveInternal">;
   readonly ledger: Ledger;
-  /** The clock, whose `nowMs` must return the cluster's log time. Batches are timestamped with it. */
+  /**
+   * The clock that timestamps batches of commands. Its `nowMs` must return the cluster-wide time that is
+   * recorded in Raft log entries.
+   */
   readonly clock: Clock;
   readonly publishSeconds: DurationHistogram;
   readonly limits: {
@@ -83,8 +86,9 @@ interface Batch {
   readonly bytes: number;
   readonly begunMs: number;
   /**
-   * Whether callers were still waiting for the previous batch when this one was started. If that batch misses
-   * its deadline, this one fails too, to preserve order. See `Deadline`.
+   * Whether the previous batch's results were still awaited when this batch was started. If so, and the
+   * previous batch reaches the Raft log too late to be applied, this one fails too. That keeps commands in
+   * order. See `Deadline`.
    */
   readonly follows: boolean;
   /** When Raft first accepted the batch. */
@@ -96,9 +100,11 @@ type Callers = Pick<Batch, "waiting" | "reservations">;
 /** How long a refused proposal waits before it is tried again. */
 const RETRY_MS = 20;
 /**
- * The initial time without progress after which batches in flight are proposed again. It doubles each time,
- * and is at least twice the last batch's latency, because duplicates only lengthen the queue on a slow link.
- * `RESEND_MS_MAX` keeps it below `submitTimeoutMs`, because that latency may include an outage.
+ * How long to wait for a proposed batch to be applied before proposing it to Raft again.
+ *
+ * The wait doubles with each resend. It is also at least twice the last batch's latency, because duplicates
+ * only lengthen the queue on a slow link. That latency may include an outage, so `RESEND_MS_MAX` keeps the
+ * wait below `submitTimeoutMs`.
  */
 const RESEND_MS = 500;
 const RESEND_MS_MAX = 8_000;
@@ -109,7 +115,10 @@ const RESEND_FACTOR = 2;
  * were lost and the connection works again.
  */
 const PROBE_MS = 1_000;
-/** The base of the sequence numbers for probes. Real batches never reach it. */
+/**
+ * Sequence numbers above this are for probes: empty batches that test whether earlier batches were lost on
+ * the way to the leader. Real batches never reach it.
+ */
 const PROBE_SEQUENCE = 2 ** 52;
 /**
  * The minimum interval between two batches in flight, unless a batch is full. Sending them closer together
@@ -117,13 +126,15 @@ const PROBE_SEQUENCE = 2 ** 52;
  */
 const SPACING_MS_MIN = 1;
 /**
- * A batch's deadline, as a fraction of the callers' timeout. The margin ensures that the deadline has passed
- * on every node's clock when the callers time out.
+ * How long a batch of commands may take to reach the Raft log and still be applied, as a fraction of
+ * `submitTimeoutMs`. It is below 1 so that, when a caller times out, the deadline has passed on every node's
+ * clock.
  */
 const DEADLINE_RATIO = 0.9;
 /**
- * The maximum data that a batch's commands may write beyond their own size. It is half of what the patches in
- * one batch are allowed to copy, because the patched messages may grow before the batch is applied.
+ * The limit on the extra data that one batch of commands may generate, for example when a small patch copies
+ * a large message. It is half of what the state machine lets one batch's patches copy, because the patched
+ * messages may grow before the batch is applied.
  */
 const CAUSED_BYTES_PER_BATCH = 4 * 1024 * 1024;
 const { startRatio, queueMs, queueBytesMin } = THRESHOLDS.backpressure;
@@ -146,14 +157,15 @@ export class Submitter {
   #sequence = 0;
   #cancelFlush: Cancel | null = null;
   /**
-   * Cancels the timer for resends and timeouts. The timer only stops when it fires with nothing pending, so
-   * that consecutive batches share it.
+   * Cancels the timer that resends overdue batches and times out their callers. Consecutive batches share the
+   * timer, so it runs until it fires and finds no batch pending.
    */
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
   /**
-   * The minimum interval between batches in flight, or `null` to send one at a time. It spreads the batches
-   * over the commit latency, so that a command waits for only part of that time before it is sent.
+   * The minimum time between proposing two batches, or `null` to wait for each batch to be applied before
+   * proposing the next. It is a fraction of the commit latency, so that a new command does not wait for a
+   * whole commit before it is sent.
    */
   #spacingMs: number | null = null;
   /** When a batch in flight was last applied or proposed again. */
@@ -162,13 +174,14 @@ export class Submitter {
   #probedMs = Number.NEGATIVE_INFINITY;
   #lastProbe = PROBE_SEQUENCE;
   /**
-   * The sequence number of the first probe sent since the last progress (`#movedMs`). Earlier probes were
-   * sent before the batches now in flight, so they do not indicate a loss.
+   * The sequence number of the first probe sent since a batch was last applied or resent. A probe is an empty
+   * batch that reveals a loss by reaching the log before the batches sent ahead of it. Older probes predate
+   * the batches now in flight, so they prove nothing.
    */
   #firstProbe = 0;
   /**
-   * An exponentially decaying sum of recently applied bytes, as of `#appliedMs`. Its time constant is
-   * `queueMs`.
+   * A measure of recent throughput: the total size of this node's applied batches, in which older batches
+   * count exponentially less (time constant `queueMs`). It was last updated at `#appliedMs`.
    */
   #appliedBytes = 0;
   #appliedMs = 0;
@@ -184,8 +197,9 @@ export class Submitter {
   }
 
   /**
-   * Adds a command to the current batch; see `Broker.submit`. A command without a reservation is internal,
-   * and goes through admission control here. The command's bytes are copied before this returns.
+   * Adds a command to the batch that is being filled; see `Broker.submit`. `reserved` is the capacity that
+   * admission control has set aside for it. Internal commands omit that, and go through admission control
+   * here. The command's bytes are copied before this returns.
    */
   submit(command: Command, done: Done, reserved?: Reservation): void {
     const { limits, admission, ledger } = this.#options;
@@ -279,8 +293,9 @@ export class Submitter {
   }
 
   /**
-   * Handles an installed snapshot in which this node's last batch is `sequence` of `incarnation`. The batches
-   * up to it were applied, but their results are not known here, so their callers get `outcome_unknown`.
+   * Completes the pending batches that a newly installed snapshot already includes. Their results are not
+   * known here, so their callers get `outcome_unknown`. `sequence` is the number of this node's last batch in
+   * the snapshot, and `incarnation` identifies the run of this node that sent it.
    */
   restored(incarnation: number, sequence: number): void {
     if (incarnation !== this.#incarnation) return;
@@ -294,8 +309,9 @@ export class Submitter {
   }
 
   /**
-   * Removes and returns the callers of the batches that must fail because the batch before them missed its
-   * deadline. Batches started afterwards do not depend on any of these.
+   * Called when a batch has reached the Raft log too late to be applied. The batches queued behind it must
+   * fail too, so this removes and returns their result callbacks. Batches started after this call are not
+   * affected.
    */
   #takeFollowers(): readonly Callers[] {
     if (this.#waiting.length > 0) this.#close();
@@ -354,8 +370,8 @@ export class Submitter {
   }
 
   /**
-   * Resets the submitter when an edge gets a new incarnation. Pending commands fail with `outcome_unknown`:
-   * no more batches of the old incarnation will be applied, but some may already have been.
+   * Restarts batch numbering when the cluster admits this edge node anew. Pending commands fail with
+   * `outcome_unknown`: no more of the earlier batches will be applied, but some may already have been.
    */
   restart(): void {
     this.#incarnation = 0;
@@ -512,8 +528,8 @@ export class Submitter {
   }
 
   #respondUnknown(batch: Batch): void {
-    // Mark the batch as expired explicitly. After downtime, log time may lag and not have reached the batch's
-    // deadline yet.
+    // The callers are about to time out, so mark the batch as expired. Its deadline alone is not enough,
+    // because the cluster's replicated clock may lag after downtime.
     if (batch.waiting.length > 0) batch.payload = markOverdue(batch.payload);
     this.#respond(takeCallers(batch), () => ({ kind: "failed", code: "outcome_unknown" }));
   }
@@ -527,7 +543,7 @@ export class Submitter {
   }
 }
 
-/** Removes the callers from a batch, so that they get only one result. */
+/** Removes and returns a batch's result callbacks, so that none of them can be called twice. */
 function takeCallers(batch: Callers): Callers {
   const { waiting, reservations } = batch;
   batch.waiting = [];

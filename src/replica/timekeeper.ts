@@ -16,7 +16,10 @@ import type { Done } from "./submitter.js";
 export interface TimekeeperOptions {
   readonly clock: LogClock;
   readonly submit: (command: Command, done: Done) => void;
-  /** Returns the log time of the last batch applied on this node, or 0 before the first. */
+  /**
+   * Returns the timestamp that the Raft log gives the last batch of commands applied on this node, or 0
+   * before the first.
+   */
   readonly appliedMs: () => number;
   readonly isReadyLeader: () => boolean;
   readonly poll: WallClocks["poll"];
@@ -27,11 +30,14 @@ const PERIOD_MS = 1_000;
 /** How often a member asks for the voters' clocks. */
 const ASK_MS = 10_000;
 /**
- * The idle time after which the leader submits a `tick`. It bounds the age of the newest timestamp in the
- * log.
+ * After this long without a new Raft log entry, the leader submits a `tick` command, so that the log always
+ * contains a recent timestamp.
  */
 const TICK_AFTER_MS = 60_000;
-/** The amount by which the delay between clock polls grows while a member's time is not yet confirmed. */
+/**
+ * Until a member has confirmed the cluster's time, it keeps polling the voters' clocks. Each delay between
+ * polls is this much longer than the previous one.
+ */
 const SETTLE_POLL_MS = 20;
 /** The size above which a time correction is logged. Smaller corrections happen at every startup. */
 const LOGGED_STEP_MS_MIN = 1_000;
@@ -44,7 +50,10 @@ export class Timekeeper {
   readonly #options: TimekeeperOptions;
   #askAtMs = Number.NEGATIVE_INFINITY;
   #cancelRetry: Cancel | null = null;
-  /** Calls of `start` that wait for the next poll. */
+  /**
+   * The callbacks that wake the pending `start` calls, which are waiting for this node to learn the cluster's
+   * time.
+   */
   readonly #waiting: (() => void)[] = [];
   #isTicking = false;
   #correcting: Promise<void> | null = null;
@@ -55,9 +64,11 @@ export class Timekeeper {
   }
 
   /**
-   * Starts polling, and resolves once this node knows the current log time or `isWanted` returns false. A
-   * timer started before then would count from the last entry's time, and expire early. The caller must have
-   * applied the committed entries. It is safe to call this again.
+   * Starts polling the voters' clocks. Resolves once this node knows the cluster's current time, or once
+   * `isWanted` returns false. A timer started before then would count from the last log entry's timestamp,
+   * and expire early.
+   *
+   * The caller must have applied the committed entries. It is safe to call this again.
    */
   async start(isWanted: () => boolean): Promise<void> {
     const { clock } = this.#options;
@@ -80,8 +91,8 @@ export class Timekeeper {
   }
 
   /**
-   * Reads the log clock, which makes it pick up the latest applied time. Call this after each applied batch
-   * or snapshot.
+   * Updates this node's copy of the cluster's clock from the last applied log entry. Reading the clock has
+   * that side effect. Call this after each applied batch or snapshot.
    */
   applied(): void {
     this.#options.clock.nowMs();
@@ -113,8 +124,8 @@ export class Timekeeper {
   async #ask(): Promise<void> {
     const { clock, poll, isReadyLeader, logger } = this.#options;
     const agreed = await poll((time) => {
-      // Poll again in the next period if the time was off. A follower whose monotonic clock drifts from the
-      // leader's therefore polls every second.
+      // If this node's copy of the cluster's clock was wrong, poll again in a second instead of after
+      // `ASK_MS`. A follower whose monotonic clock drifts from the leader's therefore polls every second.
       this.#askAtMs = clock.monotonicMs() + (clock.heard(time) ? 0 : ASK_MS);
       this.#wake();
     });
@@ -133,8 +144,8 @@ export class Timekeeper {
   }
 
   /**
-   * Submits a correction if the cluster's date differs from the polled clocks. Returns `null` if none is
-   * needed.
+   * Submits a command that corrects the cluster's date and time if they differ from the voters' wall clocks
+   * in `poll`. Returns `null` if no correction is needed.
    */
   #correct(poll: ClockPoll): Promise<void> | null {
     const { clock, submit, logger } = this.#options;
@@ -147,8 +158,8 @@ export class Timekeeper {
       this.#correcting = null;
       this.#askAtMs = Number.NEGATIVE_INFINITY;
       if (kind !== "done") return;
-      // Follow up with a tick, because the correction's own log entry still records the clock lag that it
-      // removed.
+      // Log entries record how far the cluster's clock lags, and the correction's own entry still has the old
+      // value. Append a `tick` entry to record the new one.
       submit({ kind: "tick" }, () => undefined);
       if (Math.abs(stepMs) > LOGGED_STEP_MS_MIN)
         logger.info({ stepMs }, downtime === null ? CORRECTED : MISSED_DOWNTIME);
@@ -156,9 +167,9 @@ export class Timekeeper {
   }
 
   /**
-   * Learns log time by submitting two ticks. A leader of an older release does not report its time, but
-   * appends a tick of its own when it sees a batch with an outdated time. That tick is applied before this
-   * node's second one.
+   * Learns the cluster's current time from a leader of an older release, which does not report it. This node
+   * submits two `tick` commands. If the first has an outdated timestamp, the leader appends an entry with its
+   * own time. That entry is applied before the second tick.
    */
   async #learnFromLog(term: number): Promise<void> {
     const { clock, submit } = this.#options;

@@ -21,9 +21,9 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
 }
 
 /**
- * Returns a lookup of the topics that existed before a snapshot was installed. It omits topics that may since
- * have been removed automatically for being empty, because their subscribers keep waiting for the topic to be
- * created again.
+ * Returns a lookup of the topics that existed before a snapshot was installed. It omits any topic that may
+ * since have been removed automatically for being empty. The subscribers of such a topic keep waiting for it
+ * to be created again.
  */
 export function topicsBefore(before: PreSnapshotState, now: Machine): Pick<TopicDirectory, "byName"> {
   return {

@@ -13,7 +13,7 @@ import type { NodeBroker } from "../replica/broker.js";
 export interface PresenceRequest {
   readonly topic: string;
   readonly info: string | null;
-  /** How long the presence remains after this connection closes. */
+  /** How long the client is still shown as present on `topic` after this connection closes. */
   readonly graceMs: number;
 }
 
@@ -23,20 +23,20 @@ export interface HoldRequest extends PresenceRequest {
   /** The MQTT client id, which is substituted for `%c` in grants, or "" for an SSE stream. */
   readonly clientId: string;
   /**
-   * Called when the presence was released because the client lost its permission. The protocol server must
-   * then close the connection. Never called before `hold` has returned.
+   * Called when the client is no longer shown as present because it lost permission to write to the topic.
+   * The MQTT or HTTP server must then close the connection. Never called before `hold` has returned.
    */
   readonly ended: () => void;
 }
 
 export interface Hold {
   /**
-   * Resolves with the error code if the first attempt to register the presence was rejected (`memory_full`,
-   * for example). Resolves with `null` on success, or if the cluster has no leader or is slow. Failed
-   * attempts are retried until `release` is called.
+   * The result of the first attempt to show the client as present on its topic. It is an error code, such as
+   * `memory_full`, if the cluster rejected that. It is `null` on success, or if the cluster has no leader or
+   * is slow. Failed attempts are retried until `release` is called.
    */
   readonly refusal: Promise<ErrorCode | null>;
-  /** Releases this connection's hold on the presence. Safe to call more than once. */
+  /** Stops counting this connection as present on its topic. Safe to call more than once. */
   release(): void;
 }
 
@@ -49,11 +49,14 @@ export interface PresenceServiceOptions {
 
 const RETRY_MS = 250;
 /**
- * The retry delay after a presence was rejected for lack of capacity. It is long because that condition
- * persists and may affect thousands of connections.
+ * The retry delay when the cluster has no capacity to record that a client is present. It is long because
+ * that condition persists and may affect thousands of connections.
  */
 const REFUSED_RETRY_MS = 5_000;
-/** How long `Hold.refusal` waits for the result of the first attempt before resolving with `null`. */
+/**
+ * How long a new connection waits to learn whether the cluster has recorded it as present. After that,
+ * `Hold.refusal` reports no error.
+ */
 const FIRST_TRY_MS = 500;
 const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
   "no_leader",
@@ -69,13 +72,14 @@ export class PresenceService {
   readonly #log: RateLimitedLog;
   readonly #held = new Map<number, HoldRequest>();
   /**
-   * The ids of the holds that this node rejected on every attempt, before proposing them to Raft. They need
-   * no release command. Those commands would otherwise pile up as streams open and close during an outage.
+   * The ids of the presence registrations that never reached Raft, because this node rejected every attempt.
+   * They need no `release-presence` command when their connection closes. Such commands would otherwise pile
+   * up as clients come and go during an outage.
    */
   readonly #unproposed = new Set<number>();
   /**
-   * The ids of the holds whose last command failed, grouped by retry delay. A retry submits a hold or a
-   * release command, depending on whether the hold is still active.
+   * The ids of the presence registrations whose last command failed, grouped by retry delay. A retry records
+   * the client as present if its registration is still active, and as gone otherwise.
    */
   readonly #retries = new Map<number, { readonly holds: Set<number>; readonly cancel: Cancel }>();
   #lastHold = 0;
@@ -90,7 +94,7 @@ export class PresenceService {
     });
   }
 
-  /** The number of this process's connections that hold a presence. */
+  /** The number of this process's connections that have asked to be shown as present on a topic. */
   get size(): number {
     return this.#held.size;
   }
@@ -111,8 +115,9 @@ export class PresenceService {
   }
 
   /**
-   * Registers all of this process's presences again. Called when the cluster has released them because it
-   * considered the process dead, or after installing a snapshot, which may include such a release.
+   * Tells the cluster again which of this process's clients are to be shown as present. Called when the
+   * cluster has marked them as gone because it considered the process dead. Also called after installing a
+   * snapshot, in which that may have happened.
    */
   holdAgain(): void {
     for (const hold of this.#held.keys()) this.#submit(hold);
@@ -141,15 +146,16 @@ export class PresenceService {
   }
 
   /**
-   * Submits `hold-presence` if the hold is still active, and `release-presence` otherwise. A node's commands
-   * are applied in order, so the last command wins.
+   * Tells the cluster whether a connection is present (`hold-presence`) or gone (`release-presence`). `hold`
+   * is the id of its registration. A node's commands are applied in order, so the last command wins.
    */
   #submit(hold: number, told: (refusal: ErrorCode | null) => void = () => undefined): void {
     const { broker, autoCreate } = this.#options;
     const request = this.#held.get(hold);
     if (request === undefined) {
       broker.submit({ kind: "release-presence", hold }, (result) => {
-        // Do not retry on `upgrade_pending`: no presence can exist before the cluster is upgraded.
+        // `upgrade_pending` means that the cluster version does not support presence yet. There is then
+        // nothing to release, so do not retry.
         if (result.kind === "failed" && result.code !== "upgrade_pending") this.#retry(hold, RETRY_MS);
       });
       return;

@@ -55,7 +55,7 @@ export interface UplinkOptions {
  * another member.
  */
 const LEADERLESS_BEATS = 4;
-/** The delay between two attempts, as a fraction of the heartbeat interval. */
+/** The delay between two attempts to connect to a cluster member, as a fraction of the heartbeat interval. */
 const RETRY_RATIO = 1 / 4;
 const LEADERLESS = "it has no leader: the cluster needs a majority of its voters";
 const BEHIND = "it does not reach its leader, or is far behind it";
@@ -327,8 +327,9 @@ export class Uplink {
     const { isInDoubt = false, cluster } = status;
     this.#troubledBeats = isInDoubt || cluster.leaderId === "" ? this.#troubledBeats + 1 : 0;
     if (this.#troubledBeats === 0) this.#tries = 0;
-    // Leave a member that may be cut off immediately, since it has already waited before reporting that. But
-    // if all members are unhealthy, stay connected long enough to read stored messages.
+    // If the member reports that it may be cut off from its leader, switch to another member at once. It has
+    // already waited before reporting that. If the other members have been tried and are unhealthy too, stay
+    // connected long enough to read stored messages.
     const beatsMax = isInDoubt && this.#tries < members.length - 1 ? 0 : LEADERLESS_BEATS;
     if (status.isPaused) link.close("its disk is full");
     else if (this.#troubledBeats > beatsMax) link.close(cluster.leaderId === "" ? LEADERLESS : BEHIND);

@@ -54,8 +54,8 @@ export async function* checkDirectory(root: string): AsyncGenerator<CheckedPart>
       mark = await checkState(dir);
     });
     yield { part: "the state store", faults: ofState };
-    // Ignore the checkpointed end of the messages (`mark`) if a snapshot was being installed, because it may
-    // refer to the incoming files.
+    // `mark` says where the message files ended at the last checkpoint. Ignore it if the node stopped while
+    // installing a snapshot, because it may then describe the snapshot's files.
     const ofMessages = await messageFaults(join(dir, CURRENT), existsSync(join(dir, INCOMING)) ? null : mark);
     yield { part: "the messages", faults: ofMessages };
     const snapshots = new FileSnapshotStore({ dir: join(dir, NAMES.snapshots), group: GROUP });

@@ -35,8 +35,8 @@ export interface PullRequest {
    */
   readonly identity?: Identity;
   /**
-   * Runs `read` once memory is available for the given number of messages and body bytes. If the returned
-   * promise rejects, the pull fails.
+   * Limits the memory used for loading the pulled messages. It waits until there is room for the given number
+   * of messages and body bytes, and then calls `read` to load them. If it rejects, the pull request fails.
    */
   readonly reserve?: <Read>(messages: number, bytes: number, read: () => Promise<Read>) => Promise<Read>;
 }

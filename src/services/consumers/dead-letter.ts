@@ -20,19 +20,19 @@ export function letterOf(
 ): BuryCommand["letter"] {
   const { topic, offset, timestampMs, payload, contentType, properties } = message;
   const values = [topic.name, id, offset, calendar.dateOf(timestampMs), attempt, reason];
-  // Strip the earlier origin if the properties exceed the limit, which is only possible when the failed
-  // message is itself a dead letter. Otherwise two consumers that read each other's dead letters would grow
-  // the properties without bound.
+  // A dead letter has extra properties that say where it came from. If the failed message is itself a dead
+  // letter, these may exceed the size limit, and are then stripped. Otherwise two consumers that read each
+  // other's dead letters would grow the properties without bound.
   const isTooLong = properties.length > limits.messagePropertiesBytesMax;
   const own = readMessageProperties(
     isTooLong ? originalOf(message, calendar).message.properties : properties,
   );
   const origin = ORIGIN.map((name, at) => [name, String(values[at])] as const);
-  // Preserve the expiry only for requests and redriven messages. A redriven message has an expiry only if it
-  // is a request or has been erased.
+  // Keep the expiry time only for a request (a message with a Response Topic) or a retried dead letter. The
+  // latter has an expiry only if it is a request or its payload has been erased.
   const expiresAtMs = own.responseTopic === "" && !isRedriven ? 0 : message.expiresAtMs;
-  // Also append the expiry property if the publisher's last property has the same name, so that the
-  // publisher's value is not mistaken for the expiry.
+  // The expiry is stored as a user property after the publisher's own. If the publisher's last property
+  // happens to have the same name, append ours even without an expiry, so that the two are not confused.
   const hasExpiry = expiresAtMs !== 0 || own.userProperties.at(-1)?.[0] === EXPIRY;
   const expiry = hasExpiry ? [[EXPIRY, String(expiresAtMs && calendar.dateOf(expiresAtMs))] as const] : [];
   const userProperties = [...own.userProperties, ...expiry, ...origin];

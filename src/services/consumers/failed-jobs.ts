@@ -26,8 +26,9 @@ export interface FailedJobSearch {
 }
 
 /**
- * A failing job or a dead letter, with its original message. For a dead letter, `job` is `null`. For a job,
- * `letter` is the dead letter that it was redriven from, if any.
+ * A message that a consumer has failed to process. While it is still being retried, `job` is its delivery
+ * state. Once it has become a dead letter, `job` is `null` and `letter` is set. Both are set for a dead
+ * letter that was sent back for another try.
  */
 export type FailedJob = Original & { readonly attempts: number; readonly reason: string } & (
     | { readonly job: ConsumerJob; readonly letter: StoredMessage | null }

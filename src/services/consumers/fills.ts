@@ -19,8 +19,8 @@ import { hasExpired, readPage } from "./job-reader.js";
 import type { ConsumerParts } from "./parts.js";
 
 /**
- * The maximum number of topics in one `fill-lanes` command. `PAGES_MAX` limits the pages read for the
- * command.
+ * The maximum number of topics whose next messages one `fill-lanes` command queues for delivery to a
+ * consumer. `PAGES_MAX` limits the store reads for building that command.
  */
 const LANES_MAX = 256;
 const PAGES_MAX = 16;
@@ -63,14 +63,18 @@ export async function readFill(
 
 interface LaneRead {
   readonly bookmark: ConsumerJob;
-  /** The position up to which all messages of the topic have been read. */
+  /**
+   * How far this topic has been read from the message store: no message at or before this position is left to
+   * read.
+   */
   through: number;
   readonly jobs: JobSource[];
 }
 
 /**
- * Reads the next messages of the topics that have few jobs left in the consumer's table, and returns the
- * command that adds them. Topics at nearby positions are read together.
+ * Finds the topics that have few messages left in the consumer's delivery queue, and reads their next
+ * messages from the store. Returns the command that queues them, or `null` if there is nothing to submit.
+ * Topics at nearby positions share a read.
  */
 export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promise<FillLanesCommand | null> {
   const { number, revision, laneMax, cursor } = consumer;
@@ -109,8 +113,9 @@ export async function readLanes(parts: ConsumerParts, consumer: Consumer): Promi
 }
 
 /**
- * Returns whether retention has removed messages from the range that was read for a topic. A missing topic
- * counts too, because a topic expires only after retention has removed all its messages.
+ * Returns whether retention has removed any of a topic's messages from position `bookmark.position` to
+ * `through`. Also returns true if the topic no longer exists, because a topic expires only after retention
+ * has removed all its messages.
  */
 function isTrimmed({ machine, broker }: ConsumerParts, { bookmark, through }: LaneRead): boolean {
   const topic = machine().topics.byId(bookmark.topicId);

@@ -44,8 +44,8 @@ export async function readJobs(
     const foundBefore = found.size;
     for (const message of messages) if (wanted.has(message.position)) found.set(message.position, message);
     rest = rest.filter(({ position }) => position > next);
-    // Size the next page by how many jobs this page contained. Retried jobs may be far apart, and a large
-    // page would otherwise be read for each.
+    // Limit the next read to twice the number of wanted messages that this one found. Messages being retried
+    // may be far apart in the store, and each would otherwise cost a large read.
     messagesMax = Math.max(1, 2 * (found.size - foundBefore));
   }
   return found;

@@ -21,9 +21,15 @@ const JOBS_MEMORY_FULL =
 export class ConsumerMaintenance {
   readonly #parts: ConsumerParts;
   readonly #log: RateLimitedLog;
-  /** The numbers of the consumers waiting for maintenance, in FIFO order. */
+  /**
+   * The numeric ids of the consumers that are waiting to have their backlog read or their dead letters
+   * written, in FIFO order.
+   */
   readonly #queued = new Set<number>();
-  /** The numbers of the consumers that are being maintained or are waiting to retry after a failure. */
+  /**
+   * The numeric ids of the consumers whose backlog is being read or whose dead letters are being written. A
+   * consumer stays here while it waits to retry after a failure.
+   */
   readonly #busy = new Set<number>();
   #serving = 0;
 
@@ -82,8 +88,9 @@ export class ConsumerMaintenance {
   }
 
   /**
-   * Refills the consumer's job table from the store. The steps run sequentially, because a fill command is
-   * valid only for the table state that it was read against.
+   * Reads a consumer's next messages from the store, and submits commands that queue them for delivery. The
+   * commands are built one after another, because each is valid only for the queue as it was when the
+   * messages were read.
    */
   async #fill(consumer: Consumer): Promise<void> {
     const parts = this.#parts;
@@ -92,8 +99,8 @@ export class ConsumerMaintenance {
     for (const isRedrive of [true, false]) {
       if (consumer.wanted === 0) return;
       if (!this.#mayGrow(consumer)) {
-        // Do not fail if topics already in the table were refilled, so that the retry delay does not slow
-        // them down.
+        // There is no memory for more of the backlog. Do not throw if some topics got new messages above,
+        // because the retry delay after an error would slow those topics down.
         if (lanes !== null) return;
         throw new JangadaError("memory_full", JOBS_MEMORY_FULL);
       }
@@ -103,8 +110,9 @@ export class ConsumerMaintenance {
   }
 
   /**
-   * Returns whether more jobs may be added to the consumer's table. Beyond its normal window, a consumer may
-   * use half of the memory that all other state leaves free, so the largest consumer stops growing first.
+   * Returns whether there is memory to queue more messages for delivery to this consumer. Up to the normal
+   * queue size, there always is. Beyond it, the consumer may use half of the memory that all other state
+   * leaves free, so the largest consumer stops growing first.
    */
   #mayGrow({ isPastWindow, memoryBytes }: Consumer): boolean {
     return !isPastWindow || memoryBytes < this.#parts.spareBytes();

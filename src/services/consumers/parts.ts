@@ -33,7 +33,10 @@ export interface ConsumerParts {
   /** Returns the owner id that identifies this process in the replicated state. */
   readonly self: () => SessionOwner;
   readonly isLeader: () => boolean;
-  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
+  /**
+   * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, instead of this
+   * node's wall-clock time.
+   */
   readonly clock: Clock;
   readonly logger: Logger;
 }

@@ -15,20 +15,23 @@ import { ackOf, type ConsumerParts, sanitizeReason, submit } from "./parts.js";
 import { formatReceipt, parseReceipt } from "./receipt.js";
 
 /**
- * The maximum time that a request waits for the leader to refill the job table or write a dead letter, even
- * if the request asked not to wait.
+ * The longest time that a worker's request waits for the leader to load more of the consumer's backlog or to
+ * write a dead letter. It applies even if the request asked not to wait.
  */
 const LEADER_WAIT_MS = 2_000;
 
 interface Running extends PullRequest {
   readonly consumer: number;
   /**
-   * The number of leases to request. It grows whenever all leased jobs are skipped, so that a long run of
-   * expired jobs is cleared in few commits.
+   * How many messages to lease next for this pull request. It grows whenever all leased messages had to be
+   * skipped, so that a long run of expired messages is cleared in few commits.
    */
   asks: number;
   isCancelled: boolean;
-  /** Whether the last wait was interrupted by `askAgain` instead of timing out. */
+  /**
+   * Whether this pull request's last wait for messages was cut short so that it can be resubmitted (see
+   * `askAgain`), instead of timing out.
+   */
   isInterrupted: boolean;
   /** Cancels the pull's current wait for leases. */
   withdraw: Cancel;
@@ -41,7 +44,10 @@ export class Pulls implements ConsumerPort {
   /** The callbacks to run after each change to a consumer, keyed by consumer number. */
   readonly #watchers = new Map<number, Set<() => void>>();
   #lastPull = 0;
-  /** The number of `askAgain` calls so far. A waiting pull is resubmitted when this changes. */
+  /**
+   * A counter that `askAgain` increments to make all waiting pull requests resubmit themselves to the state
+   * machine.
+   */
   #round = 0;
 
   constructor(parts: ConsumerParts) {
@@ -106,9 +112,9 @@ export class Pulls implements ConsumerPort {
   }
 
   /**
-   * Cancels every waiting pull and resubmits it for its remaining time. This is needed when the state machine
-   * may have lost the pulls: it skips those of a process that is considered down, and a snapshot does not
-   * show which were served.
+   * Resubmits every pull request that is waiting for messages, with its remaining timeout. This is needed
+   * when the requests may have been lost. The state machine skips those of a process that it considers down,
+   * and an installed snapshot does not show which ones were served.
    */
   askAgain(): void {
     this.#round += 1;

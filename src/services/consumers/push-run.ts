@@ -26,13 +26,16 @@ import { Throttle } from "./throttle.js";
 const CONSUMER_RATIO_MAX = 1 / 4;
 
 /**
- * The bounds of the interval between first delivery attempts while an endpoint is down. The interval is 1% of
- * the outage's duration so far. New messages are still tried because the endpoint may accept a message that
- * it has not seen yet.
+ * While a webhook endpoint is down, new messages are still tried, because it may accept one that it has not
+ * seen yet. The pause between these attempts is 1% of the outage's duration so far, kept within these two
+ * bounds.
  */
 const FIRST_TRY_GAP_MS_MIN = 50;
 const FIRST_TRY_GAP_MS_MAX = 1_000;
-/** The maximum timer delay that `Throttle` compensates for by sending a burst. */
+/**
+ * When the rate limiter's timer fires late, the consumer catches up by sending a burst of requests. This is
+ * the most lost time that it makes up for.
+ */
 const BURST_MS = 20;
 
 /**
@@ -80,7 +83,9 @@ export class PushRun {
    * other jobs, so that an error specific to one message cannot block the rest.
    */
   readonly #bounced = new Set<number>();
-  /** The job number of the most recent push if that push failed, otherwise 0. */
+  /**
+   * If the last request to the endpoint failed, the job number of the message that it carried. Otherwise 0.
+   */
   #lastFailed = 0;
   #downSinceMs = 0;
   #rate = 0;
@@ -125,8 +130,8 @@ export class PushRun {
     }
     if (this.#cancelPause !== null) return;
     for (const job of this.#idle(consumer)) {
-      // Stop at the consumer's quota. During an outage, allow only one push, to test whether the endpoint is
-      // back.
+      // Stop when this consumer has used up its share of the node's concurrent webhook requests. During an
+      // outage, allow only one request, to test whether the endpoint is back.
       if (this.#load.isFull(CONSUMER_RATIO_MAX) || (this.#outages > 0 && this.#load.pushes > 0)) return;
       if (this.#shared.load.isFull(1)) {
         this.#shared.blocked.add(this);
@@ -160,8 +165,9 @@ export class PushRun {
   }
 
   /**
-   * Returns whether a push may start now, given `maxRate` and the minimum interval during an outage. If not,
-   * `look` is scheduled for when the next push is allowed.
+   * Returns whether the rate limit allows another request to the endpoint now. While the endpoint is down, a
+   * minimum pause between requests applies too. If the result is false, a timer resumes sending when it is
+   * allowed.
    */
   #takesTurn({ downSinceMs }: Consumer): boolean {
     const { clock } = this.#shared.parts;
@@ -199,8 +205,8 @@ export class PushRun {
   }
 
   /**
-   * Schedules a single call to `look`, coalescing the acknowledgements that were committed in the same log
-   * entry.
+   * Schedules a check for more messages to send. Calls are coalesced, so that all acknowledgements committed
+   * in one log entry cause only one check.
    */
   #lookSoon(): void {
     if (this.#isLooking) return;
@@ -302,8 +308,8 @@ export class PushRun {
     if (consumer === undefined || (round !== this.#round && kind !== "gone")) return;
     const hasOtherFailed = this.#lastFailed !== 0 && this.#lastFailed !== number;
     this.#lastFailed = kind === "failed" ? number : 0;
-    // A `Retry-After` for one failed message delays only that message. It delays the whole consumer only if
-    // the previous push failed on a different message.
+    // A `Retry-After` header normally delays only the message that failed. If two different messages fail in
+    // a row, it delays all of the consumer's messages.
     const isPaused =
       kind === "failed" ? hasOtherFailed && retryAfterMs !== undefined : kind === "down" || kind === "gone";
     if (!isPaused) {

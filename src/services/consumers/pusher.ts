@@ -14,7 +14,10 @@ import type { PushSender } from "./sender.js";
  * over or a configuration change stops it.
  */
 export interface Running {
-  /** Called after every change of the consumer. */
+  /**
+   * Rereads the consumer's replicated state and acts on it, for example by sending newly leased messages.
+   * Called after every change to the consumer.
+   */
   look(): void;
   stop(): void;
 }

@@ -18,7 +18,7 @@ export interface Push extends Omit<JobDelivery, "receipt" | "isAlone"> {
    * sender's current time.
    */
   readonly sentAtMs?: number;
-  /** Converts the message's timestamps from log time to wall-clock time. */
+  /** Converts the message's timestamps from the cluster's replicated clock to wall-clock time. */
   readonly dates: Dates;
   /**
    * Called when the connection is established, never before `send` has returned. If the callback cancels the
@@ -34,9 +34,11 @@ export interface Push extends Omit<JobDelivery, "receipt" | "isAlone"> {
 export type PushOutcome =
   | { readonly kind: "done" }
   /**
-   * The endpoint did not accept this message. The state machine decides whether that counts as an attempt,
-   * except that "failed" always counts for a consumer with its own retry settings. "refused" is a closed
-   * connection, or a response that a proxy or a wrong secret would cause for every message.
+   * The endpoint did not accept this message. The kind is "refused" if the cause may affect every message: a
+   * closed connection, or a response typical of a proxy or a wrong secret. Otherwise it is "failed".
+   *
+   * The state machine decides whether this uses up a delivery attempt. For a consumer with its own retry
+   * settings, "failed" always does.
    */
   | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
   | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }

@@ -9,7 +9,10 @@ export class Throttle {
   #nextMs = Number.NEGATIVE_INFINITY;
   #cancelWait: Cancel | null = null;
 
-  /** `burstMs` is the maximum delay that is compensated for by sending a burst, since timers fire late. */
+  /**
+   * `wake` is called when a sender that had to wait may send again. Timers fire late, so the sender may catch
+   * up with a burst, as long as it is at most `burstMs` behind.
+   */
   constructor(clock: Clock, burstMs: number, wake: () => void) {
     this.#clock = clock;
     this.#burstMs = burstMs;

@@ -95,8 +95,8 @@ export function registerConsumerMetrics(
     async () => {
       const consumers = named();
       const table = await counted();
-      // Use the counted lag, which may date from an earlier scrape, only if the consumer has a backlog or a
-      // redrive.
+      // `size` is the exact number of messages queued for delivery. The count in `table` may date from an
+      // earlier scrape, so use it only if more messages or retried dead letters are waiting in the store.
       return consumers.map(({ name, size, backlog, redrive }) => {
         const more = backlog === null && redrive === null ? 0 : (table.get(name)?.lag ?? 0);
         return [name, Math.max(size, more)] as const;

@@ -13,7 +13,10 @@ import { HOUR_MS, problem, SLOW, trendOf } from "./problems.js";
 import type { CONSUMER_STATES, ConsumerRow, Lag, OverviewProblem } from "./report.js";
 import { TopN } from "./top-n.js";
 
-/** The maximum number of consumers listed per kind of problem, since one outage may affect thousands. */
+/**
+ * The maximum number of consumers that the cluster overview names for each kind of warning, since one outage
+ * may affect thousands.
+ */
 const NAMED_MAX = 5;
 /**
  * The downtime after which an endpoint's outage is reported as critical, because it is too long for a
@@ -69,8 +72,8 @@ interface Asked {
 }
 
 /**
- * Yields the consumers' problems. For each kind of problem, only the consumers with the highest lag are
- * listed.
+ * Yields the cluster overview's warnings about unhealthy consumers. For each kind of warning, only the
+ * consumers with the highest lag are listed.
  */
 export function* consumerProblems(
   consumers: readonly Consumer[],

@@ -66,7 +66,10 @@ export class History {
     this.#older = this.#newer;
   }
 
-  /** Records the next data point. Must be called every `STEP_MS`. */
+  /**
+   * Adds a data point with the message rates and latencies since the previous call. Must be called every
+   * `STEP_MS`.
+   */
   async step(): Promise<void> {
     this.#older = this.#newer;
     this.#newer = this.#totals();

@@ -24,8 +24,8 @@ import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
 import { UnreadAtMember } from "./unread-at-member.js";
 
 /**
- * A subscription with the range of positions in which it was active. Without a range, it has always been
- * active.
+ * A subscription's filter, with the message positions at which the subscription began (`since`) and ended
+ * (`until`). Without them, it covers all messages.
  */
 type Stretch = Filter & Partial<Pick<SessionSubscription, "share" | "since" | "until">>;
 
@@ -46,7 +46,10 @@ export type LagTable = ReadonlyMap<string, Lag>;
 
 export interface LagSources extends UnreadSources {
   readonly clients: () => readonly MeteredSubscriber[];
-  /** The transport to other processes. If omitted, this process must have the message store. */
+  /**
+   * Lets a process without a message store ask a cluster member to count unread messages. If omitted, this
+   * process counts them in its own store.
+   */
   readonly links?: NodeLinks;
   /**
    * Fetches the connection lags (`Lags.ofConnections`) of any member, edge or worker, including this process.
@@ -60,20 +63,20 @@ interface Reader {
   readonly cursors: Cursors;
   readonly isOffline?: boolean;
   /**
-   * The number of messages to add to the lag besides those after the cursors, such as unacknowledged
-   * messages.
+   * The number of messages that count toward the subscriber's lag in addition to its unread ones, such as
+   * messages that were sent but not acknowledged.
    */
   readonly more: number;
   /**
-   * The reader's delivery rate in messages per second, or `null` if its lag trend cannot be derived from
-   * rates.
+   * The messages per second delivered to this subscriber. Comparing it with the publish rate shows whether
+   * the lag is growing. It is `null` if that comparison cannot be used.
    */
   readonly outflow: number | null;
 }
 
 /**
- * One term of a consumer's lag: the number of messages after `cursors`, added or subtracted according to
- * `sign`.
+ * A consumer's lag is computed by adding and subtracting several message counts, and this describes one of
+ * them. It counts the stored messages after the positions in `cursors`. `name` is the consumer's name.
  */
 interface Term {
   readonly name: string;
@@ -148,8 +151,8 @@ export class Lags {
   }
 
   /**
-   * Returns the lag of the given consumers, keyed by name. The lag is the number of jobs in the consumer's
-   * table plus the messages that have not been added to it yet.
+   * Returns how many messages each of the given consumers has yet to finish, keyed by consumer name. That
+   * includes the messages queued for delivery and those still waiting in the store.
    */
   async ofConsumers(consumers: Iterable<Consumer>): Promise<LagTable> {
     const { machine } = this.#sources;

@@ -31,8 +31,8 @@ export class Meter {
   }
 
   /**
-   * Starts a new sampling interval and drops the counts of the previous one. Returns false if no counts
-   * remain.
+   * Starts a new sampling interval, keeping only the message and byte counts of the interval that just ended.
+   * Returns false if that interval had no messages.
    */
   step(): boolean {
     this.messagesIn -= this.#oldMessagesIn;
@@ -122,8 +122,8 @@ export class Meters {
   }
 
   /**
-   * The period that the counts cover, in seconds. It is at least one sampling interval, because the first
-   * message after startup would otherwise show as a very high rate.
+   * The time in seconds by which the message and byte counts are divided to get rates. It is at least one
+   * sampling interval, because the first message after startup would otherwise show as a very high rate.
    */
   get seconds(): number {
     return Math.max(STEP_MS, this.#clock.monotonicMs() - this.#countedSinceMs) / 1_000;

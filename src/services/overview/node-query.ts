@@ -49,7 +49,7 @@ export interface QuestionKind<Question, Result> {
 }
 
 export interface Gathered<Result> {
-  /** The responses, keyed by node name. */
+  /** Each node's response to the query, keyed by node name. */
   readonly responses: ReadonlyMap<string, Result>;
   readonly unanswered: readonly string[];
 }

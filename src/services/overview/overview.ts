@@ -40,9 +40,12 @@ export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
   readonly disks: () => ReadonlyMap<string, DiskUse>;
   readonly memories: () => readonly MemoryUse[];
-  /** Returns the overview sections contributed by a member's services. */
+  /**
+   * Returns what this member's services add to GET /overview, such as warnings and retention statistics.
+   * `mayRead` tells whether the viewer may see a topic or filter.
+   */
   readonly sections?: (mayRead: (name: string) => boolean) => readonly OverviewSection[];
-  /** Returns the problems that only this node can detect. */
+  /** Returns the health warnings for GET /overview that only this node can detect. */
   readonly ownProblems: (history: History) => Iterable<OverviewProblem>;
   /**
    * Fetches the `nodeReport` of any member, edge or worker, including this process. Resolves with `null` if
@@ -68,7 +71,10 @@ export class Overview {
     this.#stoppedDelays = new StoppedDelays(sources.clock);
   }
 
-  /** Samples the rates and history, and evicts old lag data. Must be called every `STEP_MS`. */
+  /**
+   * Takes the next sample of message rates and latencies, and evicts old cached data about subscriber lag.
+   * Must be called every `STEP_MS`.
+   */
   step(): Promise<void> {
     this.#sources.meters.step();
     this.lags.step();
@@ -200,8 +206,8 @@ export class Overview {
 }
 
 /**
- * Deduplicates problems, keeping the most severe. Every member reports the limits of the replicated state,
- * and several workers may report the same problem.
+ * Removes duplicate health warnings, keeping the most severe of each. Duplicates arise because every member
+ * checks the limits of the replicated state, and several worker processes may report the same thing.
  */
 function distinct(problems: readonly OverviewProblem[]): OverviewProblem[] {
   const mildFirst = problems.toSorted(
@@ -210,7 +216,10 @@ function distinct(problems: readonly OverviewProblem[]): OverviewProblem[] {
   return [...new Map(mildFirst.map((it) => [`${it.kind} ${it.node} ${it.subject}`, it])).values()];
 }
 
-/** Merges each worker's report into the report of its node. */
+/**
+ * Combines the overview data of each process into one entry per node, by adding the clients and warnings of a
+ * node's worker processes to those of its main process.
+ */
 function reportsByNode(given: ReadonlyMap<string, NodeReport | null>): ReadonlyMap<string, NodeReport> {
   const byNode = new Map<string, NodeReport>();
   for (const [process, report] of given)

@@ -1,6 +1,6 @@
 /**
- * Pure functions that turn statistics into the problems shown in the overview, each with a cause and a
- * remedy.
+ * Pure functions that turn statistics into the health warnings of GET /overview. Each warning is an
+ * `OverviewProblem`, with a cause and a remedy.
  */
 import {
   escaped,
@@ -16,7 +16,10 @@ import type { NodeStatus } from "../../replica/broker.js";
 import { isEdge, nodeOfProcess, nodeOfWorker } from "../../state-machine/effects.js";
 import type { ClientRow, Lag, NodeReport, OverviewProblem } from "./report.js";
 
-/** The usage ratio of a limit, disk or memory above which a problem is reported. */
+/**
+ * The cluster overview shows a warning when more than this fraction of a disk, of memory or of a limit is in
+ * use.
+ */
 const HIGH = 0.8;
 /**
  * The thresholds for reporting a client as flooding. Its messages or bytes per second must reach both the
@@ -30,7 +33,8 @@ const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
 export const SLOW = { messages: 1_000, seconds: 2 };
 export const HOUR_MS = 3_600_000;
 /**
- * The problem kind for a user near a limit. It is shown only to administrators, as only they may read limits.
+ * The `kind` of the warning that a user is close to one of its limits. Only administrators see it, as only
+ * they may read limits.
  */
 export const USER_LIMIT = "user_limit";
 /**
@@ -100,8 +104,8 @@ export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iter
 }
 
 /**
- * Yields a problem for each edge or worker in `silent`, the processes that did not respond. Workers are not
- * reported if their member did not respond either.
+ * Yields a warning for each edge node or worker process in `silent`, the processes that did not respond to
+ * the overview query. A worker is skipped if its main process did not respond either.
  */
 export function* silenceProblems(silent: readonly string[]): Iterable<OverviewProblem> {
   for (const name of silent.filter(isEdge)) {
@@ -123,8 +127,8 @@ export function* silenceProblems(silent: readonly string[]): Iterable<OverviewPr
 }
 
 /**
- * Yields a problem for each member that is catching up. Only the leader reports these, because only it knows
- * the progress of all members.
+ * Yields a warning for each member that is catching up with the Raft log. Only the leader reports these,
+ * because only it knows the progress of all members.
  */
 export function* catchUpProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<OverviewProblem> {
   for (const { id: node, catchUp } of nodeId === leaderId ? members : []) {
@@ -141,8 +145,8 @@ export function* catchUpProblems({ nodeId, leaderId, members }: NodeStatus): Ite
 }
 
 /**
- * Returns the problem for an exhausted disk quota. It omits the user's name, because the overview is also
- * visible to non-administrators.
+ * Returns the cluster overview's warning that a user has filled its disk quota on `node`. It omits the user's
+ * name, because non-administrators can see the overview too.
  */
 export function diskQuotaProblem(node: string): OverviewProblem {
   return problem("disk_full", true, {
@@ -192,7 +196,8 @@ export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<OverviewPr
 }
 
 /**
- * Yields a problem for each limit that `process` is close to or has reached. Each worker has its own limits.
+ * Yields a warning for each resource limit in `ceilings` that `process` has reached or nearly reached. Each
+ * worker process has its own limits.
  */
 export function* limitProblems(process: string, ceilings: Iterable<LimitUsage>): Iterable<OverviewProblem> {
   const node = nodeOfProcess(process);
@@ -213,8 +218,8 @@ export interface UserLimitUsage extends Record<Counted, number> {
 }
 
 /**
- * Yields a problem for each user that is near a limit or is being throttled. Only a few users are listed,
- * because a fleet may have one user per device.
+ * Yields a warning for each user that is near its connection or subscription limit, or is being rate limited.
+ * Only a few users are listed, because a fleet may have one user per device.
  */
 export function* userProblems(node: string, users: Iterable<UserLimitUsage>): Iterable<OverviewProblem> {
   let named = 0;
@@ -263,8 +268,8 @@ const RECOVERED_MS = 60_000;
 const OUTAGE_FAILURES = 3;
 
 /**
- * Yields a problem if the login service has failed recently. If no request has succeeded since, the problem
- * is reported for an hour, because the node contacts the service only when a client authenticates.
+ * Yields a warning if the external login service has failed recently. If no request has succeeded since, the
+ * warning stays for an hour, because the node contacts the service only when a client authenticates.
  */
 export function* loginServiceProblems(
   node: string,
@@ -323,8 +328,8 @@ export function* floodProblems(reports: readonly NodeReport[]): Iterable<Overvie
 }
 
 /**
- * Yields a problem for each slow client and shared subscription. A shared subscription has the name "" if the
- * viewer may not read its filter.
+ * Yields a warning for each client and shared subscription that is far behind in reading its messages. A
+ * shared subscription has the name "" if the viewer may not read its filter.
  */
 export function* slowProblems(
   clients: readonly ClientRow[],
@@ -350,8 +355,8 @@ export function* slowProblems(
 }
 
 /**
- * Returns the problem for a node that knows the leader but still cannot serve clients (see
- * src/replica/contact-watch.ts).
+ * Returns the warning that a node turns clients away because it cannot reach the leader or is far behind it
+ * (see src/replica/contact-watch.ts).
  */
 export function cutOffProblem(node: string): OverviewProblem {
   return problem("cut_off", true, {

@@ -67,7 +67,7 @@ const nodeReport = z.object({
   build,
   now: point,
   problems: z.array(problem),
-  /** The node's top clients by rate and by lag. */
+  /** The node's clients with the most traffic, and those with the most undelivered messages. */
   clients: z.array(clientRow),
   /** The number of clients, including HTTP publishers. */
   clientCount: z.number(),

@@ -10,8 +10,9 @@ import { problem, whole } from "./problems.js";
 import type { OverviewProblem } from "./report.js";
 
 /**
- * How long a scan of all delayed messages is cached, since there may be a million. A change to the access
- * rules invalidates the cache immediately, and this interval catches deleted topics.
+ * How long the list of delayed messages that cannot be published is cached. Building it may scan a million
+ * messages. A change to the access rules invalidates it immediately, but a deleted topic is noticed only
+ * after this time.
  */
 const SEARCH_MS = 60_000;
 const TOPICS_NAMED_MAX = 5;

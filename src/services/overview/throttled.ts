@@ -1,7 +1,7 @@
 /** Limits the CPU time that operators can consume by repeating an expensive query. */
 import type { Clock } from "../../base/runtime/clock.js";
 
-/** The duration up to which work is cheap enough that its result is not cached. */
+/** A query that finishes within this time is cheap enough to repeat, so its result is not cached. */
 const CHEAP_MS = 50;
 
 /**

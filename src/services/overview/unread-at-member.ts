@@ -29,7 +29,10 @@ export class UnreadAtMember {
   readonly #inquiry: NodeQuery<Question, Unread[]>;
   readonly #head: () => number;
 
-  /** Registers `count` as the handler with which a member responds to its edges' queries. */
+  /**
+   * Registers the handler for other processes' requests to count unread messages. `count` counts them in the
+   * local message store, and `head` returns the position of the newest message.
+   */
   constructor(links: NodeLinks, head: () => number, count: UnreadCounter["count"]) {
     this.#head = head;
     this.#inquiry = new NodeQuery(links, kind, async (question) => {

@@ -26,7 +26,7 @@ export interface UnreadSources {
   readonly clock: Clock;
 }
 
-/** Maps each topic filter to the position after which its messages are unread. */
+/** Maps each of a subscriber's topic filters to the position up to which it has read. */
 export type Cursors = ReadonlyMap<string, number>;
 
 export interface Unread {
@@ -36,15 +36,18 @@ export interface Unread {
   readonly inflow: number;
 }
 
-/** A sampled topic that represents `weight` similar topics. */
+/**
+ * A topic that was sampled to estimate a subscriber's unread messages. Its count is multiplied by `weight` to
+ * account for the topics that were not sampled.
+ */
 interface Picked {
   readonly topic: Topic;
   readonly weight: number;
 }
 
 /**
- * A group of readers with the same filter and a similar distance from the newest message. They share one
- * sample of topics.
+ * A group of subscribers that have the same topic filter and are about equally far behind. Their unread
+ * messages are estimated from one shared sample of topics.
  */
 interface Cohort {
   readonly filter: string;
@@ -57,15 +60,17 @@ interface Cohort {
 type Part = { readonly cohort: Cohort; readonly after: number };
 
 /**
- * The sampling budget for a group of similar readers. The number of topics sampled is this value divided by
- * the number of readers, clamped between `PICKS_MIN` and `PICKS_MAX`.
+ * Limits the work of estimating unread messages for a group of subscribers with the same filter. The number
+ * of topics sampled is this value divided by the number of subscribers, clamped between `PICKS_MIN` and
+ * `PICKS_MAX`.
  */
 const PICKS_PER_COHORT = 65_536;
 const PICKS_MIN = 16;
 const PICKS_MAX = 1_024;
 /**
- * The number of filters that may prove too broad for a lookup by topic name before lookups are abandoned.
- * From then on, a single scan of all topics is cheaper.
+ * The topics that match a filter are normally looked up by name, which fails if the filter is too broad.
+ * After this many failures, the remaining filters are matched in a single scan of all topics, which is
+ * cheaper.
  */
 const WIDE_FILTERS_MAX = 16;
 const READING_MS = 500;
@@ -105,8 +110,8 @@ export class UnreadCounter {
       await this.#sample(cohort, topics.get(cohort.filter) ?? []);
       if (systemScheduler.isDue()) await systemScheduler.nextTurn();
     }
-    // Count readers with few topics first, so that one reader with many topics cannot use up the read time
-    // that would give all of them exact counts.
+    // The time for store reads is limited. Count the subscribers with few topics first, so that one with many
+    // topics cannot use it up and leave all the others with estimates.
     const isWide = ({ cohort }: Part): boolean => cohort.picks.length > PICKS_MIN;
     const narrow = plans.filter(({ parts }) => !parts.some(isWide));
     const wide = plans.filter(({ parts }) => parts.some(isWide));
@@ -132,7 +137,7 @@ export class UnreadCounter {
     return parts;
   }
 
-  /** Returns the topics that match each cohort's filter, keyed by filter. */
+  /** Returns the topics that match the filter of each group of subscribers, keyed by filter. */
   async #match(cohorts: Iterable<Cohort>): Promise<ReadonlyMap<string, readonly Topic[]>> {
     const machine = this.#sources.machine();
     const found = new Map<string, Topic[]>();
@@ -159,8 +164,9 @@ export class UnreadCounter {
   }
 
   /**
-   * Chooses the topics to count for a cohort. Uses systematic sampling with probability proportional to size,
-   * so a topic with a large backlog is never omitted.
+   * Chooses the topics from which to estimate the unread messages of a group of subscribers. A topic's chance
+   * of being chosen is proportional to its backlog (systematic sampling), so a very large backlog is never
+   * missed.
    */
   async #sample(cohort: Cohort, topics: readonly Topic[]): Promise<void> {
     const picksMax = Math.max(PICKS_MIN, Math.min(PICKS_MAX, PICKS_PER_COHORT / cohort.readers));

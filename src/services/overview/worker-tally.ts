@@ -23,7 +23,10 @@ export interface TallyOptions {
   readonly clock: Clock;
   /** The name under which the statistics query is sent between processes. */
   readonly name: string;
-  /** Reads the statistics of this worker. If `withGauges` is false, the returned gauges are ignored. */
+  /**
+   * Reads this worker process's counters and gauges. It may skip the gauges if `withGauges` is false, because
+   * the caller then ignores them.
+   */
   readonly read: (withGauges: boolean) => Promise<ProcessStats>;
   /** How to combine gauges across processes. Defaults to summing them. */
   readonly combine?: Combine;

@@ -40,8 +40,8 @@ export class Scrubber {
   readonly #options: ScrubberOptions;
   #running: Promise<void> | null = null;
   /**
-   * The number of scrub passes requested through `ask`. `#completed` counts the requests made before the
-   * start of the most recently finished pass.
+   * How many times a check of all files for corruption has been requested through `ask`. `#completed` is how
+   * many of those requests have been served. Only a check that starts after a request serves it.
    */
   #requested = 0;
   #completed = 0;

@@ -10,8 +10,8 @@ import { bodyBytes, type Reply } from "../../state-machine/effects.js";
 /** The estimated memory overhead of a cache entry and its topic, excluding the reply itself. */
 const ENTRY_BYTES = 256;
 /**
- * The granularity at which eviction compares users' cached bytes, so that among many small users the oldest
- * replies are evicted first.
+ * When the reply cache is full, the users with the most cached bytes lose replies first. Their totals are
+ * rounded down to a multiple of this size, so that small users tie and the oldest of their replies go first.
  */
 const STEP_BYTES = 4_096;
 /**

@@ -16,15 +16,15 @@ interface FilterFields {
   readonly filter: string;
   readonly byName: Map<string, { readonly path: FieldPath; requests: number }>;
   /**
-   * The value of the version counter when a field was last added. Scans with a lower version may lack that
-   * field.
+   * Increases whenever a request adds a payload field to `byName`. A message that was parsed at a lower
+   * version must be parsed again to extract the new field.
    */
   version: number;
 }
 
 /**
- * The maximum number of cached payload scanners. It is small because each may duplicate all fields of a broad
- * filter.
+ * The maximum number of cached functions that extract fields from reply payloads. It is small because each
+ * may hold its own copy of all the field paths registered for a broad topic filter.
  */
 const READERS_MAX = 8;
 
@@ -35,7 +35,10 @@ export function fieldNameOf(path: FieldPath): string {
 export class ReplyFields {
   readonly #byFilter = new Map<string, FilterFields>();
   readonly #trie = new TopicTrie<FilterFields>();
-  /** The cached payload scanners, keyed by the joined versions of the filters that match a topic. */
+  /**
+   * The cached functions that extract fields from reply payloads. There is one for each combination of
+   * filters that match a topic, keyed by those filters' version numbers.
+   */
   readonly #readers = new Map<string, Reader>();
   #scanned = new WeakMap<StoredMessage, { readonly version: number; readonly values: Values }>();
   #version = 0;
@@ -64,7 +67,8 @@ export class ReplyFields {
   }
 
   /**
-   * Returns a number that increases whenever a field is added for `filter`, or 0 if the filter has no fields.
+   * Returns a version number for the set of payload fields that requests use to recognize their replies on
+   * the topic filter `filter`. It increases whenever a field is added, and is 0 if there are none.
    */
   versionOf(filter: string): number {
     return this.#byFilter.get(filter)?.version ?? 0;
@@ -94,7 +98,8 @@ export class ReplyFields {
 
   #readerOf(topic: string): Reader {
     const matching = [...this.#trie.match(topic)];
-    // The versions identify the set of filters, because no two filters have the same version.
+    // Build the cache key from the version numbers of the topic filters that match. No two filters have the
+    // same number, so the key identifies them.
     const key = matching.map(({ version }) => version).join();
     let reader = this.#readers.get(key);
     if (reader === undefined) {

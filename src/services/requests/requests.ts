@@ -44,8 +44,9 @@ interface Waiting {
   /** The expiry time of the stored request message, which the state machine may have extended. */
   expiresAtMs: number;
   /**
-   * Whether the stored request may expire later than `expiresAtMs`, because it has not been read back yet or
-   * may be an earlier attempt with the same idempotency key.
+   * Whether the request message might still be delivered after `expiresAtMs`. That is possible if its actual
+   * expiry has not been read from the store yet, or if an earlier attempt with the same idempotency key may
+   * have been stored instead.
    */
   mayBeOutlived: boolean;
   isCommitted: boolean;
@@ -77,7 +78,10 @@ export class Requests {
   readonly #broker: RequestBroker;
   readonly #clock: Clock;
   readonly #waiting = new Set<Waiting>();
-  /** The pending requests, keyed by their topic under `$reply/`. Retries of a request share one topic. */
+  /**
+   * The requests that are waiting for a reply, keyed by their Response Topic under `$reply/`. Retries of a
+   * request share one topic.
+   */
   readonly #byTopic = new Map<string, Set<Waiting>>();
   readonly #recent: RecentReplies;
   readonly #topicReplies: TopicReplies;
@@ -191,8 +195,9 @@ export class Requests {
   }
 
   /**
-   * Handles a request's timeout. `no_reply` guarantees that the request will not be delivered later, so this
-   * also waits until the request has expired in log time.
+   * Fails a request that got no reply in time. It first waits until the request message has also expired on
+   * the cluster's replicated clock, because the error `no_reply` guarantees that it will not be delivered
+   * later.
    */
   #timeOut(waiting: Waiting): void {
     const leftMs = waiting.expiresAtMs - this.#broker.nowMs();

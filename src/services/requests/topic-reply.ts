@@ -53,14 +53,22 @@ function isLate({ properties }: StoredMessage): boolean {
 
 const keyOf = (value: string, correlation: string): string => `${value.length} ${value}${correlation}`;
 
-/** The field name under which replies are indexed for the requests without a `match` field. */
+/**
+ * Replies are indexed by the name of the payload field that links them to a request. This placeholder is used
+ * for requests that name no such field.
+ */
 const NO_FIELD = "";
 
 interface IndexedBatch {
-  /** The version of the filter's match fields when the batch was indexed (see `ReplyFields.versionOf`). */
+  /**
+   * Identifies which payload fields were extracted when these messages were indexed. The index is outdated if
+   * a request has added a field since then (see `ReplyFields.versionOf`).
+   */
   readonly version: number;
   /**
-   * The first candidate reply, keyed by field name and then by field value and Correlation Data (`keyOf`).
+   * Finds the earliest message that could be a request's reply. The outer key is the name of the payload
+   * field that the request matches on. The inner key combines that field's value with the MQTT Correlation
+   * Data (`keyOf`).
    */
   readonly replies: ReadonlyMap<string, ReadonlyMap<string, StoredMessage>>;
 }
@@ -149,8 +157,8 @@ export class TopicReplies {
           if (reply !== undefined) found(reply);
           return batch.through;
         },
-        // Fail on a gap unless a field identifies the reply, or the next message could be mistaken for a
-        // deleted reply.
+        // A gap means that messages were deleted before they were read, and the reply may be among them. Give
+        // up unless a payload field identifies the reply, because the next message could be mistaken for it.
         gap: field === null ? lost : () => undefined,
         topicDeleted: lost,
         failed: lost,

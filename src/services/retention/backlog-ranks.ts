@@ -1,39 +1,43 @@
 /**
- * Ranks the messages that are held for readers (sessions, shared subscriptions and consumers), so that the
- * largest backlog is trimmed first.
+ * Decides which unread messages to drop when subscribers' backlogs take too much disk space, so that the
+ * largest backlog is trimmed first. A subscriber is a session, a shared subscription or a consumer.
  *
- * Within a reader, newer messages have priority. Within a user, readers with smaller backlogs have priority.
- * A message's rank is the number of bytes that its user needs to keep that message and everything with higher
- * priority. Dropping the highest ranks therefore trims the largest users to the same size. A message needed
- * by several users gets the lowest of their ranks.
+ * Each user's messages are ordered by priority. Within one backlog, newer messages come first. Among a user's
+ * backlogs, smaller ones come first. A message's rank is the total size of that user's messages up to and
+ * including it.
+ *
+ * The highest ranks are dropped first, which trims the largest users to the same size. A message needed by
+ * several users gets the lowest of their ranks.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 
-/** The messages that a session, shared subscription or consumer still needs for one of its filters. */
+/** A subscriber's unread messages for one topic filter. `row` identifies the filter in `BacklogRanks`. */
 export interface Need {
   readonly row: number;
-  /** The reader needs the messages after this position. */
+  /** The subscriber has yet to receive the messages after this position. */
   readonly above: number;
 }
 
 const UNNEEDED = Number.POSITIVE_INFINITY;
 /**
- * The number of size buckets per doubling of a backlog. Backlogs within about 1% of each other share a
- * bucket, which avoids sorting up to a million entries per user.
+ * Backlog sizes are grouped into logarithmic buckets, with this many buckets between one size and its double.
+ * Sizes within about 1% of each other count as equal, which avoids sorting up to a million entries per user.
  */
 const CLASSES_PER_DOUBLING = 64;
 
 /**
- * Computes the eviction ranks of held messages. Each array is a matrix with one row per filter and one column
- * per span (range of positions). See `HeldTable`.
+ * Ranks the messages that are kept only because subscribers have not read them. The highest ranks are evicted
+ * first. Messages are ranked in groups: each array is a matrix with one row per topic filter and one column
+ * per range of message positions. See `HeldTable`.
  */
 export class BacklogRanks {
   readonly #ends: readonly number[];
   readonly #bytes: Float64Array;
   readonly #ranks: Float64Array;
   /**
-   * For the user being processed, the smallest backlog in bytes at which one of its readers keeps each matrix
-   * cell. `#needed` lists the cells that have a value.
+   * For each group of messages, how far back it lies in a subscriber's backlog, in bytes from the newest
+   * message. It covers only the user being ranked, and holds the minimum over that user's subscribers.
+   * `#needed` lists the indexes that have a value.
    */
   readonly #depths: Float64Array;
   #needed: number[] = [];
@@ -46,8 +50,9 @@ export class BacklogRanks {
   }
 
   /**
-   * Adds a topic's bytes per span to the row of a matching filter. All topics must be added before any
-   * reader.
+   * Adds the size of a topic's unread messages to the totals of a filter that matches it. `row` identifies
+   * the filter, and `spans` has the topic's bytes in each range of positions. Add all topics before calling
+   * `addReader`.
    */
   addTopic(row: number, spans: Float64Array): void {
     spans.forEach((bytes, span) => {
@@ -56,7 +61,10 @@ export class BacklogRanks {
     });
   }
 
-  /** Adds the backlog of one session, shared subscription or consumer of the user being processed. */
+  /**
+   * Records the unread messages of one session, shared subscription or consumer. Call this for each that
+   * belongs to one user, and then call `endUser`.
+   */
   addReader(needs: readonly Need[]): void {
     const spans = this.#ends.length;
     let depth = 0;
@@ -68,8 +76,8 @@ export class BacklogRanks {
   }
 
   /**
-   * Computes the current user's ranks, after all its readers have been added. Messages that several of its
-   * readers need through the same filter are counted once.
+   * Computes the eviction order of one user's unread messages, after `addReader` has been called for each of
+   * its subscribers. Messages that several of them need through the same filter are counted once.
    */
   async endUser(scheduler: Scheduler): Promise<void> {
     const classOf = (cell: number): number =>
@@ -94,8 +102,9 @@ export class BacklogRanks {
   }
 
   /**
-   * Sets each of a topic's ranks in `spans` to the minimum of itself and the rank in the matching filter's
-   * `row`.
+   * Merges the eviction ranks of a filter into those of a topic that it matches. `row` identifies the filter,
+   * and `spans` has the topic's rank for each range of positions. The lower rank wins, which keeps the
+   * messages longer.
    */
   lowerTo(row: number, spans: Float64Array): void {
     spans.forEach((rank, span) => {

@@ -20,7 +20,10 @@ export interface TopicRetention {
    * `nodeBytes`.
    */
   readonly rule: RetentionRule | undefined;
-  /** The other matching rules, which have no effect, ordered from most to least specific. */
+  /**
+   * The retention rules that match the topic but have no effect, because `rule` is more specific. They are
+   * ordered from most to least specific.
+   */
   readonly overridden: readonly RetentionRule[];
   /** This member's `--retention-bytes` setting. */
   readonly nodeBytes: number;
@@ -39,15 +42,15 @@ export interface RuleView {
   /** The age of the rule's oldest message, or `null` if it has no messages. */
   readonly reachMs: number | null;
   /**
-   * How much history the rule's byte budget can hold at the rate so far, or `null` if it has no budget or
-   * messages.
+   * An estimate of how old the oldest message will be when the retention rule's size limit is reached, at the
+   * publish rate so far. It is `null` if the rule has no size limit or no messages.
    */
   readonly budgetReachMs: number | null;
 }
 
 /** The predicted effect on this member of setting or removing a retention rule. */
 export interface RetentionPreview {
-  /** The rule that is replaced or removed. */
+  /** The existing retention rule that the previewed change would replace or remove, if any. */
   readonly previous: RetentionRule | undefined;
   /** The number of existing topics that the rule will apply to or, for a removal, applied to. */
   readonly topics: number;
@@ -68,9 +71,9 @@ export interface RetentionPreview {
  */
 export interface PostponedRemoval {
   readonly messages: number;
-  /** The total payload size of the messages. */
+  /** The total payload size of the messages whose removal is postponed. */
   readonly bytes: number;
-  /** The remaining grace period, which elapses only while the node is running. */
+  /** The time until the postponed messages are removed. It counts down only while the node is running. */
   readonly leftMs: number;
   readonly cause: string;
 }
@@ -95,8 +98,8 @@ export interface RetentionControl {
   /** Returns what would be removed from `topic` if its own retention were set to `own`. */
   previewOwn(topic: string, own: Retention): Promise<RetentionPreview["removes"]>;
   /**
-   * Returns the removals that are in a grace period on any member. If `goAhead` is true, the members end the
-   * grace period and remove those messages now.
+   * Lists the members that are postponing a large removal of messages, after their retention settings were
+   * lowered or the clock jumped. If `goAhead` is true, they remove those messages now.
    */
   postponed(goAhead: boolean): Promise<PostponedRemovals>;
 }

@@ -27,8 +27,8 @@ export interface ErasureProgress {
   readonly through: number;
   readonly done: boolean;
   /**
-   * The status of each member. `pending` describes what it is doing or waiting for, and is `null` once it is
-   * done.
+   * Each member's progress in erasing deleted topics from its disk. `pending` describes what it is doing or
+   * waiting for, and is `null` once it is done.
    */
   readonly members: readonly { readonly node: string; readonly pending: string | null }[];
   /** The members that did not respond because they are down or run an older release. */
@@ -43,7 +43,10 @@ export interface EraserOptions {
   readonly maintenance: Pick<ReplicaMaintenance, "erase">;
   /** Proposes an entry whose only purpose is to advance the Raft log. */
   readonly tick: () => void;
-  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
+  /**
+   * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, instead of this
+   * node's wall-clock time.
+   */
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits: ErasureLimits;
@@ -177,8 +180,8 @@ export class Eraser {
       const isRenewed = newest !== null && newest !== stale && newest.meta.index <= replica.durableIndex;
       if ((await dropLog?.()) !== false && isRenewed)
         return (await storage.snapshots.hasOthers?.()) ? "busy" : null;
-      // Advance the log, because a file with entries that were never committed stays until the log has grown
-      // past them.
+      // Append an entry to the Raft log. An old log file may contain entries that were never committed, and
+      // it cannot be deleted until the log has grown past their indexes.
       tick();
       raft.cutLog();
       return "log";

@@ -16,8 +16,9 @@ const responseShape = z.object({
 });
 
 /**
- * Returns a function that lists each member's postponed removal and, if `goAhead` is true, ends the grace
- * periods.
+ * Returns a function that asks every member how many messages it is keeping for a grace period, after lowered
+ * retention settings or a clock jump. With `goAhead`, the function also tells the members to remove those
+ * messages now.
  */
 export function postponedByMembers(
   nodeId: string,

@@ -1,7 +1,9 @@
 /**
- * A grace period that protects against starting a node with wrong settings or a wrong clock. If stricter
- * settings or a jump in log time would remove many messages, retention continues for 24 hours as if neither
- * had happened. Changes to rules and topics are replicated and get no grace period.
+ * A grace period that protects messages when a node is started with wrong retention settings or a wrong
+ * clock. If stricter settings or a jump in the cluster's clock would remove many messages, retention
+ * continues for 24 hours as if neither had happened.
+ *
+ * Changes to retention rules and to a topic's own settings are replicated, and get no grace period.
  */
 
 import * as z from "zod";
@@ -21,18 +23,19 @@ const GRACE_PERIOD_MS = 24 * HOUR_MS;
  */
 const ORDINARY_DOWNTIME_MS = 96 * HOUR_MS;
 /**
- * The time deducted from the grace period on each startup, so that the period still ends on a node that keeps
- * crashing before its second retention round.
+ * Each startup uses up this much of the 24 hours for which a large removal of messages is postponed.
+ * Otherwise the wait would never end on a node that keeps crashing before retention runs a second time.
  */
 const START_MS = 1_000;
 /**
- * The threshold for a grace period: the fraction of the affected topics' messages that would be removed, or
- * the fraction by which the retention age was lowered.
+ * Lowered retention settings or a clock jump take effect only after 24 hours if they would remove at least
+ * this fraction of the affected topics' messages. The same applies if the retention age was cut by more than
+ * this fraction.
  */
 const SIGNIFICANT_RATIO = 1 / 10;
 /**
- * How far a stopped node's data may normally exceed its retention limits: messages may be overdue by `ms`,
- * and files may exceed the size limit by the factor `bytes`.
+ * How far stored data may exceed the retention limits without suggesting that it was written under higher
+ * limits. Messages may be up to `ms` too old, and files may take up to `bytes` times the size limit.
  */
 const OVERDUE = { ms: 60_000, bytes: 1.25 };
 
@@ -44,13 +47,19 @@ const KEYS = settings.keyof().options;
 
 const noteShape = z.object({
   version: z.literal(1),
-  /** The latest log time that this member has seen, accurate to an hour. */
+  /**
+   * The latest time that this member has seen on the cluster's replicated clock, accurate to an hour. It is
+   * used to detect a clock jump after a restart.
+   */
   timeMs: z.number(),
-  /** The previous retention settings, under which the stored messages were kept. */
+  /**
+   * The retention settings before they were lowered. They stay in effect until the 24-hour grace period ends.
+   */
   earlier: settings,
   /**
-   * Set to the log time of the stored data if `earlier` had to be guessed. That happens for data from an
-   * older release or a backup, which has no saved settings.
+   * If the previous retention settings (`earlier`) had to be guessed, the time at which the data was last
+   * written. Otherwise `null`. A guess is needed for data from an older release or a backup, which has no
+   * saved settings.
    */
   guessedAtMs: z.number().nullable(),
   /**
@@ -59,32 +68,35 @@ const noteShape = z.object({
    */
   isRestored: z.boolean(),
   /**
-   * The detected forward jump in log time. It is kept after the clock is corrected, in case the clock jumps
-   * again.
+   * The last large forward jump of the cluster's replicated clock, or `null`. It is kept after the clock is
+   * corrected, in case the clock jumps again.
    */
   leap: z.object({ fromMs: z.number(), toMs: z.number() }).nullable(),
   /**
-   * The strictest settings that the current grace period covers. `messages` is the number of messages that
-   * the grace period initially protected.
+   * The lowest retention settings seen during the current 24-hour grace period. Lowering them further
+   * restarts it. `messages` is how many messages were saved from removal when it began.
    */
   granted: settings,
   messages: z.number(),
   /**
-   * The elapsed part of the grace period. Only running time counts, so a wrong clock or downtime cannot use
-   * it up.
+   * How long the removal of messages has been postponed so far, out of 24 hours. Only the node's running time
+   * counts, so a wrong clock or downtime cannot use it up.
    */
   spentMs: z.number(),
 });
 type Note = z.infer<typeof noteShape>;
 
-/** The node-wide limits that a retention round applies, in addition to the rules and per-topic settings. */
+/**
+ * The node-wide limits on the age and size of stored messages. They apply in addition to retention rules and
+ * per-topic settings.
+ */
 export interface NodeRetentionLimits extends Settings {
   readonly cutoffOf: (ageMs: number) => number;
 }
 
 /**
- * The additional messages that stricter retention limits would remove. `ofMessages` is the total number of
- * messages in the affected topics.
+ * How many more messages and bytes would be removed under stricter retention limits than under lenient ones.
+ * For comparison, `ofMessages` is how many messages the affected topics keep under the lenient limits.
  */
 export interface Excess {
   readonly messages: number;
@@ -93,8 +105,8 @@ export interface Excess {
 }
 
 /**
- * Computes what `strict` limits would remove beyond `lenient` ones. Resolves with `null` if the store cannot
- * determine that now.
+ * Counts the messages that the `strict` retention limits would remove but the `lenient` ones would keep.
+ * Resolves with `null` if the message store cannot determine that now.
  */
 type Compare = (strict: NodeRetentionLimits, lenient: NodeRetentionLimits) => Promise<Excess | null>;
 
@@ -107,9 +119,9 @@ export interface GracePeriodOptions {
    */
   readonly machine: () => Pick<Machine, "timeMs" | "calendar">;
   /**
-   * Returns the log time up to which this member is known to have all changes. Message age is measured
-   * against this time, because a partitioned member would otherwise keep removing messages that a newer rule
-   * preserves.
+   * Returns when this member was last known to be up to date, on the cluster's replicated clock. Message age
+   * is measured against this time. Otherwise a partitioned member would keep removing messages that a newer
+   * retention rule preserves.
    */
   readonly currentAtMs: () => number;
   readonly storedBytes: () => number;
@@ -120,8 +132,8 @@ export interface GracePeriodOptions {
 
 export class GracePeriod {
   /**
-   * Whether a retention round should run soon, because an operator ended the grace period since the last
-   * round.
+   * Whether retention should run soon, because an operator has approved a postponed removal of messages since
+   * it last ran.
    */
   wantsRound = false;
   readonly #options: GracePeriodOptions;
@@ -147,7 +159,8 @@ export class GracePeriod {
   }
 
   /**
-   * Initializes the grace period. Call this after opening the stores and before applying the first log entry.
+   * Checks at startup whether the retention settings were lowered or the clock has jumped. Call this after
+   * opening the stores and before applying the first log entry.
    */
   async open(): Promise<void> {
     const { settings: now, machine, storedBytes } = this.#options;
@@ -165,7 +178,8 @@ export class GracePeriod {
       note.isRestored = this.#options.directory.restoredFrom !== "";
     }
     this.saw(timeMs);
-    // Restart the 24-hour grace period if a retention limit was lowered again.
+    // If a retention limit was lowered even further, postpone the removal of messages for a full 24 hours
+    // again.
     if (KEYS.some((key) => now[key] < note.granted[key])) note.spentMs = 0;
     note.granted = each(Math.min, note.granted, now);
     if (this.isLenient) note.spentMs += START_MS;
@@ -173,8 +187,8 @@ export class GracePeriod {
   }
 
   /**
-   * Detects jumps in log time, and must be called with each new log time. A member that catches up with a
-   * cluster that kept running sees no jump.
+   * Detects large forward jumps of the cluster's replicated clock, and must be called with each new time. A
+   * member that catches up with a cluster that kept running sees no jump.
    */
   saw(timeMs: number): void {
     const note = this.#note;
@@ -185,7 +199,10 @@ export class GracePeriod {
     this.#seenMs = Math.max(this.#seenMs, timeMs);
   }
 
-  /** Whether retention currently keeps more than the settings and the clock would allow. */
+  /**
+   * Whether retention is currently ignoring lowered settings or a clock jump, so that a mistake does not
+   * remove messages at once.
+   */
   get isLenient(): boolean {
     return this.#leap() !== null || this.#lowered().length > 0;
   }
@@ -201,7 +218,10 @@ export class GracePeriod {
     };
   }
 
-  /** Returns the limits for a retention round that starts now, relaxed if a grace period is active. */
+  /**
+   * Returns the age and size limits that retention should enforce now. During the 24 hours after lowered
+   * settings or a clock jump, they may still be the earlier, more generous limits.
+   */
   terms(): NodeRetentionLimits {
     const nowMs = this.#options.currentAtMs();
     this.saw(nowMs);
@@ -217,7 +237,11 @@ export class GracePeriod {
     };
   }
 
-  /** Starts, continues or ends the grace period, and saves its state. Called before each retention round. */
+  /**
+   * Decides whether to postpone, or keep postponing, the removal of messages caused by lowered settings or a
+   * clock jump, and saves the decision. `compare` counts the messages at stake. Called each time before
+   * retention runs.
+   */
   async review(compare: Compare): Promise<void> {
     const { clock, currentAtMs } = this.#options;
     const monotonicMs = clock.monotonicMs();
@@ -230,12 +254,16 @@ export class GracePeriod {
     const { leap } = this.#note;
     const nowMs = currentAtMs();
     const excess = this.isLenient ? await compare(this.#strict(nowMs), this.terms()) : null;
-    // Ignore the comparison if the time jumped while it was running, since it does not reflect that jump.
+    // If the clock jumped while the messages to be removed were being counted, the count is outdated, so
+    // ignore it.
     if (leap === this.#note.leap) this.#decide(excess);
     await this.#save();
   }
 
-  /** Ends the grace period at an operator's request, and returns the removal that was postponed, if any. */
+  /**
+   * Lets retention remove the messages whose removal was postponed, at an operator's request. Returns a
+   * summary of those messages, or `null` if there are none.
+   */
   async goAhead(): Promise<PostponedRemoval | null> {
     const { notice } = this;
     if (notice !== null)
@@ -247,9 +275,9 @@ export class GracePeriod {
   }
 
   /**
-   * Checks the guess that the data was written under more lenient settings. The guess stands if, under the
-   * current settings, many messages would have been long overdue when the data was last written. Otherwise it
-   * is dropped.
+   * Data without saved retention settings is at first assumed to have been written under higher limits. This
+   * checks that assumption. It holds if the current settings would already have removed many of the messages
+   * when the data was last written. Otherwise the current settings apply at once.
    */
   async #checkGuess(compare: Compare): Promise<void> {
     const note = this.#note;
@@ -286,8 +314,9 @@ export class GracePeriod {
   }
 
   /**
-   * Returns whether a removal is large enough for a grace period. It is also compared with the number of
-   * messages initially protected, so that newly published messages cannot make it look small.
+   * Returns whether retention would remove so many messages that it should wait 24 hours first. Once the wait
+   * has begun, the count is also compared with its initial value, so that newly published messages cannot
+   * make it look small.
    */
   #isSignificant({ messages, ofMessages }: Excess): boolean {
     const { earlier, guessedAtMs, messages: saved } = this.#note;
@@ -323,8 +352,8 @@ export class GracePeriod {
   }
 
   /**
-   * Returns the recorded jump in log time. Returns `null` if there is none, or if the wall-clock dates show
-   * that the time did not really pass.
+   * Returns the recorded forward jump of the cluster's replicated clock. Returns `null` if there is none, or
+   * if a later correction of the date shows that so much time did not really pass.
    */
   #leap(): Note["leap"] {
     const { leap } = this.#note;
@@ -353,8 +382,9 @@ export class GracePeriod {
   }
 
   /**
-   * Saves the grace period's state to disk. Never rejects, because a full disk must not stop the retention
-   * that would free space. The next round retries.
+   * Saves the earlier retention settings and the progress of the grace period to disk. Never rejects, because
+   * a full disk must not stop retention from freeing space. A failed write is retried the next time retention
+   * runs.
    */
   #save(): Promise<void> {
     const { directory, logger } = this.#options;

@@ -1,6 +1,6 @@
 /**
- * A replica's periodic maintenance: checkpoints, retention, and the file rewrites that reclaim space. Two
- * rounds of the same kind never overlap.
+ * A replica's periodic tasks: writing checkpoints, removing old messages (retention), and rewriting files to
+ * reclaim their space. Two runs of the same task never overlap.
  */
 
 import { asError } from "../../../common/errors.js";
@@ -26,19 +26,22 @@ import { NeededMessages } from "./needed-messages.js";
 import { asksForMore } from "./rule-advice.js";
 import { NAMED_MAX, REST_FACTOR, type RuleKeeper } from "./rule-keeper.js";
 
-/** Messages that one round of retention removed although sessions still needed them. */
+/** Counts the messages that one run of retention removed before persistent sessions had received them. */
 export interface SessionLoss {
   /** An upper bound on the number of messages that sessions lost. */
   readonly messages: number;
   readonly topics: number;
-  /** The number of affected sessions, excluding shared subscriptions. */
+  /** The number of sessions that lost messages. Shared subscriptions are not counted. */
   readonly sessions: number;
 }
 
 export interface ReplicaMaintenanceOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
   readonly store: Pick<MessageStore, "retain" | "rewrite" | "erase" | "wantsRound" | "held" | "bytes">;
-  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
+  /**
+   * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, instead of this
+   * node's wall-clock time.
+   */
   readonly clock: Clock;
   readonly checkpointPeriodMs: number;
   /**
@@ -56,32 +59,36 @@ export interface ReplicaMaintenanceOptions {
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
   /** Called when a rewrite finds a corrupt file. See `RewritePolicy.onDamaged`. */
   readonly onDamaged?: (error: Error) => void;
-  /** Returns the number of bytes that a periodic retention round may write. Unlimited by default. */
+  /**
+   * Returns how much disk space periodic retention may use for rewriting message files. Unlimited by default.
+   */
   readonly freeSpaceBytes?: () => number;
   /**
-   * Returns whether a full disk requires frequent retention rounds that reclaim even small amounts of space.
+   * Returns whether a member's disk is full. Retention then runs more often, and rewrites files to reclaim
+   * even small amounts of space.
    */
   readonly isEager?: () => boolean;
   /**
-   * Returns whether this node is low on disk space. If so, a checkpoint is written every period to keep each
-   * small.
+   * Returns whether this node is low on disk space. If so, a checkpoint is written every
+   * `checkpointPeriodMs`, so that each one stays small.
    */
   readonly isTight?: () => boolean;
-  /** Called after each retention round, which may have removed messages. */
+  /** Called each time retention has run, whether or not it removed messages. */
   readonly onRetained?: () => void;
   /** Called on a disk error, after which the node must stop. */
   readonly onFailed: (error: Error) => void;
 }
 
 /**
- * The number of checkpoint periods without an applied entry after which the node counts as idle. The timer
- * then fires only once per this many periods. It does not stop, because the disk may still fill up.
+ * The node counts as idle once the checkpoint timer has fired this many times without a log entry being
+ * applied. The timer then slows down by the same factor. It does not stop, because the disk may still fill
+ * up.
  */
 const IDLE_PERIODS = 4;
 /**
- * The maximum pause between retention rounds. The pause is proportional to a round's duration, which on a
- * busy node is mostly time spent yielding. Without this cap, the disk could fill and full budgets could
- * reject messages for minutes.
+ * The maximum pause between two runs of retention. The pause is proportional to how long the last run took,
+ * which on a busy node is mostly time spent yielding. Without this cap, the disk could fill, and topics at a
+ * retention rule's size limit could reject publishes for minutes.
  */
 const REST_MS_MAX = 30_000;
 
@@ -89,7 +96,9 @@ export class ReplicaMaintenance {
   readonly #options: ReplicaMaintenanceOptions;
   #retainNotBeforeMs = 0;
   readonly #removals = new EarlyRemovals();
-  /** A promise that resolves when all queued retention rounds have finished. New rounds are chained to it. */
+  /**
+   * The tail of the promise chain that runs retention and other work on the message files one task at a time.
+   */
   #rounds: Promise<unknown> = Promise.resolve();
   #timer: IdleAwareTimer | null = null;
   #cancelRounds: Cancel = () => undefined;
@@ -138,7 +147,7 @@ export class ReplicaMaintenance {
     this.#timer?.wake();
   }
 
-  /** Cancels the timers and waits for running rounds. */
+  /** Cancels the timers, and waits for any checkpoint or retention run in progress. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#timer?.stop();
@@ -154,8 +163,8 @@ export class ReplicaMaintenance {
   }
 
   /**
-   * A dry run that is used instead of `start`. Decides on a retention grace period as startup would, and
-   * returns what would be removed despite it.
+   * Returns how many messages retention would remove if the node started now, without removing them. Messages
+   * that startup would keep for a grace period are not counted. Call this instead of `start`.
    */
   async preview(): Promise<RetentionPreview["removes"] | null> {
     await this.#review();
@@ -163,8 +172,8 @@ export class ReplicaMaintenance {
   }
 
   /**
-   * Runs a retention round now that reclaims even small amounts of space, writing at most about
-   * `freeSpaceBytes`. Rejects on a disk error.
+   * Runs retention now, and rewrites message files to reclaim even small amounts of space. It writes at most
+   * about `freeSpaceBytes`. Rejects on a disk error.
    */
   reclaim(freeSpaceBytes: number): Promise<RewriteOutcome> {
     return this.#inTurn(async () => {
@@ -178,8 +187,8 @@ export class ReplicaMaintenance {
   }
 
   /**
-   * Runs one step of erasing deleted topics from the message files, never concurrently with a retention
-   * round.
+   * Erases the next part of the deleted topics' data from the message files. It never runs at the same time
+   * as retention.
    */
   erase(erasure: Erasure): Promise<ErasureStep> {
     const { store, freeSpaceBytes } = this.#options;
@@ -282,8 +291,8 @@ export class ReplicaMaintenance {
   }
 
   /**
-   * Builds the policy that protects the messages still needed by sessions, shared subscriptions and
-   * consumers. It is valid for one retention round or dry run.
+   * Builds the callbacks that tell retention which messages to keep because sessions, shared subscriptions or
+   * consumers have not received them yet. They are valid for one run of retention, or one dry run.
    */
   #holders(): {
     readonly needed: NeededMessages;
@@ -302,8 +311,8 @@ export class ReplicaMaintenance {
 }
 
 /**
- * The number and payload size of the messages that were evicted by `--retention-bytes` or a rule's budget
- * while still within their topic's retention limits.
+ * Counts the messages, and their payload bytes, that were removed before their topic's retention required it.
+ * That happens when `--retention-bytes` or a retention rule's size limit is reached.
  */
 interface EarlyCount {
   readonly messages: number;
@@ -311,7 +320,7 @@ interface EarlyCount {
 }
 
 export interface EarlyTopic extends EarlyRemoval {
-  /** When the messages were removed, in log time. */
+  /** When the messages were removed, on the cluster's replicated clock. */
   readonly atMs: number;
 }
 
@@ -319,29 +328,32 @@ export interface EarlyTopic extends EarlyRemoval {
 export interface RetentionReport {
   readonly held: HeldBytes;
   /**
-   * The early evictions since startup, grouped by whose retention was cut short: the node's, a topic's or a
-   * rule's.
+   * The messages removed early since startup because a size limit was reached. They are grouped by the
+   * setting that would have kept them longer: the node's default, the topic's own, or a retention rule.
    */
   readonly early: Readonly<Record<EarlyLoss["retention"], EarlyCount>>;
   /**
-   * The latest eviction by `--retention-bytes` for a few topics. Topics with their own retention or rule
-   * (`isProtected`) come first, then the most recent.
+   * A few topics that lost messages because the node reached `--retention-bytes`, each with its latest loss.
+   * Topics with their own retention setting or rule (`isProtected`) come first, then the most recent.
    */
   readonly latest: readonly EarlyTopic[];
   readonly postponed: PostponedRemoval | null;
 }
 
 /**
- * The messages that one retention round evicted early from one class of topics: those with the node's
- * retention ("node"), with their own retention or a rule without a budget ("topic"), or in a rule's budget
- * ("rule").
+ * The messages that one run of retention removed early because a size limit was reached. `retention` says
+ * which topics are counted:
+ *
+ * - "node": those with the node's default retention.
+ * - "topic": those with their own retention, or under a rule without a size limit.
+ * - "rule": those under a rule with a size limit.
  */
 export interface EarlyLoss extends EarlyCount {
   readonly retention: "node" | "topic" | "rule";
   readonly topics: number;
   /**
-   * The topics that lost the most bytes. Eviction starts with the largest topics, so these also filled the
-   * limit.
+   * The names of the topics that lost the most bytes. The largest topics are trimmed first, so these are also
+   * the ones that caused the size limit to be reached.
    */
   readonly names: readonly string[];
 }
@@ -354,7 +366,10 @@ class EarlyRemovals {
   };
   latest: readonly EarlyTopic[] = [];
 
-  /** Records one retention round's early evictions and returns their totals per kind of retention. */
+  /**
+   * Records the messages that one run of retention removed early to stay within a size limit. Returns their
+   * totals, grouped by whether the node's, the topic's or a rule's retention was cut short.
+   */
   add(removals: readonly EarlyRemoval[], atMs: number): EarlyLoss[] {
     return (["node", "topic", "rule"] as const).flatMap((retention) => {
       const part = removals.filter((removal) => retentionOf(removal) === retention);

@@ -26,7 +26,10 @@ export interface MemberSettingsOptions {
 }
 
 const CALL = "retention-settings";
-/** The timeout for asking a peer before a snapshot. It is shorter than the receiver's own timeout. */
+/**
+ * How long the leader waits for a peer's retention settings before it sends a snapshot to a follower. It is
+ * shorter than the time for which the follower waits for the snapshot.
+ */
 const SNAPSHOT_CHECK_TIMEOUT_MS = 500;
 const COMPARISON_PERIOD_MS = 30_000;
 const REMEDY =
@@ -35,7 +38,10 @@ const REMEDY =
 export class MemberSettings implements MemberService {
   readonly #options: MemberSettingsOptions;
   readonly #askMembers;
-  /** Maps the flag of each setting that differs between members to a sentence listing each member's value. */
+  /**
+   * The retention settings that differ between members. Maps each flag, such as `--retention-age`, to a
+   * sentence that lists every member's value.
+   */
   #differences = new Map<string, string>();
   #cancel: Cancel = () => undefined;
 
@@ -82,8 +88,8 @@ export class MemberSettings implements MemberService {
   }
 
   /**
-   * Returns a problem for each retention setting that differs between members. All members see the same
-   * differences, so only the member serving the overview reports them.
+   * Returns a warning for each retention setting that differs between members. All members see the same
+   * differences, so only the member that serves GET /overview reports them.
    */
   overview(): { readonly problems: OverviewProblem[] } {
     const common = { kind: "settings_differ", severity: "warning", node: null, remedy: REMEDY } as const;

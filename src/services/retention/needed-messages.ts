@@ -1,7 +1,8 @@
 /**
  * Finds the messages that retention would remove but that persistent sessions, shared subscriptions or
- * consumers still need. Sessions are scanned once per round, a few per event loop turn. Only consumers need
- * QoS 0 messages, and QoS 0 subscriptions need no messages at all.
+ * consumers have yet to receive. Sessions are scanned each time retention runs, a few per event loop turn.
+ *
+ * QoS 0 messages are kept only for consumers. Nothing is kept for a QoS 0 subscription.
  */
 
 import type { Scheduler } from "../../../common/scheduler.js";
@@ -20,18 +21,30 @@ const SESSIONS_PER_PAGE = 256;
 /** The placeholder session number for a cursor that belongs to a shared subscription or a consumer. */
 const NO_SESSION = 0;
 
-/** The owner of a backlog: a session, or the cursors of one shared subscription or consumer. */
+/**
+ * A subscriber that may have unread messages. It is either a session, or a shared subscription or consumer,
+ * which is represented by its read positions.
+ */
 type Reader = Session | { readonly cursors: BacklogCursor[]; readonly index: CursorIndex };
 
-/** The sessions that need messages of one topic or filter. Optimised for a single session. */
+/**
+ * The sessions that have unread messages on one topic or filter, each with the position up to which it has
+ * read. Optimised for a single session.
+ */
 class SessionCursors {
-  /** The lowest cursor of these sessions. */
+  /** The read position of the session that is furthest behind. Messages after it must be kept. */
   above: number;
-  /** The row of this topic or filter in `BacklogRanks`, or -1 if no bytes are held for it. */
+  /**
+   * The index of this topic or filter in the table that ranks unread messages for eviction (`BacklogRanks`).
+   * It is -1 if no messages are being kept for it.
+   */
   row = -1;
   readonly #first: number;
   readonly #firstAbove: number;
-  /** The sessions after the first, as a flat array of alternating session numbers and cursors. */
+  /**
+   * The second and later sessions on this topic or filter, stored flat: [session number, read position,
+   * session number, ...].
+   */
   #others: number[] | null = null;
 
   constructor(session: number, above: number) {
@@ -57,7 +70,10 @@ class SessionCursors {
   }
 }
 
-/** An index of the cursors of either sessions or consumers, keyed by topic id or by wildcard filter. */
+/**
+ * Looks up how far the subscribers of a topic have read. Exact subscriptions are keyed by topic id, and
+ * wildcard subscriptions by filter.
+ */
 class CursorIndex {
   readonly byKey = new Map<number | string, SessionCursors>();
   readonly #wildcards = new TopicTrie<SessionCursors>();
@@ -81,12 +97,17 @@ class CursorIndex {
   }
 }
 
-/** Determines which messages are still needed by subscribers. An instance serves a single retention round. */
+/**
+ * Determines which messages retention must keep because subscribers have yet to receive them. Create a new
+ * instance each time retention runs.
+ */
 export class NeededMessages {
   readonly #machine: () => Source;
   readonly #scheduler: Scheduler;
   #wouldGo: ReadonlyMap<number, number> = new Map();
-  /** The highest position that retention would remove. */
+  /**
+   * The position of the newest message, in any topic, that retention would remove if no subscriber needed it.
+   */
   #through = 0;
   /**
    * The cursors of sessions and shared subscriptions, which need only QoS 1 and 2 messages. Consumers are
@@ -94,9 +115,15 @@ export class NeededMessages {
    */
   readonly #ofSessions = new CursorIndex();
   readonly #ofConsumers = new CursorIndex();
-  /** The ids of the topics whose held messages all have QoS 0. See `HeldTable.qos0Topics`. */
+  /**
+   * The ids of the topics in which all messages kept past their retention have QoS 0, so that sessions do not
+   * need them. See `HeldTable.qos0Topics`.
+   */
   #qos0Topics: ReadonlySet<number> | undefined;
-  /** Caches the results of `above`, indexed by QoS and then by topic id. */
+  /**
+   * Caches the read position of each topic's slowest subscriber, keyed by topic id. The first map is for QoS
+   * 0 messages, and the second for QoS 1 and 2.
+   */
   readonly #aboves = [new Map<number, number>(), new Map<number, number>()] as const;
 
   /** `machine` is a function because installing a snapshot replaces the state machine instance. */
@@ -106,8 +133,8 @@ export class NeededMessages {
   }
 
   /**
-   * Collects the cursors of all subscribers. Must be called once, before any other method. `wouldGo` maps
-   * each topic id to the position up to which retention would remove messages.
+   * Collects how far each subscriber has read. Must be called once, before any other method. `wouldGo` maps
+   * each topic id to the position of the newest message that retention is about to remove.
    */
   async gather(wouldGo: ReadonlyMap<number, number>): Promise<void> {
     this.#wouldGo = wouldGo;
@@ -122,8 +149,9 @@ export class NeededMessages {
   }
 
   /**
-   * Returns the position after which a topic's messages are still needed (see `HoldAbove`). May return
-   * Infinity if retention would not remove any needed message.
+   * Returns the read position of a topic's slowest subscriber. Later messages with this `qos` must be kept
+   * (see `HoldAbove`). May return Infinity if no subscriber needs a message that retention is about to
+   * remove.
    */
   above(topicId: number, qos: 0 | 1 = 1): number {
     let above = this.#aboves[qos].get(topicId);
@@ -151,8 +179,8 @@ export class NeededMessages {
   }
 
   /**
-   * Ranks the held messages so that the largest backlogs are evicted first. See `RetentionPolicy.rankHeld`
-   * and backlog-ranks.ts.
+   * Decides the eviction order of the messages that are kept only because subscribers have not read them. The
+   * largest backlogs are trimmed first. See `RetentionPolicy.rankHeld` and backlog-ranks.ts.
    */
   async rank({ topicIds, ends, bytes, qos0Topics }: HeldTable): Promise<Float64Array> {
     this.#qos0Topics = qos0Topics;
@@ -225,7 +253,7 @@ export class NeededMessages {
     for (const cursor of this.#machine().consumers.cursors()) yield [cursor, this.#ofConsumers];
   }
 
-  /** Visits each session whose cursor is before the last position that retention would remove. */
+  /** Visits each session that is so far behind that retention might remove messages that it has not read. */
   async #eachSession(visit: (session: Session) => unknown): Promise<void> {
     for (let after: number | undefined = 0; after !== undefined; ) {
       const page: readonly Session[] = this.#machine().sessions.page(after, SESSIONS_PER_PAGE);
@@ -273,8 +301,8 @@ function lowestCursor({ live, passes }: Session): number {
 }
 
 /**
- * Returns the position after which a session's history replay still needs stored messages, or Infinity if the
- * pass needs none.
+ * For a subscription that asked for past messages, returns the position that their delivery has reached.
+ * Later messages must be kept. Returns Infinity if the subscription asked for no history.
  */
 function historyCursor({ historyAfter = Number.POSITIVE_INFINITY, through }: RetainedPass): number {
   return Math.max(historyAfter, through);

@@ -1,4 +1,7 @@
-/** Pure functions that build the retention part of the overview: a row per rule, and the problems. */
+/**
+ * Pure functions that build the retention section of GET /overview: a table of the retention rules, and
+ * warnings about full size limits and lost messages.
+ */
 
 import { formatBytes, formatSpan } from "../../../common/format.js";
 import { HOUR_MS, problem, whole } from "../overview/problems.js";
@@ -9,8 +12,8 @@ import type { EarlyTopic } from "./maintenance.js";
 import { type Overbooked, POSTPONED_REMEDY, postponedText } from "./rule-advice.js";
 
 /**
- * The maximum number of rules reported as problems, since a cluster may have a rule per tenant. The
- * overview's rows still show the state of every rule.
+ * The maximum number of retention rules that GET /overview warns about, since a cluster may have a rule per
+ * tenant. Its table still shows the state of every rule.
  */
 const RULES_NAMED_MAX = 10;
 const MORE_BYTES = "Give the rule more bytes with `jangada retention set`";
@@ -33,8 +36,8 @@ export function ruleRows(views: readonly RuleView[]): RuleRow[] {
 }
 
 /**
- * Returns the problems of retention rules that have a byte budget. Rules without a budget are limited by
- * `--retention-bytes`, which is reported separately.
+ * Returns a warning for each retention rule whose size limit is full or filling up. Rules without a size
+ * limit fall under `--retention-bytes`, which has its own warning.
  */
 export function ruleProblems(
   views: readonly RuleView[],
@@ -86,8 +89,9 @@ export function overbookedProblem({ node, neededBytes, capacityBytes }: Overbook
 }
 
 /**
- * Yields problems for messages that were evicted early or lost to subscribers in the last hour. The text
- * omits topic names, because the viewer may not be allowed to see them.
+ * Yields warnings if, in the last hour, the node removed messages early to stay within `--retention-bytes`,
+ * or removed messages that subscribers had not received. The text omits topic names, because the viewer may
+ * not be allowed to see them.
  */
 export function* removalProblems(
   node: string,

@@ -8,13 +8,13 @@ import type { RetentionRuleStats } from "../../store/message-store.js";
 import type { PostponedRemoval, RetentionControl, RuleView } from "./control.js";
 
 /**
- * The budget usage ratio from which a forecast is trusted. Below it, the newest messages skew the forecast
- * because they are not compressed yet.
+ * The fraction of a retention rule's size limit that must be in use before the node predicts that it will
+ * fill up. With less data, the newest messages skew the prediction because they are not compressed yet.
  */
 const FORECAST_FROM = 0.5;
 /**
- * The budget usage ratio from which a rule without an age limit is reported as filling. It is high because
- * such a rule always fills eventually.
+ * A retention rule without an age limit is reported as filling up once this fraction of its size limit is in
+ * use. The threshold is high because such a rule always fills up eventually.
  */
 const NEARLY_FULL = 0.8;
 /** The minimum time that a rule's messages must span for their rate to be meaningful. */
@@ -34,25 +34,30 @@ export interface Overbooked {
   readonly capacityBytes: number;
 }
 
-/** Counts the existing topics that match the filter of a changed retention rule, by how they are affected. */
+/** How many existing topics are affected, and in which way, when a retention rule is set or removed. */
 export interface Matched {
-  /** The number of topics for which the changed rule is the most specific match. */
+  /**
+   * The number of topics that the changed retention rule governs, because no more specific rule matches them.
+   */
   ruled: number;
   withOwn: number;
-  /** The number of topics to which a more specific rule applies instead. */
+  /** The number of topics that match the changed retention rule but are governed by a more specific one. */
   overridden: number;
   /**
-   * The number of topics that move from a rule that rejects new messages when full to one that drops old
-   * messages.
+   * The number of topics that the rule change exposes to losing messages. Their old retention rule rejected
+   * publishes at its size limit, but now their oldest messages would be dropped.
    */
   exposed: number;
-  /** The number of topics that fall back to the node's default retention. */
+  /**
+   * The number of topics that no retention rule covers after the change, so that the node's default retention
+   * applies.
+   */
   unruled: number;
 }
 
 /**
- * Returns whether evicting messages from a full budget would violate the rule. It would not if the rule
- * specifies only a budget that drops old messages.
+ * Returns whether a retention rule promises more than a size limit: an age, a message count, or to reject
+ * publishes when full. If it does not, dropping old messages at the size limit is what the rule asks for.
  */
 export function asksForMore({ ageMs, last, whenFull }: RetentionRule): boolean {
   return ageMs !== undefined || last !== undefined || whenFull === "refuse";

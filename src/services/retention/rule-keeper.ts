@@ -1,7 +1,9 @@
 /**
- * Applies the replicated retention rules to this member's store. Provides the limits for each retention
- * round, keeps per-rule statistics, and serves operator queries. The leader also reports to the state machine
- * the usage of budgets that reject messages when full.
+ * Applies the replicated retention rules to this member's message store. It computes each topic's limits,
+ * keeps statistics per rule, and serves operator queries.
+ *
+ * Some rules reject publishes at their size limit. The leader reports their disk usage to the state machine,
+ * which does the rejecting.
  */
 
 import { JangadaError } from "../../base/errors.js";
@@ -51,10 +53,14 @@ export interface RuleKeeperOptions {
    */
   readonly machine: () => Machine;
   readonly store: Pick<MessageStore, "survey" | "bytes" | "stats">;
-  /** A clock whose `nowMs` returns log time, so that all nodes agree on a message's age. */
+  /**
+   * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, so that all
+   * nodes agree on a message's age.
+   */
   readonly clock: Clock;
   /**
-   * Returns the limits for a retention round that starts now. They exceed `defaults` during a grace period.
+   * Returns the node-wide age and size limits that retention should enforce now. They may be higher than
+   * `defaults` for 24 hours after the settings were lowered.
    */
   readonly terms: () => NodeRetentionLimits;
   readonly postponed: RetentionControl["postponed"];
@@ -68,19 +74,23 @@ export interface RuleKeeperOptions {
 type RuleOf = (topic: Topic) => RetentionRule | undefined;
 
 /**
- * The pause after a retention round or dry run, as a multiple of its duration. Both may scan very many topics
- * and sessions.
+ * After retention has run, or been simulated in a dry run, the node waits this many times as long as it took
+ * before repeating it. Each run may scan very many topics and sessions.
  */
 export const REST_FACTOR = 10;
-/** The duration below which a retention dry run (`survey`) is cheap enough to repeat without a pause. */
+/**
+ * If measuring the retention rules' disk usage takes less than this, it is cheap enough to repeat for every
+ * query.
+ */
 const QUICK_MS = 50;
 /** The maximum number of topics listed in a report or log line. */
 export const NAMED_MAX = 10;
 const CUT_SHORT_MS = 3_600_000;
 const TOPICS_SORTED_PER_TURN = 5_000;
 /**
- * The largest fraction of all topics for which a dry run (`survey`) is restricted to the affected topics. A
- * restricted run copies its topics and caches nothing, so a full run is cheaper above this fraction.
+ * A preview of a retention rule change may examine only the affected topics, if they are at most this
+ * fraction of all topics. Above it, examining all topics is cheaper, because a partial run copies its topics
+ * and caches nothing.
  */
 const PARTIAL_RATIO_MAX = 1 / 4;
 const UNCOUNTED =
@@ -90,11 +100,17 @@ export class RuleKeeper implements RetentionControl {
   readonly defaults: RetentionControl["defaults"];
   readonly #options: RuleKeeperOptions;
   #figures: RetentionSurvey["rules"] = new Map();
-  /** The rule set that the last full retention round applied. */
+  /** The retention rules as they were when last fully enforced. They are kept to detect a change. */
   #applied: RuleSet | null = null;
-  /** Each budget's `BudgetUse.addedBytes` at the last full retention round, keyed by the rule's filter. */
+  /**
+   * How many bytes had been published under each retention rule (`BudgetUse.addedBytes`) when its disk usage
+   * was last measured, keyed by the rule's filter.
+   */
   #measuredAt: ReadonlyMap<string, number> = new Map();
-  /** For each rule, the time of the latest early eviction and the names of the topics that lost the most. */
+  /**
+   * For each retention rule, when a size limit last forced its messages to be removed early, and which topics
+   * lost the most.
+   */
   readonly #cuts = new WeakMap<
     RetentionRule,
     { readonly atMs: number; readonly topics: readonly string[] }
@@ -107,8 +123,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Whether a retention round should run soon, because a rule has changed or a budget is rejecting messages
-   * based on an estimate that may be too high.
+   * Whether retention should run soon. That is the case after a retention rule has changed. It is also the
+   * case when a rule rejects publishes as full based on an estimate, since measuring may show that there is
+   * room.
    */
   get wantsRound(): boolean {
     const { retention } = this.#options.machine();
@@ -121,8 +138,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Returns the policy for a retention round that starts now. Enforcing budgets requires examining every
-   * file, so the round at startup leaves that to the next round.
+   * Returns the limits and callbacks for a run of retention that starts now. The run at startup (`isStart`)
+   * does not enforce the retention rules' size limits, because that requires examining every file. The next
+   * run does.
    */
   beginRound(isStart: boolean): RetentionPolicy {
     const { machine } = this.#options;
@@ -203,7 +221,7 @@ export class RuleKeeper implements RetentionControl {
     return this.latest();
   }
 
-  /** Returns all retention rules with the cached statistics from the last round or dry run. */
+  /** Returns all retention rules with their most recently measured statistics, without measuring again. */
   latest(): readonly RuleView[] {
     const { retention } = this.#options.machine();
     const nowMs = this.#options.clock.nowMs();
@@ -289,8 +307,8 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Computes what `strict` limits would remove beyond `lenient` ones. Returns `null` if the store cannot
-   * determine that now.
+   * Counts the messages that the `strict` retention limits would remove but the `lenient` ones would keep.
+   * Returns `null` if the message store cannot determine that now.
    */
   async excess(
     strict: NodeRetentionLimits,
@@ -312,7 +330,10 @@ export class RuleKeeper implements RetentionControl {
     return { messages, bytes, ofMessages };
   }
 
-  /** Returns what a full retention round would remove now, or `null` if the store cannot determine that. */
+  /**
+   * Counts the messages that retention would remove if it ran now. Returns `null` if the message store cannot
+   * determine that.
+   */
   async due({
     holds,
     rankHeld,
@@ -325,9 +346,11 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Counts the topics affected by a rule change. Also returns their ids if a dry run over only those topics
-   * is sufficient, which is the case when they compete with no other topics for a budget or for an exhausted
-   * node limit.
+   * Counts the topics affected by setting or removing the retention rule for `filter`. `before` and `after`
+   * give a topic's rule before and after the change.
+   *
+   * Also returns the topics' ids if a preview can ignore all other topics. It cannot if they share a rule's
+   * size limit, or a node limit that has been reached, with other topics.
    */
   async #matched(
     filter: string,
@@ -385,9 +408,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * Combines the topic's, the rule's and the node's retention into the topic's effective limits. A topic with
-   * its own retention stays in its rule's budget, because raising its age would otherwise move it under a
-   * smaller size limit.
+   * Computes a topic's effective retention limits from its own settings, its matching rule and the node's
+   * defaults. A topic with its own settings still counts against its rule's size limit. Otherwise raising its
+   * age could put it under a smaller size limit.
    */
   #limitsOf(
     own: Retention,
@@ -404,8 +427,9 @@ export class RuleKeeper implements RetentionControl {
   }
 
   /**
-   * On the leader, reports the measured budget usage to the state machine. Unchanged values are omitted, so
-   * an idle cluster writes nothing. If the report is lost, the next round repeats it.
+   * On the leader, tells the state machine how much disk space the messages under each retention rule use.
+   * Unchanged values are omitted, so an idle cluster writes nothing. If the command is lost, the next run of
+   * retention repeats it.
    */
   #reportBudgetUsage(before: readonly BudgetUse[]): void {
     const { isLeader, submit } = this.#options;
@@ -422,8 +446,8 @@ function isOwn({ ageMs, bytes }: Retention): boolean {
 }
 
 /**
- * Returns what the `changed` dry run removes beyond the `unchanged` one. Calls `onTopic` for each topic that
- * loses more, with the number of its messages that would be removed anyway.
+ * Compares two dry runs of retention, and returns how much more `changed` removes than `unchanged`. Calls
+ * `onTopic` for each topic that loses more, with the number of messages that it loses in `unchanged`.
  */
 function removedBeyond(
   changed?: RetentionSurvey,

@@ -40,7 +40,10 @@ export interface RetentionParts
   readonly submitter: Pick<Submitter, "submit">;
   readonly contact: { readonly currentAtMs: number };
   readonly feeds: { retained(): void };
-  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
+  /**
+   * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, instead of this
+   * node's wall-clock time.
+   */
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "sessionMessagesLost">;
@@ -178,11 +181,11 @@ function createMaintenance(
     retentionPeriodMs: limits.retentionPeriodMs,
     rules,
     gracePeriod,
-    // Use at most half of the free disk space. The rest is for the log and the snapshot that releases the old
-    // files.
+    // Let rewritten message files use at most half of the free disk space. The rest is for the Raft log and
+    // for a new snapshot, since the old snapshot keeps the replaced files on disk.
     freeSpaceBytes: () => space.freeBytes() / 2,
-    // Reclaim space eagerly if any member's disk is full: a paused peer waits until this node's messages fit
-    // on its disk.
+    // Reclaim even small amounts of space if any member's disk is full. A member that has paused replication
+    // for that reason resumes only when this node's messages fit on its disk.
     isEager: () => [...raft.diskPressure.disks().values()].some(({ state }) => state !== "ok"),
     isTight: () => space.leftBytes() !== null,
     onSessionLoss: (loss) => {

@@ -18,12 +18,17 @@ export interface SnapshotSourceOptions {
 }
 
 /**
- * The minimum time between two transfers. If the other voter cannot lead, for example because its disk is
- * full, this node sends the snapshot after all: the receiver is needed to tolerate the next failure.
+ * The minimum time between two attempts to hand leadership to a voter with longer retention, so that it sends
+ * a snapshot instead of this node. If that voter cannot lead, for example because its disk is full, this node
+ * sends the snapshot after all. The cluster needs the lagging follower back to tolerate another failure.
  */
 const TRANSFER_INTERVAL_MS = 60_000;
 
-/** Returns a check for `RaftNode.maySendSnapshot`. It resolves to false if another member has taken over. */
+/**
+ * Returns the function that the leader calls before it sends a snapshot (`RaftNode.maySendSnapshot`). If
+ * another voter has longer retention, the function transfers leadership to it, and resolves to false if that
+ * succeeded.
+ */
 export function snapshotSourceCheck(options: SnapshotSourceOptions): (receiver: string) => Promise<boolean> {
   const { raft, clock, logger } = options;
   let nextTransferAtMs = Number.NEGATIVE_INFINITY;
@@ -56,7 +61,10 @@ async function findVoterThatKeepsMore(
   return candidates[settings.findIndex((theirs) => theirs !== null && keepsMore(theirs, own()))]?.id;
 }
 
-/** Whether `one` has a higher limit than `other` and no lower one, so that transfers cannot form a cycle. */
+/**
+ * Returns whether `one` has at least one higher retention limit than `other`, and no lower one. This strict
+ * comparison keeps members from passing leadership around in a circle.
+ */
 function keepsMore(one: RetentionSettings, other: RetentionSettings): boolean {
   const differences = RETENTION_KEYS.filter((key) => one[key] !== other[key]);
   return differences.length > 0 && differences.every((key) => one[key] > other[key]);

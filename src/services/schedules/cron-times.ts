@@ -26,8 +26,8 @@ export interface AdjacentOccurrences {
 }
 
 /**
- * The cached occurrences of a cron rule. `times` holds the last occurrence after `fromMs` and at or before
- * `nowMs`, if there is one, followed by future occurrences.
+ * The cached times at which a cron expression fires, computed at `nowMs`. If it fired between `fromMs`
+ * (exclusive) and `nowMs`, `times` starts with the last such time. The other entries are after `nowMs`.
  */
 interface CachedTimes {
   readonly fromMs: number;
@@ -38,8 +38,8 @@ interface CachedTimes {
 const METHOD = "occurrences";
 const TIMEOUT_MS = 1_000;
 /**
- * The number of future occurrences in a peer's response. The first may have passed by the time the leader
- * uses it.
+ * How many upcoming times of a cron schedule a peer computes for a leader that does not know the time zone.
+ * One is not enough, because it may have passed by the time the leader uses it.
  */
 const TIMES_PER_RESPONSE = 8;
 const PENDING_REQUESTS_MAX = 16;
@@ -66,8 +66,9 @@ export class CronTimes {
   }
 
   /**
-   * Returns the occurrences just before and after `nowMs` for a schedule that has been due since `dueMs`.
-   * Returns `null` if they must first be fetched from peers.
+   * Returns when a cron schedule was last due and when it is due next, as of `nowMs`. `dueMs` is its oldest
+   * unpublished due time. Returns `null` if this node does not know the time zone and must ask its peers
+   * first.
    */
   around(rule: CronRule, dueMs: number, nowMs: number): AdjacentOccurrences | null {
     const key = `${rule.zone}\n${rule.cron}`;
@@ -90,8 +91,8 @@ export class CronTimes {
   }
 
   /**
-   * Computes the last missed occurrence, if any, and the next `count` occurrences. Returns an empty array if
-   * this node does not know the time zone.
+   * Returns the last time that a cron expression fired between `fromMs` and `nowMs`, if any, followed by the
+   * next `count` times. Returns an empty array if this node does not know the time zone.
    */
   #ownTimes(rule: CronRule, fromMs: number, nowMs: number, count: number): number[] {
     const next = (afterMs: number): number => this.#options.own(rule, afterMs);

@@ -1,9 +1,9 @@
 /**
- * Runs on the leader and proposes the due occurrences of recurring schedules.
+ * Runs on the leader and publishes recurring scheduled messages when they are due.
  *
- * The state machine publishes one-time delayed messages by itself, but not schedules: a schedule writes
- * indefinitely, so a full disk or its user's rate limit must be able to hold it back. Users are served round
- * robin, and each user's schedules are ordered by their last missed occurrence.
+ * The state machine publishes one-time delayed messages by itself. Schedules are handled here because they
+ * write indefinitely, so a full disk or a user's rate limit must be able to hold them back. Users are served
+ * round robin, and each user's schedules in the order in which they were last due.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -19,7 +19,10 @@ import type { AdjacentOccurrences, CronTimes } from "./cron-times.js";
 import { ScheduleQueue } from "./schedule-queue.js";
 
 export interface ScheduleKeeperOptions {
-  /** A clock whose `nowMs` returns log time (the time of the Raft log) instead of wall-clock time. */
+  /**
+   * A clock whose `nowMs` returns the cluster-wide time that is recorded in Raft log entries, instead of this
+   * node's wall-clock time.
+   */
   readonly clock: Clock;
   readonly submit: (command: Command, done: (result: CommandResult) => void) => void;
   readonly isLeader: () => boolean;
@@ -34,30 +37,34 @@ export interface ScheduleKeeperOptions {
 }
 
 /**
- * The limits for one scheduling step, which bound how long the step and applying its command block the event
- * loop. The messages of one scheduled batch are never split across steps.
+ * Limits how many scheduled messages the leader publishes in one command, and how long it spends selecting
+ * them, so that the event loop is not blocked for long. Messages that were scheduled as one batch are never
+ * split.
  */
 const STEP = { messages: 1_024, bytes: 1024 * 1024, ms: 5 } as const;
 /**
- * The maximum number of due schedules queued per step. It exceeds what a step can publish, so that a backlog
- * accumulates in the per-user queues, where it does not delay other users.
+ * The maximum number of due schedules moved into the per-user queues at a time. It is more than one command
+ * can publish, so that a backlog builds up in those queues, where it does not delay other users.
  */
 const QUEUED_PER_STEP = 8 * STEP.messages;
-/** The minimum interval between scheduling steps, each of which causes a disk write. */
+/**
+ * The minimum interval between two commands that publish scheduled messages, since each causes a disk write.
+ */
 const GAP_MS = 10;
 /** The delay before retrying an occurrence that could not be published. */
 const RETRY_MS = 1_000;
 /**
- * The maximum sleep between checks for due schedules, because log time can advance faster than a local timer.
+ * The maximum sleep between checks for due schedules. A limit is needed because the cluster's replicated
+ * clock can advance faster than a local timer.
  */
 const REST_MS_MAX = 1_000;
 /**
- * How long after an outage the order of overdue messages takes priority over fairness between users. After
- * that, one user's backlog no longer delays other users.
+ * For this long after an outage, publishing overdue scheduled messages in order takes priority over fairness
+ * between users. After that, one user's backlog no longer delays other users.
  */
 const CATCH_UP_MS = 5_000;
 
-/** The occurrences collected so far for the next `recur` command. */
+/** The due schedules selected so far for the next `recur` command, which publishes their messages. */
 interface Batch {
   readonly occurrences: Occurrence[];
   messages: number;
@@ -74,12 +81,13 @@ export class ScheduleKeeper {
    */
   readonly #queues = new Map<string, ScheduleQueue>();
   /**
-   * The numbers of the schedules that could not be published. They are retried together to preserve their
-   * order.
+   * The ids of the schedules whose due message could not be published. They are all retried at the same time,
+   * to preserve their order.
    */
   #retries = new Set<number>();
   /**
-   * The numbers of the schedules whose retry delay has elapsed and that are being moved back into the queues.
+   * The ids of the schedules that are ready for another attempt to publish, but have not been moved back into
+   * their users' queues yet.
    */
   #returning = new Set<number>();
   /**
@@ -90,12 +98,13 @@ export class ScheduleKeeper {
   #retryMs = Number.POSITIVE_INFINITY;
   #batch = emptyBatch();
   /**
-   * When the last step or proposal finished. `#resumedMs` is when the current unbroken series of steps began.
+   * When this leader last finished processing due schedules. `#resumedMs` is when it last resumed that work
+   * after a long gap.
    */
   #workedMs = 0;
   #resumedMs = 0;
   #catchesUpUntilMs = 0;
-  /** The time until which all schedules are paused after a rejected proposal. */
+  /** After a command to publish scheduled messages has failed, no schedule is published until this time. */
   #pausedUntilMs = 0;
   #alarm: { readonly dueMs: number; readonly cancel: Cancel } | null = null;
   #isRunning = false;
@@ -117,8 +126,8 @@ export class ScheduleKeeper {
   }
 
   /**
-   * Sets the timer for the next scheduling step. Called after each applied batch of commands and each
-   * election.
+   * Sets the timer for when the next scheduled message is due. Called after each applied batch of commands
+   * and each election.
    */
   wake(): void {
     const { clock, isLeader, machine } = this.#options;
@@ -137,8 +146,8 @@ export class ScheduleKeeper {
       if (isLeader()) this.#step();
       this.wake();
     });
-    // Record a due time of 0 if the timer already has the minimum delay, so that it is never reset. A steady
-    // stream of commands could otherwise postpone it forever.
+    // If the timer already has the shortest possible delay, record it as due at time 0 so that later calls do
+    // not restart it. A steady stream of commands could otherwise postpone it forever.
     this.#alarm = { dueMs: waitMs === GAP_MS ? 0 : nowMs + waitMs, cancel };
   }
 
@@ -146,7 +155,8 @@ export class ScheduleKeeper {
     const { clock, machine } = this.#options;
     const { schedules } = machine();
     const nowMs = clock.nowMs();
-    // Honor the pause only if it ends within `RETRY_MS`, in case the node's time has moved backwards.
+    // Publishing pauses for `RETRY_MS` after a failed command. If the pause seems to end later than that, the
+    // clock has moved backwards, so ignore it.
     if (nowMs < this.#pausedUntilMs && this.#pausedUntilMs <= nowMs + RETRY_MS) return;
     this.#pausedUntilMs = 0;
     const isBehind = (): boolean => isLate(schedules.nextDueMs() || nowMs, nowMs);
@@ -158,8 +168,8 @@ export class ScheduleKeeper {
     }
     const catchesUp = nowMs < this.#catchesUpUntilMs;
     this.#enqueueDue(nowMs);
-    // While catching up, propose nothing until all overdue schedules are queued, as their order is unknown
-    // until then.
+    // After an outage, publish nothing until all overdue schedules have been queued, because only then is
+    // their order known.
     const isReady = !(catchesUp && isBehind()) && (this.#choose(nowMs) || !catchesUp);
     this.#workedMs = clock.nowMs();
     if (isReady) this.#propose(catchesUp && this.#queues.size > 0 ? 0 : nowMs);
@@ -175,8 +185,8 @@ export class ScheduleKeeper {
     submit({ kind: "recur", occurrences, ...(isOrdered && { delaysThroughMs }) }, ({ kind }) => {
       this.#isProposing = false;
       this.#workedMs = clock.nowMs();
-      // Pause all schedules after a rejection. Otherwise a schedule that becomes due just after disk space is
-      // freed would overtake those already waiting.
+      // If the command failed, for example on a full disk, pause all schedules. Otherwise a schedule that
+      // becomes due just after space is freed would overtake those already waiting.
       if (kind !== "done") this.#pausedUntilMs = this.#workedMs + RETRY_MS;
       for (const { number, dueMs } of occurrences) {
         const left = machine().schedules.byNumber(number);
@@ -215,8 +225,9 @@ export class ScheduleKeeper {
   }
 
   /**
-   * Fills the batch from the users' queues, round robin, until it is full or every queue is empty or rate
-   * limited. Returns false if the step ran out of time first.
+   * Selects due schedules for the next command, taking one from each user in turn. Stops when the command is
+   * full, or when every user is rate limited or has none left. Returns false if the time limit `STEP.ms` was
+   * reached first.
    */
   #choose(nowMs: number): boolean {
     const { clock } = this.#options;
@@ -233,7 +244,10 @@ export class ScheduleKeeper {
     return true;
   }
 
-  /** Processes the first schedule in a user's queue. Returns false if the user is over its rate limit. */
+  /**
+   * Takes a user's next due schedule, and either adds it to the next command or postpones it. Returns false
+   * if the user is over its rate limit.
+   */
   #takeTurn(queue: ScheduleQueue, nowMs: number): boolean {
     const { machine, freeQuotaOf } = this.#options;
     const { schedules, access } = machine();
@@ -256,8 +270,8 @@ export class ScheduleKeeper {
     if (!fitsQuota || schedules.exceedsBudget(due)) this.#fullTopics.add(topic);
     const times = this.#fullTopics.has(topic) ? null : this.#timesOf(due, nowMs);
     if (times === null) this.#retryLater(number, nowMs);
-    // Requeue the schedule under its last missed occurrence, but only once. Otherwise a schedule that fires
-    // faster than its user's rate limit would never reach the front.
+    // The schedule became due again while it waited, so move it back in the queue to its latest due time. Do
+    // that only once, or a schedule that fires faster than its user's rate limit would never be published.
     else if (times.lastMs > entry.dueMs && entry.foundMs < this.#resumedMs)
       queue.add({ number, dueMs: times.lastMs, foundMs: nowMs });
     else {
@@ -276,8 +290,8 @@ export class ScheduleKeeper {
   }
 
   /**
-   * Returns a schedule's last missed and next occurrence (see `Occurrence`), or `null` if they are not known
-   * yet.
+   * Returns when a schedule was last due and when it is due next, as of `nowMs` (see `Occurrence`). Returns
+   * `null` if the times must first be fetched from a peer.
    */
   #timesOf({ schedule, dueMs }: RepeatingPublish, nowMs: number): AdjacentOccurrences | null {
     if (!("cron" in schedule)) return { lastMs: lastOnGrid(dueMs, schedule.everyMs, nowMs), nextMs: 0 };
@@ -292,7 +306,10 @@ export class ScheduleKeeper {
     );
   }
 
-  /** Returns the rate limit account of the schedule's user, or `null` if the user has no rate limit. */
+  /**
+   * Returns the publish rate limiter of the user who owns the schedule, or `null` if that user has no rate
+   * limit.
+   */
   #accountOf(due: RepeatingPublish): UserAccount | null {
     const { access } = this.#options.machine();
     const { limits } = access.permissionsOf(identityIn(due.body), "");

@@ -1,14 +1,20 @@
-/** A priority queue of one user's due schedules, ordered by each schedule's last missed occurrence. */
+/**
+ * A priority queue of one user's recurring schedules that are waiting to publish, ordered by when each was
+ * last due.
+ */
 import { DueTimes } from "../../state-machine/due-times.js";
 
 export interface QueuedSchedule {
   readonly number: number;
   /**
-   * The schedule's last missed occurrence as of `foundMs`. It can only have increased since then, so it is
-   * rechecked only when the entry reaches the front of the queue.
+   * When the schedule was last due, as computed at `foundMs`. It is the queue's sort key. The true value can
+   * only have increased, so it is recomputed only when the entry reaches the front.
    */
   readonly dueMs: number;
-  /** When `dueMs` was computed, or 0 if `dueMs` is still the schedule's first missed occurrence. */
+  /**
+   * When `dueMs` was updated to the schedule's latest due time. It is 0 if `dueMs` is still the time at which
+   * the schedule first became due.
+   */
   readonly foundMs: number;
 }
 

@@ -22,7 +22,8 @@ export class AuthenticationQueue {
   #freeBytes = authenticationLimits.waitingBytesMax;
 
   /**
-   * `costMax` limits the total cost of running jobs, and `sourceCostMax` the cost per source. See
+   * Each authentication task has a cost, in a unit that the caller chooses. `costMax` limits the total cost
+   * of the tasks running at once, and `sourceCostMax` that of the tasks from one client address. See
    * `FairQueue`.
    */
   constructor(costMax: number, sourceCostMax?: number) {
@@ -35,7 +36,8 @@ export class AuthenticationQueue {
    */
   run<Result>(source: string, cost: number, heldBytes: number, task: () => Promise<Result>): Promise<Result> {
     const bytes = JOB_BYTES + heldBytes;
-    // Limit each source to the amount of memory that is still free, so that some is left for other sources.
+    // The waiting tasks of one client address may use no more memory than is still free, so that some is left
+    // for other addresses.
     if ((this.#bytes.get(source) ?? 0) + bytes > this.#freeBytes) throw tooManyAuthentications();
     this.#count(source, bytes);
     const start = (): Promise<Result> => {

@@ -127,8 +127,9 @@ class NodeAuthenticator implements OwnAuthenticator {
       );
     const latestMs = this.#clock.nowMs() + authenticationLimits.cookieMs;
     const expiresAtMs = Math.min(identity.expiresAtMs || latestMs, latestMs);
-    // Use the current revision of the access rules. A connection caches its identity, and a cookie with that
-    // old revision could count as logged out as soon as it is issued.
+    // Stamp the cookie with the current revision of the access rules, provided the identity is still valid.
+    // An identity cached by a connection has an older revision, with which the new cookie could count as
+    // already logged out.
     const revision = rules.admits(identity) ? rules.revision : identity.revision;
     const value = writeCookie({ ...identity, revision, expiresAtMs }, key);
     if (value.length <= authenticationLimits.cookieBytesMax) return { value, expiresAtMs };

@@ -36,8 +36,9 @@ export function clientAuthorities(listed: readonly X509Certificate[]): X509Certi
 }
 
 /**
- * Returns the roots that may be trusted unintentionally. If a listed intermediate's issuer is missing from
- * the list, it is unknown which root is above it, so those roots stay trusted for all their clients.
+ * Returns the root CAs in `listed` that may admit more clients than the operator intends. A root is normally
+ * not trusted if one of its intermediates is listed too. If an intermediate's direct issuer is missing from
+ * the list, its root cannot be identified, and stays trusted.
  */
 export function rootsInDoubt(listed: readonly X509Certificate[]): X509Certificate[] {
   const hasGap = intermediatesOf(listed).some((one) => !listed.some((above) => hasIssued(above, one)));

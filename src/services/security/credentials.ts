@@ -33,8 +33,9 @@ export type Credentials =
  */
 export interface Withdrawals {
   /**
-   * Fetches the issuer's keys if this node's copy is missing or stale, and returns a promise if the caller
-   * must wait. Used for an identity presented without its original token, as in a cookie.
+   * Refreshes the signing keys of the JWT issuer that authenticated `identity`, if this node's copy is
+   * missing or stale. Returns a promise if the caller must wait for them. Used when a client presents the
+   * identity without its original token, as in a cookie.
    */
   lookUpKey(identity: Identity): Promise<void> | null;
   isWithdrawn(identity: Identity): boolean;

@@ -38,7 +38,10 @@ export function sourceOf(address: string): string {
 export class GuessLimiter {
   readonly #clock: Clock;
   readonly #allowance: Allowance;
-  /** For each key, the monotonic time at which all its counted attempts will have expired. */
+  /**
+   * For each rate-limited user name and address, the monotonic time at which its failed login attempts will
+   * all have been forgotten. Each attempt moves that time `periodMs` later.
+   */
   readonly #lapseAtMs = createAuthCache<number>();
 
   constructor(clock: Clock, allowance = OF_PASSWORDS) {

@@ -79,8 +79,8 @@ function levelsOf(filter: string): string[] {
 const widest = (filter: string): string => (filter.includes("%") ? levelsOf(filter).join("/") : filter);
 
 /**
- * Replaces `%u` with a name that no literal level can equal, so that any filter that overlaps the result
- * overlaps this filter for every user.
+ * Turns an ACL pattern into the topic filter of an arbitrary user, by replacing `%u` with a name that appears
+ * in no real filter. A filter that overlaps the result therefore overlaps the pattern for every user.
  */
 function ofAnyUser(filter: string): string {
   return widest(filter.replace(PLACEHOLDER, (found) => (found === "%u" ? "\0" : found)));
@@ -194,8 +194,8 @@ export class AclTranslation {
   #grantUnlessDenied(to: string, rule: AclRule, denies: readonly AclRule[]): void {
     const limiting = this.#limiting(rule, denies);
     if (limiting.length === 0) this.#grant(to, rule);
-    // Report the omission unless a deny line covers the whole rule, in which case it allowed nothing in
-    // mosquitto either.
+    // Grants cannot express exceptions, so an ACL rule that overlaps a deny line is not imported. Report
+    // that, unless the deny line covers the whole rule, which then allowed nothing in mosquitto either.
     else if (!limiting.some(({ filter }) => covers(filter, rule.filter))) this.#leaveOut(to, rule, limiting);
   }
 
@@ -244,15 +244,15 @@ export class AclTranslation {
   }
 
   /**
-   * Handles a pattern that a deny line restricts for all users. Reports one difference instead of one per
-   * user.
+   * Handles a mosquitto `pattern` line that overlaps a deny line for every user, and so cannot be imported.
+   * The omission is reported once instead of once per user.
    */
   #patternLimitedForAll(rule: AclRule, patternDenies: readonly AclRule[], users: readonly string[]): void {
     const ofUsers = users.flatMap((subject) => this.#limiting(rule, this.#deniesOf(subject)));
     if (!patternDenies.some(({ filter }) => covers(filter, rule.filter)))
       this.#leaveOut(USERS, rule, [...patternDenies, ...ofUsers]);
-    // Evaluate anonymous clients and names containing / separately, because the deny line may not apply to
-    // them.
+    // A deny pattern may not apply to anonymous clients or to user names that contain a slash, so translate
+    // the ACL rule for each of them separately.
     for (const subject of [ANONYMOUS, ...this.#withSlash])
       if (this.#subjects.has(subject)) this.#patternFor(subject, rule);
   }

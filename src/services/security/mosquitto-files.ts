@@ -229,7 +229,10 @@ function aclReader({ topics, patterns }: Acl, found: Findings): LineReader {
   };
 }
 
-/** Parses the text after the keyword `topic` or `pattern`. Returns the rule, or an error message. */
+/**
+ * Parses the rest of a `topic` or `pattern` line in a mosquitto ACL file, such as `read sensors/#`. Returns
+ * its permissions and topic filter, or an error message.
+ */
 function ruleOf(text: string, isPattern: boolean): Omit<AclRule, "line"> | string {
   const [word, tail] = firstWord(text);
   // Reject a line such as `topic read`. mosquitto would treat "read" as the topic, but the line is probably

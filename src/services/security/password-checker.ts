@@ -20,8 +20,8 @@ import {
 } from "./passwords.js";
 
 /**
- * The estimated amount of work sent to the hashing thread in advance, so that it does not wait for the event
- * loop between cheap hashes.
+ * How much work may be queued on the password hashing thread, in estimated hashing time. Queuing several
+ * cheap hashes at once keeps the thread from waiting for the event loop between them.
  */
 const AHEAD_MS = 50;
 /** The longest user name that is used directly in a rate limiting key. Longer names are hashed. */

@@ -190,8 +190,9 @@ function clientAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
 }
 
 /**
- * Calls `look` several times after each file system event on the files or their directories, and rarely
- * otherwise. If events are unavailable, it always polls at the full rate.
+ * Calls `look` whenever the files in `paths` should be checked for changes. After a file system event, it
+ * does so several times, `limits.certificateLookMs` apart, and otherwise only rarely. If events are
+ * unavailable, it always polls at that interval.
  */
 function lookAfterChanges(clock: Clock, paths: readonly string[], look: () => void): Cancel {
   let looks = 0;

@@ -8,8 +8,9 @@ import type { BridgeLink } from "./link.js";
 import { QUEUED_AT_ONCE } from "./replay.js";
 
 /**
- * The maximum time spent pinging to detect the end of the backlog. A limit is needed because a busy
- * connection never looks idle and some brokers do not respond to a ping.
+ * How long a newly connected bridge keeps pinging the remote broker to find out whether all messages queued
+ * there have arrived. A limit is needed because a busy connection never looks idle and some brokers do not
+ * respond to a ping.
  */
 const PINGING_MS_MAX = 10_000;
 
@@ -32,7 +33,8 @@ export class BacklogDetector {
   }
 
   /**
-   * Returns whether the message just received is part of the backlog. Must be called for every incoming
+   * Returns whether the message just received counts as queued at the remote broker while the bridge was
+   * disconnected. `wasQueued` is true if it arrived before the SUBACK. Must be called for every incoming
    * message.
    */
   includes(wasQueued: boolean): boolean {
@@ -43,8 +45,8 @@ export class BacklogDetector {
   }
 
   /**
-   * Starts detecting the end of the backlog. Call this after subscribing and before sending the first
-   * message.
+   * Starts pinging the remote broker to detect when it has delivered all messages that it had queued for the
+   * bridge. Call this after subscribing and before sending the first message.
    */
   subscribed(): void {
     this.#endsMs = this.#link.ping === undefined ? 0 : this.#clock.monotonicMs() + PINGING_MS_MAX;
@@ -52,8 +54,9 @@ export class BacklogDetector {
   }
 
   /**
-   * Pings the remote broker and ends the backlog when it responds. Pings again if many messages were in
-   * flight, because a broker withholds the rest of a long queue while its in-flight window is full.
+   * Pings the remote broker, and takes its response to mean that all its queued messages have arrived. If
+   * many messages were in flight, pings again instead, because a broker withholds the rest of a long queue
+   * while its in-flight window is full.
    */
   #ping(): void {
     this.#sincePing = this.#unacknowledged();

@@ -59,9 +59,9 @@ interface Connection {
   /** A description of any problem with the connection's subscriptions, or "" if there is none. */
   problem: string;
   /**
-   * Whether this connection's "linked" report is committed, which proves that no other process had claimed
-   * the bridge when it connected. Nothing is sent before that. Otherwise a deposed leader could take over the
-   * MQTT session and send old values after its successor's newer ones.
+   * Whether this connection has been recorded in the Raft log. That proves that no other process had taken
+   * over the bridge when it connected. No message is forwarded until then. Otherwise a deposed leader could
+   * take over the MQTT session and send old values after its successor's newer ones.
    */
   isAnnounced: boolean;
 }
@@ -142,7 +142,8 @@ class Bridge implements Running {
     if (this.#settings === null || settings.destination !== this.#destination) {
       this.#disconnect();
       this.#hasNewFilters = this.#settings !== null;
-      // After a leader change, the count of received messages is the only evidence of an earlier session.
+      // A new leader does not know whether the bridge had a session at the remote broker. Assume that it did
+      // if the bridge has ever received a message.
       this.#hadSession = this.#settings === null && consumer.counts.received > 0;
       this.#rateEstimate = { rate: 0, untilMs: 0 };
       this.#destination = settings.destination;
@@ -165,8 +166,8 @@ class Bridge implements Running {
     // Wait for pending acknowledgements before using a new connection. Jobs that were released when the
     // bridge was paused must be sent before later jobs.
     if (outbound === undefined || (!isAnnounced && !this.#acks.isEmpty)) return;
-    // Release all open jobs if they are out of order, which can happen when later jobs were leased while
-    // earlier ones were being released.
+    // Give back all leased messages if sending them would break their order. That can happen when later
+    // messages were leased while earlier ones were being given back.
     if (!isAnnounced && consumer.hasJobOutOfTurn()) this.#giveBack(consumer);
     else if (!isAnnounced || consumer.link === null) void this.#announce(connection);
     if (isAnnounced) outbound.look();
@@ -271,7 +272,8 @@ class Bridge implements Running {
   }
 
   /**
-   * Temporarily limits the send rate to a fraction of `peak`, and returns an explanation for the operator.
+   * Temporarily slows the bridge to a fraction of `peak`, the most messages that the remote broker accepted
+   * in one second. Returns an explanation for the operator.
    */
   #slowDown(peak: number): string {
     const rate = Math.max(1, Math.floor(SLOWDOWN_RATIO * peak));

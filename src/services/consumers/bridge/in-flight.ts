@@ -27,9 +27,9 @@ interface Sent<Item> {
 }
 
 /**
- * The minimum wait before and after the ping that checks for discarded messages (longer on a slow
- * connection). A message that the remote broker has read but not acknowledged after both waits counts as
- * discarded.
+ * The delay used to detect that the remote broker silently discards messages. When a PUBACK is missing, the
+ * bridge waits this long, pings, and waits this long again after the response. A message that is still
+ * unacknowledged counts as discarded. The waits are longer on a slow connection.
  */
 const DISCARD_MS = 1_000;
 /** The peak rate, in messages per second, below which a missing PUBACK is not attributed to rate limiting. */

@@ -92,8 +92,8 @@ export class Inbound {
     const comesOnce = message !== null && "qos" in message && message.qos === 0;
     if (consumer === undefined || (this.#cancelNoCapacity !== null && !comesOnce)) return;
     const waiting: Waiting = { acknowledge, isDone: false, onceTo: comesOnce ? message.topic : null };
-    // Stop tracking messages once one was rejected for lack of capacity. That message is never acknowledged,
-    // so later ones would pile up behind it in `#waiting`.
+    // Once the cluster has had no capacity for an incoming message, stop queuing acknowledgements. That
+    // message is never acknowledged, so later ones would pile up behind it in `#waiting`.
     if (this.#cancelNoCapacity === null) this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, message);
     if (command === null) this.#done(waiting);

@@ -32,8 +32,9 @@ export class Notifier {
   tell(settings: BridgeSettings, isUp: boolean): void {
     const topic = notificationTopicOf(settings);
     if (settings.notifications === "off" || (this.#last?.topic === topic && this.#last.isUp === isUp)) return;
-    // Publish nothing for a bridge that was created paused and has never run. It has no state to report, and
-    // an import recognizes it by its zero counters.
+    // Publish nothing for a bridge that was created paused and has never run. It has no connection state to
+    // report. A notification would also raise its message counters, and importing bridges relies on them
+    // being zero to recognize such a bridge.
     const consumer = this.#parts.machine().consumers.byNumber(this.#consumer);
     if (!isUp && this.#last === null && consumer?.isPaused && consumer.counts.received === 0) return;
     const isCommitting = this.#pending.size > 0;
@@ -43,9 +44,9 @@ export class Notifier {
   }
 
   /**
-   * Stops publishing notifications. If the bridge was deleted, a final 0 is sent as an ordinary publish,
-   * because the bridge can no longer publish under its own name. Otherwise the next process to run the bridge
-   * reports its state.
+   * Stops publishing the bridge's connection state. If the bridge was deleted, publishes a final 0
+   * (disconnected) as an ordinary message, because a deleted bridge cannot be a publisher. Otherwise the next
+   * process to run the bridge publishes its state.
    */
   stop(isDeleted: boolean): void {
     this.#isStopped = true;

@@ -55,11 +55,14 @@ interface ActiveJob {
 interface Refused {
   readonly taken: ActiveJob;
   readonly reason: string;
-  /** The number of other jobs of the same topic that are still in progress. */
+  /** How many other messages of the rejected message's topic are still waiting to be sent or acknowledged. */
   left: number;
 }
 
-/** The maximum timer delay that `Throttle` compensates for by sending a burst. */
+/**
+ * When the rate limiter's timer fires late, the bridge catches up by sending a burst of messages. This is the
+ * most lost time that it makes up for.
+ */
 const BURST_MS = 10;
 /** The interval within which dropped and rejected messages are combined into a single status report. */
 const NOTE_MS = 1_000;
@@ -96,7 +99,10 @@ export class Outbound {
   #probe: ActiveJob | "wanted" | null;
   readonly #throttle: Throttle;
   readonly #refusals: Refusals;
-  /** The rejected jobs that are waiting for their topic's other jobs to finish, keyed by lane (topic id). */
+  /**
+   * The messages that the remote broker rejected, keyed by topic id. Each failure is reported only when no
+   * other message of its topic is waiting to be sent or acknowledged.
+   */
   readonly #refused = new Map<number, Refused>();
   #resend: Resend | null = null;
   #dropped = 0;
@@ -171,7 +177,8 @@ export class Outbound {
     const stopped = new Set(this.#refused.keys());
     const idle: ConsumerJob[] = [];
     const hasRefusals = !this.#refusals.isEmpty;
-    // Filter out jobs in progress first, at one lookup each, because every call scans thousands of them.
+    // Drop the jobs that are already being sent before sorting. There may be thousands on every call, and
+    // this costs only one lookup for each.
     const jobs = [...open].filter(({ number }) => hasRefusals || !this.#taken.has(number));
     // Sort by job number: a job that was leased again comes after later jobs in `open`, but must still block
     // them.
@@ -328,8 +335,9 @@ export class Outbound {
       this.#finish(taken, "dead", reason);
       return;
     }
-    // Hold back the topic's unsent jobs, unless this was a retry and nothing has been accepted in the
-    // meantime. In that case they are sent, to distinguish a bad message from an outage.
+    // Stop sending the later messages of the rejected message's topic. The exception is a rejected retry when
+    // the remote broker has accepted nothing in the meantime. Sending them then shows whether this message is
+    // bad or the broker rejects everything.
     const isRetry = (consumer.job(lease.number)?.reason ?? "") !== "";
     if (!isRetry || this.#refusals.isToBlame(lane)) this.#putBack(lane);
     const others = [...this.inFlight.sent.map((it) => it.item), ...this.#unsent()];

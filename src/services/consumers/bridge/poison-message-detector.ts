@@ -42,13 +42,15 @@ function attemptsOf({ settings }: Consumer): number {
 
 export class PoisonMessageDetector {
   /**
-   * The job that was in flight when the most recent connections closed. `untilProbe` is the number of further
-   * disconnects before another job is sent ahead of it as a test.
+   * Tracks the message (`job`) that is suspected of making the remote broker disconnect. `ends` counts the
+   * connections that closed while it was in flight. After `untilProbe` more, another message is sent ahead of
+   * it to test whether the broker accepts anything.
    */
   #suspect = { job: 0, ends: 0, probes: 0, untilProbe: 0, wasProbed: false };
   /**
-   * The ids of topics in which a message became a dead letter for causing disconnects. Further suspected jobs
-   * of these topics are deferred early, because the whole topic may be rejected.
+   * The ids of the topics in which a message became a dead letter for making the remote broker disconnect.
+   * The broker may reject the whole topic, so the bridge postpones its other messages after fewer
+   * disconnects.
    */
   readonly #topics = new Set<number>();
 
@@ -58,8 +60,9 @@ export class PoisonMessageDetector {
   }
 
   /**
-   * Records a disconnect with one job in flight. Returns the acknowledgement that fails the job or makes it a
-   * dead letter, or `null` if the job stays leased.
+   * Records that the remote broker disconnected while exactly one message was awaiting a PUBACK. Returns the
+   * acknowledgement to submit for that message, which marks it as failed or makes it a dead letter. Returns
+   * `null` if the bridge should simply send it again.
    */
   endedOn(consumer: Consumer, hangUp: HangUp): JobAcknowledgement | null {
     const { lease, lane, hasDelivered } = hangUp;
@@ -89,8 +92,9 @@ export class PoisonMessageDetector {
   }
 
   /**
-   * Returns the probe (a test with another job) that a new connection should start with, or `null`. After a
-   * failed probe, the next connection tries the suspected job itself, in case the outage is over.
+   * Decides whether a new connection should first test the remote broker with a message other than the one
+   * suspected of causing disconnects. Returns `null` if not. After a failed test, the next connection tries
+   * the suspected message itself, in case the outage is over.
    */
   toProbe(): Probing | null {
     const { job, probes, untilProbe, wasProbed } = this.#suspect;

@@ -1,9 +1,9 @@
 /**
  * Tracks, for one bridge connection, the topics whose messages the remote broker rejects in a PUBACK.
  *
- * The state machine defers a rejected job, blocks its topic, and decides whether the failure counts as an
- * attempt. The connection has two more facts for that decision: whether a later message of the same topic was
- * accepted, and whether the whole topic is being rejected.
+ * The state machine postpones a rejected message and the rest of its topic. It also decides whether the
+ * rejection uses up one of the message's delivery attempts. This file adds two facts to that decision:
+ * whether a later message of the same topic was accepted, and whether the whole topic is being rejected.
  */
 import type { Clock } from "../../../base/runtime/clock.js";
 import type { ConsumerJob } from "../../../state-machine/consumers/consumer-view.js";
@@ -12,17 +12,19 @@ type JobRef = Pick<ConsumerJob, "number" | "lane">;
 
 interface Refusal {
   /**
-   * The number of the topic's most recently rejected job. `acceptedBefore` is how many messages the
-   * connection had delivered when that job was first rejected.
+   * The job number of the last message that the remote broker rejected on this topic. `acceptedBefore` is how
+   * many messages it had accepted on this connection when it first rejected that one.
    */
   job: number;
   acceptedBefore: number;
   isBlamed: boolean;
-  /** The number of consecutive earlier jobs of this topic that became dead letters. */
+  /**
+   * How many messages of this topic in a row became dead letters before the one that is now being rejected.
+   */
   deaths: number;
   /**
-   * The numbers of later jobs of this topic that the remote broker accepted. They are resent only if an
-   * earlier job is accepted after them.
+   * The job numbers of this topic's messages that the remote broker accepted after rejecting an earlier one.
+   * If it accepts the earlier one on a retry, they are sent again to restore the order.
    */
   readonly arrived: Set<number>;
 }
@@ -56,8 +58,8 @@ export class Refusals {
   }
 
   /**
-   * Records that the remote broker accepted a message. Pass `lane` for a job that was accepted in order, to
-   * clear its topic's rejection state.
+   * Records that the remote broker accepted a message. If the message was next in its topic's order, pass the
+   * topic id as `lane`, so that the topic's earlier rejections are forgotten.
    */
   accepted(lane?: number): void {
     this.#accepted += 1;
@@ -66,13 +68,19 @@ export class Refusals {
     if (lane !== undefined) this.#topics.delete(lane);
   }
 
-  /** Records that a job was accepted although an earlier job of the same topic was rejected. */
+  /**
+   * Records that the remote broker accepted a message although it had rejected an earlier message of the same
+   * topic.
+   */
   overtook({ number, lane }: JobRef): void {
     this.accepted();
     this.#topics.get(lane)?.arrived.add(number);
   }
 
-  /** Returns whether the remote broker has already accepted jobs that follow the topic's rejected job. */
+  /**
+   * Returns whether the remote broker rejected a message of a topic but accepted later ones. `lane` is the
+   * topic id.
+   */
   isOvertaken(lane: number): boolean {
     return (this.#topics.get(lane)?.arrived.size ?? 0) > 0;
   }
@@ -88,7 +96,10 @@ export class Refusals {
     return true;
   }
 
-  /** Records that a job was rejected, and returns whether it should become a dead letter without a retry. */
+  /**
+   * Records that the remote broker rejected a message. Returns true if the broker seems to reject the whole
+   * topic, in which case the message should become a dead letter without a retry.
+   */
   refused({ number, lane }: JobRef): boolean {
     const first = { job: number, acceptedBefore: this.#accepted, isBlamed: false };
     const refusal = this.#topics.get(lane) ?? { ...first, deaths: 0, arrived: new Set() };
@@ -117,8 +128,8 @@ export class Refusals {
   }
 
   /**
-   * Returns whether the topic's latest rejection counts as an attempt (see `isToBlame`), and records it if
-   * so.
+   * Returns whether the remote broker's latest rejection on a topic uses up one of the message's delivery
+   * attempts (see `isToBlame`), and records it if so. `lane` is the topic id.
    */
   blame(lane: number): boolean {
     const refusal = this.isToBlame(lane) && this.#topics.get(lane);

@@ -14,8 +14,9 @@ import type { LinkMessage, LinkTerms } from "./link.js";
 const GAP_MS = 2_000;
 const REPLAY_MS_MAX = 60_000;
 /**
- * The minimum number of queued messages that a broker is assumed to send at once. If this many arrived before
- * the SUBACK, more queued messages may be interleaved with the resent retained messages.
+ * When a bridge reconnects, the remote broker is assumed to send at least this many of its queued messages
+ * before the SUBACK. If fewer arrive, its queue is empty. Otherwise more may follow, mixed with the retained
+ * messages that subscribing triggers.
  */
 export const QUEUED_AT_ONCE = 10;
 const QUEUED_CACHED_MAX = 1_024;
@@ -26,8 +27,8 @@ function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
 
 export class Replay {
   /**
-   * Whether the remote broker has sent a retained message that is already stored here, which shows that it
-   * has not lost its data.
+   * Whether the remote broker has sent a retained message that this cluster already stores. That shows that
+   * the remote broker has not lost its retained messages.
    */
   hasKnownCopy = false;
   /** Whether the message last passed to `judge` may be a resent copy of a retained message. */
@@ -35,8 +36,8 @@ export class Replay {
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
   /**
-   * The first position that had not been forwarded when the connection began. The unsent range ends at
-   * `#head`.
+   * The position of the oldest local message that the bridge had not yet forwarded when it connected. `#head`
+   * is the position of the newest local message at that time.
    */
   readonly #unsentFrom: number;
   readonly #head: number;
@@ -45,8 +46,9 @@ export class Replay {
   /** The local topics for which a retained message has already arrived on this connection. */
   readonly #seen = new Set<string>();
   /**
-   * The newest retained payload per topic among the messages queued in the remote session. They are cached
-   * because they may not be committed yet when the subscription delivers copies of them.
+   * Maps each topic to the last retained payload that the remote broker delivered from its offline queue.
+   * Subscribing makes the broker send the same message again, perhaps before the first copy is committed
+   * here. This map lets the duplicate be recognized anyway.
    */
   readonly #queued = new Map<string, Uint8Array>();
   #queuedCount = 0;
@@ -94,7 +96,8 @@ export class Replay {
     const local = machine().topics.byName(topic);
     const position = ours?.position ?? local?.newestPosition ?? 0;
     const isWaiting = local !== undefined && position >= consumer.oldestOf(local.id);
-    // Accept the message as new: it may be a reply to a message sent on this connection.
+    // This topic was published to locally after the bridge connected. The incoming message may be a reply to
+    // that, so store it as new.
     if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
     // An empty payload is never a resent copy, because brokers do not retain empty messages (MQTT-3.3.1-7).
     const mayBeKnown = mayBeCopy && payload.length > 0 && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);

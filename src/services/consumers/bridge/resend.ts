@@ -20,9 +20,11 @@ export class Resend {
   #places: RetainedRef[];
 
   /**
-   * Collects the retained messages to resend. Excludes messages that will still be sent as regular jobs, and
-   * incoming messages that arrived after position `head` or would be sent to a different remote topic than
-   * they came from.
+   * Collects the retained messages to resend to the remote broker. `head` is the position of the newest local
+   * message when the bridge connected.
+   *
+   * Messages that the bridge has yet to forward anyway are left out. A message that came from the remote
+   * broker is left out if it is newer than `head`, or if it would go back to a different remote topic.
    */
   constructor(parts: ConsumerParts, consumer: Consumer, topics: TopicMap, head: number) {
     const unsent = unsentFrom(consumer, Number.POSITIVE_INFINITY);

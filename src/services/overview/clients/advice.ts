@@ -186,8 +186,8 @@ export function mostRelevantEvent<Event extends RecordedClientEvent>(
 }
 
 /**
- * The number of disconnects with the same cause at which a client counts as being in a reconnect loop. The
- * time since the last disconnect and the average interval must both be within `LOOP_MS`.
+ * A client is diagnosed as being in a reconnect loop after this many disconnects with the same cause. The
+ * last one must be at most `LOOP_MS` ago, and on average they must be at most `LOOP_MS` apart.
  */
 const LOOP_COUNT = 3;
 const LOOP_MS = 5 * 60_000;

@@ -21,8 +21,8 @@ export interface ClientHistory extends Pick<ClientName, "id" | "edge"> {
 interface StoredHistory extends ClientHistory {
   events: RecordedClientEvent[];
   /**
-   * The client's origin: its host, with its user or failure cause. Eviction starts with the sources that use
-   * the most memory.
+   * A key that groups clients for cache eviction. It combines the client's host with its user name, or with
+   * the reason why it was rejected. The groups that use the most memory are evicted first.
    */
   source: string;
   bytes: number;
@@ -47,7 +47,9 @@ const EVENT_BYTES = 200;
  */
 const EVICTION_RATIO = 1 / 32;
 /**
- * The granularity, as a fraction of the cache size, at which eviction compares the memory usage of sources.
+ * When the cache of client events is full, the groups of clients (see `source`) that use the most memory are
+ * evicted first. For that comparison, their sizes are rounded down to a multiple of this fraction of the
+ * cache.
  */
 const SOURCE_STEP_RATIO = 1 / 64;
 const UNAUTHENTICATED_RATIO = 1 / 4;
@@ -99,8 +101,8 @@ class HistoryCache {
   }
 
   /**
-   * Evicts the oldest histories of the sources that use the most memory, so that a connection storm from one
-   * address evicts only its own entries.
+   * Frees memory by dropping clients' event histories. It drops the oldest histories from the client hosts
+   * that use the most memory, so that a connection storm from one address evicts only its own entries.
    */
   #evict(): void {
     const newerBytes = new Map<string, number>();
@@ -177,8 +179,9 @@ export class ClientEvents {
     const history = admitted ??
       this.#unauthenticated.take(key) ?? { id, edge, named, events: [], source: "", bytes: 0 };
     const isAdmitted = named && happening.kind !== "connect_refused";
-    // Keep a known client's source when a connection with its id is rejected. Otherwise its history could be
-    // evicted along with the entries of the rejected sender.
+    // `source` groups clients for cache eviction. A rejected connection must not change it for a client that
+    // has connected before. Otherwise anyone using that client's id could get its history evicted along with
+    // their own entries.
     if (isAdmitted) history.source = `${edge} ${host} ${user}`;
     else if (admitted === undefined) history.source = `${host} ${happening.cause ?? happening.code}`;
     history.events = withEvent(history.events, this.#eventOf(client, happening), host);

@@ -75,8 +75,8 @@ export class ClientFinder {
     const found = new Map<string, NodeRow>();
     for (const row of [...sessions, ...rowsByNode(first.responses)]) keepLatest(found, row);
     const candidates = [...found.values()].sort(orderOf(search));
-    // Query all nodes again for the disconnected MQTT clients: another node may have more recent information
-    // that did not match the search.
+    // Ask all nodes about each MQTT client that appears to be disconnected, this time by id. Another node may
+    // have newer information that it left out because it did not match the search.
     const unsure = candidates.filter(({ edge, state }) => edge === "mqtt" && state !== "connected");
     const ids = unsure.slice(0, search.limit).map(({ id }) => id);
     const second = await this.#rows.atAll(ids, ids.length === 0 ? [] : [...first.responses.keys()]);

@@ -92,8 +92,8 @@ export class NodeClients {
   }
 
   /**
-   * Returns the sorted client keys greater than `after`. The result includes at least the first `limit` of
-   * them.
+   * Returns one page of the keys of the clients connected to `processes`, sorted and starting after
+   * `asked.after`. Each process contributes up to `asked.limit` keys, so the result may be longer than that.
    */
   async keys(asked: KeysAfter, processes: Set<string>): Promise<string[]> {
     return [...new Set((await responsesOf(this.#keys, asked, processes)).flat())].sort();
@@ -159,8 +159,8 @@ export class NodeClients {
 
   async #ownFigures(asked: Figure): Promise<Columns> {
     const lags = asked === "lag" ? await this.#sources.lags.ofConnections() : null;
-    // Convert counts to rates (in hundredths), because the counts of different workers cover different
-    // periods.
+    // Convert message and byte counts to rates, because each worker process has counted for a different
+    // length of time. The factor 100 preserves two decimals when rounding.
     const scale = 100 / this.#sources.meters.seconds;
     const found: Columns = { keys: [], values: [] };
     await systemScheduler.each(this.#own(true), (client) => {

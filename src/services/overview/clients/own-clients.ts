@@ -35,7 +35,7 @@ export interface OwnSources {
   readonly meters: Meters;
   readonly lags: Pick<Lags, "ofConnections">;
   readonly sessionOf: (clientId: string) => Session | undefined;
-  /** Converts log time, in which session timestamps are stored, to wall-clock time. */
+  /** Converts a session's timestamp from the cluster's replicated clock to wall-clock time. */
   readonly dateOf: (timeMs: number) => number;
 }
 

@@ -38,8 +38,8 @@ interface Cached {
 /** The keyed hashes that identify one authentication attempt for caching and rate limiting. */
 interface Attempt {
   /**
-   * The cache key. It is a hash of all request fields, because the service may base its decision on any of
-   * them.
+   * The key under which the login service's response is cached. It is a hash of all fields of the login
+   * request, because the service may base its decision on any of them.
    */
   readonly key: string;
   /**
@@ -49,7 +49,10 @@ interface Attempt {
   readonly secret: string;
   /** The rate limiting key in `guesses`: a hash of the source address and user name. */
   readonly guesser: string;
-  /** The rate limiter for this kind of secret, or `null` if it is not rate limited. */
+  /**
+   * The limiter that counts this login if it fails, or `null` if it is exempt. Passwords and tokens have
+   * separate limiters.
+   */
   readonly guesses: GuessLimiter | null;
 }
 
@@ -153,11 +156,11 @@ export class LoginService implements Verdicts {
     const [counted = ""] = (password || token).split("\0", 1);
     if (counted.trim().length < authenticationLimits.unguessableLength)
       return token === "" ? this.#passwords : this.#tokens;
-    // Do not rate limit long secrets without a user name, or one attacker could use up the attempts of all
-    // clients behind the same proxy.
+    // A secret this long cannot be guessed. Do not rate limit it if there is no user name, or one attacker
+    // could use up the login attempts of all clients behind the same proxy.
     if (user === "") return null;
-    // Use the rate limit for tokens. A fleet may share one user name and send tokens as passwords, and a few
-    // expired tokens must not lock out the rest.
+    // Rate limit a long password as a token. A fleet of devices may share one user name and send tokens as
+    // passwords, and a few expired tokens must not lock out the rest.
     return this.#tokens;
   }
 

@@ -1,6 +1,6 @@
 /**
- * Turns a login service's results into client identities. They are valid only once the replicated access
- * rules record that the cluster uses a login service.
+ * Authenticates clients through an external login service. It first records in the replicated access rules
+ * that such a service is in use, because the cluster does not accept the service's users before that.
  */
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import type { Identity } from "../../../base/access/model.js";
@@ -33,8 +33,8 @@ export class ServiceAuthenticator {
     this.#verdicts = verdicts;
     this.#broker = broker;
     this.#log = new RateLimitedLog(logger, clock);
-    // Announce the login service without waiting for a client. Until then, nodes without one require no
-    // authentication.
+    // Record in the replicated state that a login service is in use, without waiting for the first login.
+    // Until that is recorded, nodes that have no login service configured require no authentication.
     this.#stopTrying = clock.every(RETRY_MS, () => void this.announce());
   }
 

@@ -14,10 +14,14 @@ export interface UsageReport {
   /** The revision of the access rules from which `limits` was taken. */
   readonly revision: number;
   readonly held: Counts;
-  /** The connections and subscriptions requested by each waiting client, in arrival order. */
+  /**
+   * The connections and subscriptions that the user's clients are waiting to open on this process. There is
+   * one entry per waiting client, in arrival order.
+   */
   readonly wanted: readonly Counts[];
   /**
-   * The cost of the publishes since the last report, as the time that they take at the user's rate limits.
+   * How much of its rate limit the user has consumed on this process since the previous report, expressed as
+   * time. For example, 50 publishes at a limit of 100 per second are 500 ms.
    */
   readonly spentMs: number;
 }
@@ -25,9 +29,14 @@ export interface UsageReport {
 export interface UsageResponse {
   /** The connections and subscriptions that the user holds or has reserved on the node's other processes. */
   readonly elsewhere: Counts;
-  /** The time until the user's rate limit has caught up with its publishes on all processes. */
+  /**
+   * How far the user's publishes on all of the node's processes are ahead of its rate limit. It is the time
+   * without publishes after which the user has its full allowance again.
+   */
   readonly debtMs: number;
-  /** The number of processes whose publishes contributed to `debtMs`. */
+  /**
+   * The number of processes on which the user has published since it last had its full rate limit allowance.
+   */
   readonly spenders: number;
 }
 
@@ -53,15 +62,19 @@ export class UsageLedger {
   readonly #entries = new Map<string, Entry>();
   #sweepAt = ACCOUNTS_CACHED;
 
-  /** The usage reported by a process is counted until `isAlive` returns false for that process. */
+  /**
+   * `isAlive` tells whether a process is still running. The connections and subscriptions on a dead process
+   * no longer count against their users' limits.
+   */
   constructor(clock: Clock, isAlive: (process: string) => boolean) {
     this.#clock = clock;
     this.#isAlive = isAlive;
   }
 
   /**
-   * Records a process's report and returns the user's usage on the other processes. Requested capacity stays
-   * reserved until the process reports again, so two processes cannot both take the last slot.
+   * Records a user's connections, subscriptions and publishes on one process, and returns its usage on the
+   * others. Slots for waiting clients stay reserved until the process reports again, so two processes cannot
+   * both take the last one.
    */
   take(process: string, report: UsageReport): UsageResponse {
     const entry = this.#entryOf(report);
@@ -100,9 +113,11 @@ export class UsageLedger {
   }
 
   /**
-   * Charges the reported publishes to the user's rate limit and returns the accumulated delay. As in
-   * `Account`, a rate change resets the delay. Processes learn of a new rate at different times, so reports
-   * with an outdated rate are ignored.
+   * Counts a process's publishes against the user's rate limit. Returns how far the user is now ahead of that
+   * limit, in milliseconds.
+   *
+   * As in `UserAccount`, changing the limit resets that to 0. Processes learn of a new limit at different
+   * times, so reports based on an outdated one are ignored.
    */
   #charge(entry: Entry, process: string, { limits, revision, spentMs }: UsageReport): number {
     if (!hasSameRates(limits, entry.limits)) {
