@@ -1,7 +1,9 @@
 /**
- * Performs membership changes, one at a time. Any node accepts a request and forwards it to the leader. The
- * leader also keeps the members' addresses and data directory tags up to date, and promotes learners that
- * have caught up.
+ * Adds, promotes and removes members of the Raft cluster, one change at a time. Any node accepts such a
+ * request and forwards it to the leader.
+ *
+ * The leader also makes some changes on its own. It promotes learners that have caught up, and records each
+ * member's current address and the random id of its data directory.
  */
 
 import { ClusterError } from "./base/errors.js";
@@ -26,7 +28,10 @@ export interface MetPeer {
 export interface MemberChangesOptions {
   readonly id: NodeId;
   readonly calls: Calls;
-  /** The Raft election timeout. A request is retried for at least five times this long. */
+  /**
+   * The Raft election timeout. A request to change the membership is retried for at least five times this
+   * long, so that it outlasts an election.
+   */
   readonly electionMs?: number;
   readonly membership: RaftMembership;
   readonly status: () => CoreStatus;
@@ -37,8 +42,8 @@ export interface MemberChangesOptions {
   readonly propose: (change: MembershipChange) => LogIndex | null;
   readonly transferLeader: (to: NodeId) => void;
   /**
-   * Returns the address and data directory tag that a member (or this node) reported for itself, or
-   * `undefined` before its first handshake.
+   * Returns the address of member `id` and the random id of its data directory, as the member stated them
+   * when it connected. Returns `undefined` if it has not connected yet. `id` may also be this node.
    */
   readonly met: (id: NodeId) => MetPeer | undefined;
   /**
@@ -127,8 +132,8 @@ export class MemberChanges {
    * Transfers leadership to `to`, or to the most up-to-date voter if `to` is "". Returns the new leader's id.
    * Rejects with `transfer_failed` or `member_unknown`.
    *
-   * If `waits` is true, retries while the successor is starting or lagging. The Raft engine ignores a
-   * transfer until the successor has applied the latest membership change.
+   * A transfer can fail while the target node is starting or lagging, because that node must first apply the
+   * latest membership change. Pass `waits` to retry in that case.
    */
   async transfer(to: NodeId | "", waits = false): Promise<NodeId> {
     const { params } = await this.#onLeader(
@@ -141,8 +146,9 @@ export class MemberChanges {
   }
 
   /**
-   * Settles the pending membership change once the log is applied up to its index. `change` is the membership
-   * change in entry `index`, if any.
+   * Called when this node has applied the log up to `index`. If that reaches the membership change that this
+   * node proposed, tells the waiting caller whether it took effect. `change` is the membership change in
+   * entry `index`, if any.
    */
   applied(index: LogIndex, change: MembershipChange | null): void {
     if (this.#pending === null || index < this.#pending.index) return;
@@ -166,8 +172,8 @@ export class MemberChanges {
   }
 
   /**
-   * Whether cluster bootstrap is complete: every member's data directory tag is recorded and replicated to
-   * all members. It can be true only on the leader.
+   * Whether a new cluster has finished bootstrapping. That is so once the log records the random id of every
+   * member's data directory, and all members have those entries. It can be true only on the leader.
    */
   get isFounded(): boolean {
     const { status, membership } = this.#options;
@@ -177,7 +183,10 @@ export class MemberChanges {
     return members.every(([id, { tag }]) => tag !== "" && (progress.get(id)?.match ?? 0) >= applied);
   }
 
-  /** The ids of the members whose data directory tag is not recorded in the roster yet. */
+  /**
+   * The members for which the cluster has not yet recorded a data directory id. The leader records that
+   * random id after it first connects to the member.
+   */
   get unmet(): readonly NodeId[] {
     return Object.entries(this.#options.membership.roster.members)
       .filter(([, { tag }]) => tag === "")
@@ -196,15 +205,17 @@ export class MemberChanges {
       if (peer === null || id === own) continue;
       for (const to of members) {
         if (to === own || to === id || !isAlive(to)) continue;
-        // Ignore failures, because the call is repeated until the roster has the new address.
+        // Tell member `to` the new address of member `id`. Failures are ignored, because this is repeated
+        // until the replicated membership has that address.
         void calls.call(to, METHODS.moved, { id, peer }, { timeoutMs: ATTEMPT_MS }).catch(() => undefined);
       }
     }
   }
 
   /**
-   * Returns a member's current address if it differs from the one in the roster, and `null` otherwise. Also
-   * returns `null` for an unreachable member, which may have moved again.
+   * Returns the new address of member `id` if it has moved from the address in the replicated membership.
+   * Returns `null` if it has not moved. Also returns `null` if it is unreachable, because it may have moved
+   * again.
    */
   #movedTo(id: NodeId): string | null {
     const { membership, met, isAlive } = this.#options;
@@ -215,8 +226,9 @@ export class MemberChanges {
   }
 
   /**
-   * Returns a membership update for the first member whose data directory tag or new address is missing from
-   * the roster, or `null` if there is none.
+   * Returns a membership change that brings one member's record up to date, or `null` if all records are
+   * current. A record is outdated if the member's address has changed, or if the id of its data directory is
+   * still missing.
    */
   #dueUpdate(): MembershipChange | null {
     const { membership, met } = this.#options;
@@ -245,9 +257,12 @@ export class MemberChanges {
   }
 
   /**
-   * Runs an operation locally if this node is the leader, and otherwise calls the leader. Retries transient
-   * errors until the deadline. When a leadership transfer is retried, the `failedAt` parameter names the
-   * leader on which it failed.
+   * Runs a membership operation on the leader, and retries transient errors until a timeout. If this node is
+   * the leader, it calls `here`. Otherwise it sends the RPC `method` to the leader. `first` holds the
+   * parameters of the first attempt.
+   *
+   * With `waitsForSuccessor`, a failed leadership transfer is retried too. The retry gets an extra parameter,
+   * `failedAt`, with the id of the leader on which the transfer failed.
    */
   async #onLeader(
     method: string,
@@ -341,8 +356,9 @@ export class MemberChanges {
   }
 
   /**
-   * Commits a no-op update after a member's removal, so that a majority persists a commit index that covers
-   * the removal. The operator can then shut down the removed member, and the cluster still survives a crash.
+   * Makes sure that a majority has recorded on disk that a member's removal is committed. It does so by
+   * committing one more, no-op membership change, whose write also saves the commit index. The operator can
+   * then shut down the removed member, and the cluster still survives a crash.
    */
   async #makeRemovalDurable(): Promise<void> {
     const { id } = this.#options;
@@ -353,8 +369,9 @@ export class MemberChanges {
     this.#assertLeads();
     const { id, status, isAlive, monotonicMs, after, transferLeader } = this.#options;
     const { failedAt } = params;
-    // Choose a successor if the request names none. If the previous attempt timed out on another leader,
-    // leadership has moved after all, so this node must keep it.
+    // If the transfer request names no target, choose the most up-to-date voter. The exception is a retry of
+    // a transfer that timed out on another leader (`failedAt`). Leadership has then moved after all, so this
+    // node keeps it.
     const unnamed = (): NodeId => ((failedAt ?? id) === id ? this.#furthestVoter() : id);
     const to = params["id"] === "" ? unnamed() : idOf(params);
     if (to === id) return { params: { leaderId: id } };

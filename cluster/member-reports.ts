@@ -34,7 +34,8 @@ export class MemberReports {
   }
 
   /**
-   * Returns the leader's report on each member, keyed by node id. Rejects with `no_leader` or `call_timeout`.
+   * Asks the leader how far each member has replicated the log, and whether the member is reachable. Rejects
+   * with `no_leader` or `call_timeout`.
    */
   async ask(): Promise<ReadonlyMap<NodeId, MemberReport>> {
     const { status, calls } = this.#options;

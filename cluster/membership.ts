@@ -21,7 +21,10 @@ interface MembershipAtIndex {
   readonly confState: ConfState;
 }
 
-/** Returns the roster that results from a membership change, without modifying `roster`. */
+/**
+ * Applies a membership change to `roster`, the record of the cluster's current and removed members. Returns
+ * the result without modifying `roster`.
+ */
 export function rosterAfter(roster: Roster, change: MembershipChange): Roster {
   const { [change.id]: _before, ...others } = roster.members;
   if (change.kind === "remove") {
@@ -31,7 +34,10 @@ export function rosterAfter(roster: Roster, change: MembershipChange): Roster {
 }
 
 export class RaftMembership {
-  /** The successive memberships in log order. The first is the oldest that can still be queried. */
+  /**
+   * The recent Raft memberships, oldest first, each with the log index at which it took effect. The last is
+   * the current one.
+   */
   #history: MembershipAtIndex[] = [];
   readonly #addedAt = new Map<NodeId, LogIndex>();
 
@@ -54,8 +60,11 @@ export class RaftMembership {
   }
 
   /**
-   * Records the membership that takes effect at entry `index`. The roster is taken from `votes` if present,
-   * as in a snapshot, or else carried over. `change` is then applied to it.
+   * Records that the voters and learners in `votes` take effect at log entry `index`.
+   *
+   * The members' details, such as their addresses, are carried over from the previous membership, unless
+   * `votes` comes from a snapshot and has its own. `change`, if given, then updates the details of one
+   * member.
    */
   changed(index: LogIndex, votes: ConfState, change: MembershipChange | null = null): void {
     assertInvariant(index > (this.#history.at(-1)?.index ?? 0), "membership changes go forward");
@@ -115,10 +124,11 @@ export class RaftMembership {
 }
 
 /**
- * Returns whether to drop an outgoing message because no local snapshot includes its recipient as a member
- * yet. The Raft engine rejects a snapshot that does not list the receiving node, so a new member could not
- * install an older one. For a voter, only snapshot offers are dropped, so that elections never wait for a
- * snapshot to be written.
+ * Returns whether to drop a Raft message to a member that was added after this node's newest snapshot. That
+ * member could not install the snapshot, because the Raft engine rejects one that does not list the receiver.
+ *
+ * If the member is a voter, only messages that offer a snapshot are dropped. Elections thus never wait for a
+ * new snapshot to be written.
  */
 export function mustWaitForSnapshot(
   { to, snapshot }: PeerMessage,

@@ -66,8 +66,8 @@ export interface RaftNodeOptions {
   readonly isRestored?: boolean;
   readonly space?: Space | undefined;
   /**
-   * Returns the lowest log index that a non-member reader, such as an edge, still needs, or `null` if there
-   * is none.
+   * Returns the oldest log index still needed by processes that replicate from this node without being Raft
+   * members, or `null` if none needs any. Log compaction tries to keep the entries from that index on.
    */
   readonly readersNeedFrom?: () => LogIndex | null;
   /** The newest cluster version that the state machine supports. */
@@ -119,7 +119,9 @@ export interface NodeView extends CoreStatus {
 
 export class RaftNode {
   /**
-   * Proposes a batch to the leader, and returns whether it was appended or forwarded. See `RaftCore.propose`.
+   * Proposes an encoded batch of commands as one Raft log entry. A leader appends it, and a follower forwards
+   * it to the leader. Returns false if neither was possible. True does not guarantee a commit (see
+   * `RaftCore.propose`).
    */
   readonly propose: (payload: Uint8Array) => boolean;
   readonly clocks: WallClocks;
@@ -456,8 +458,8 @@ export class RaftNode {
   #send(message: PeerMessage): void {
     const { transport, group, snapshots } = this.#options;
     if (message.snapshot !== null) {
-      // Make sure that the offered snapshot gets written, because a newly bootstrapped cluster has none on
-      // disk yet.
+      // This message offers a snapshot to a follower, so make sure that the snapshot gets written to disk. A
+      // newly bootstrapped cluster has only its metadata so far.
       this.#keeper?.want(message.snapshot.index);
       this.#sender.offered(message.to, message.snapshot.index);
     }
@@ -558,8 +560,8 @@ export class RaftNode {
 /** The number of ticks between runs of the periodic membership and snapshot checks. */
 const MAINTENANCE_TICKS = 4;
 /**
- * The timer interval, in ticks, of a single-member cluster, which can tick less often. It is also the number
- * of regular ticks after startup before the timer may slow down.
+ * The factor by which the Raft timer slows down in a single-member cluster, which needs no heartbeats or
+ * elections. After startup, the timer first runs this many ticks at normal speed.
  */
 const IDLE_TICKS = 20;
 

@@ -1,8 +1,10 @@
 /**
- * Prevents a leader from committing its own removal, which it can inherit as an uncommitted entry from a
- * previous leader. The Raft engine does not handle this case. The leader would stop as the only node with the
- * commit on disk, and in a cluster of two voters the other would wait for its vote forever. Instead, the
- * leader commits nothing and transfers leadership, and its successor commits the removal.
+ * Prevents a leader from committing its own removal from the cluster. A new leader can inherit such an
+ * uncommitted entry from the previous one, and the Raft engine does not handle that case.
+ *
+ * If the leader committed the entry, it would shut down as the only node that knows of the commit. In a
+ * cluster of two voters, the other would then wait for its vote forever. So the leader commits nothing and
+ * transfers leadership, and the next leader commits the removal.
  */
 
 import { EntryKind, type Term } from "./base/types.js";

@@ -131,8 +131,8 @@ export interface CoreReady {
    */
   readonly committed: readonly RaftEntry[];
   /**
-   * The confirmed linearizable reads, identified by their context. Each may be served once its `index` is
-   * applied.
+   * The results of Raft ReadIndex requests. `context` is the request id that was passed to `readIndex`. The
+   * read may be served once this node has applied the log up to `index`.
    */
   readonly reads: readonly { readonly context: string; readonly index: LogIndex }[];
 }
@@ -216,8 +216,9 @@ export class RaftCore {
   }
 
   /**
-   * Whether this node is the leader and has applied all entries of previous leaders. It appends no commands
-   * until then, because those entries may change the clock that timestamps new ones.
+   * Whether this node is the leader and has applied all entries from earlier terms. A new leader appends no
+   * commands before that. It must timestamp each command with the cluster's replicated clock, which those
+   * earlier entries may adjust.
    */
   get isReadyLeader(): boolean {
     if (!this.isLeader) return false;
@@ -226,8 +227,9 @@ export class RaftCore {
   }
 
   /**
-   * Whether this node can append commands: it is the leader, has applied all entries of previous leaders, and
-   * knows the log time with which to timestamp new entries.
+   * Whether this node can append commands to the Raft log now. It must be the leader, and have applied all
+   * entries from earlier terms. It must also know the time on the cluster's replicated clock, to timestamp
+   * the new entries.
    */
   get canAppend(): boolean {
     return this.isReadyLeader && (this.#options.dating === undefined || this.logTime() !== null);
@@ -239,8 +241,9 @@ export class RaftCore {
   }
 
   /**
-   * Returns the current log time (the clock that timestamps entries). Returns `null` if the time is unknown
-   * or predates the latest leader, which may have reset it.
+   * Returns the current time on the cluster's replicated clock, which timestamps log entries. Returns `null`
+   * if this node does not know that time. That includes a time learned before the latest leader took over,
+   * because a new leader may reset the clock.
    */
   logTime(): LogTime | null {
     const time = this.#options.dating?.now() ?? null;
@@ -282,8 +285,9 @@ export class RaftCore {
   }
 
   /**
-   * Appends one log entry per payload. Returns false if `isReadyLeader` is false, a leadership transfer is in
-   * progress, the log time is unknown, or too many bytes are uncommitted.
+   * Appends one Raft log entry per payload, and returns whether it did. Only a leader that has applied all
+   * entries from earlier terms can append. It also fails during a leadership transfer, with too many
+   * uncommitted bytes, or if it cannot timestamp the entries yet.
    */
   append(payloads: readonly Uint8Array[]): boolean {
     const { dating } = this.#options;
@@ -326,8 +330,9 @@ export class RaftCore {
       if (tellsOfCommit && raft.state === StateFollower)
         raft.raftLog.maybeCommit(message.commit, message.rejectHint);
       this.step(message);
-      // Drop the response to an empty append that only advanced the commit index, because it repeats an
-      // earlier acknowledgement. If that acknowledgement was lost, the leader probes again after a heartbeat.
+      // The leader announces a new commit index with an append that has no entries. Send no response to it,
+      // because that would only repeat this follower's previous acknowledgement. If that one was lost, the
+      // leader asks again after a heartbeat.
       const isNotice = message.kind === pb.MessageType.MsgApp && message.entries.length === 0;
       if (isNotice && raft.raftLog.committed > committed) raft.msgs.pop();
     });
@@ -368,8 +373,9 @@ export class RaftCore {
   }
 
   /**
-   * Passes a message to the Raft engine and, unlike `receive`, lets errors propagate. The engine cannot
-   * safely process a snapshot offer between `ready` and `advance`, so no Ready may be pending for one.
+   * Passes a peer's message to the Raft engine. Unlike `receive`, it throws the engine's errors to the
+   * caller. Never pass a snapshot message between `ready` and `advance`, when the engine cannot process it
+   * safely.
    */
   step(message: PeerMessage): void {
     assertInvariant(
@@ -379,7 +385,10 @@ export class RaftCore {
     this.#engine.step(toEngineMessage(message));
   }
 
-  /** Sets the snapshot for followers that are behind the start of the log. */
+  /**
+   * Sets the snapshot that the leader offers to a follower that needs entries which have already been
+   * compacted.
+   */
   offerSnapshot(meta: SnapshotMeta): void {
     assertInvariant(this.#loaded !== null, "the core is not loaded");
     this.#loaded.storage.snapshot = meta;
@@ -400,9 +409,10 @@ export class RaftCore {
     const { raftLog } = this.#engine.raft;
     for (const message of ready.messages) {
       if (message.type !== pb.MessageType.MsgPreVote) continue;
-      // Add the commit index and its term to each pre-vote request. Otherwise only a leader announces
-      // commits, and a learner that has the longest log but missed the commit of its promotion would neither
-      // campaign nor grant its vote.
+      // Add the commit index and its term to each pre-vote request, so that peers learn of commits even
+      // without a leader. Otherwise a learner that missed the commit of its own promotion could block
+      // elections. It would not campaign, and if it had the longest log, it would not vote for anyone else
+      // either.
       message.commit = raftLog.committed;
       [message.rejectHint] = raftLog.term(raftLog.committed);
     }
@@ -424,9 +434,11 @@ export class RaftCore {
   }
 
   /**
-   * Removes and returns the append messages that this node, as leader of `term`, has queued since the pending
-   * Ready. Stops at the first message that is not an append or whose commit index exceeds `durable`, because
-   * a commit must not be announced before its entries are on the leader's disk.
+   * Takes the leader's newly queued append messages, so that they can be sent while a log write is still in
+   * progress. Returns none unless this node is still the leader of `term`.
+   *
+   * `durable` is the last log index on this node's disk, and a commit beyond it must not be announced yet.
+   * The result ends before the first message that would do so, or that is not an append.
    */
   takeAppends(term: Term, durable: LogIndex): readonly PeerMessage[] {
     const { raft } = this.#engine;
@@ -438,8 +450,11 @@ export class RaftCore {
   }
 
   /**
-   * Returns the commands, up to index `durable`, that have been committed since the pending Ready was taken,
-   * and adds them to that Ready. Returns none if the term is no longer `term`.
+   * Takes newly committed commands, so that they can be applied while a log write is still in progress. They
+   * are added to the current Raft Ready, so that the next one does not deliver them again.
+   *
+   * The result ends at `durable`, the last log index on this node's disk. It is empty if the term is no
+   * longer `term`.
    */
   takeCommitted(term: Term, durable: LogIndex): readonly RaftEntry[] {
     const { raft } = this.#engine;
@@ -455,14 +470,18 @@ export class RaftCore {
     return commands;
   }
 
-  /** Applies a committed membership change. `change` is `null` for an entry that the engine wrote itself. */
+  /**
+   * Applies a committed membership entry to the Raft engine. Returns the new membership, and the change that
+   * was requested. `change` is `null` if the engine generated the entry itself.
+   */
   applyConfChange(entry: RaftEntry): {
     readonly confState: ConfState;
     readonly change: MembershipChange | null;
   } {
     const { data } = toEngineEntry(entry);
     checkMembershipChange(this.#engine, data);
-    // The engine clears the context of `data`, so the change is read from the entry.
+    // Decode the membership change from `entry` rather than from `data`. The Raft engine erases the change's
+    // details from `data` when it applies them.
     return { confState: fromEngineConfState(this.#engine.applyConfChange(data)), change: changeOf(entry) };
   }
 

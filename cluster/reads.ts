@@ -1,7 +1,7 @@
 /**
- * Implements linearizable reads (Raft thesis, section 6.4). The leader confirms its leadership and returns
- * its commit index, and the requesting node reads once it has applied that index. Reads that arrive during
- * one request share the next.
+ * Implements linearizable reads with Raft's ReadIndex (Raft thesis, section 6.4). The leader confirms its
+ * leadership and returns its commit index. The requesting node reads once it has applied that index. Reads
+ * that arrive while a request to the leader is in flight are batched into the next request.
  *
  * Followers ask the leader by RPC, because the Raft engine's own forwarding can return a stale index for a
  * repeated request.
@@ -139,8 +139,8 @@ export class Reads {
       const overdue = new Promise<void>((resolve) => (cancel = after(ATTEMPT_MS, resolve)));
       const index = await Promise.race([firstResponse, attempt, overdue]).finally(cancel);
       if (isCount(index)) return index;
-      // End the retry delay as soon as a late response arrives. Otherwise a read could start after the node
-      // has closed its stores.
+      // Pause before asking the leader again, but stop pausing if its response to an earlier attempt arrives.
+      // Sleeping on could delay the read until after a shutdown has closed the node's stores.
       const lateIndex = await Promise.race([firstResponse, pause(after, PAUSE_MS)]);
       if (isCount(lateIndex)) return lateIndex;
     }

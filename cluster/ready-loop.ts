@@ -55,7 +55,10 @@ export interface ReadyLoopOptions {
   readonly keeper: SnapshotKeeper;
   readonly diskPressure: Pick<DiskPressure, "holdsEntries" | "stepEnded">;
   readonly hardState: HardState;
-  /** The log index at which the initial membership is valid. The loop applies the entries after it. */
+  /**
+   * The log index after which the loop starts to process committed entries. The membership loaded at startup
+   * already reflects all changes up to this index.
+   */
   readonly from: LogIndex;
   readonly send: (message: PeerMessage) => void;
   /** Called before each Raft Ready is taken, so that queued proposals can be included in it. */
@@ -85,15 +88,16 @@ export class ReadyLoop {
   readonly #appliedBefore: LogIndex;
   #hardState: HardState;
   /**
-   * The indexes of the entries above the persisted commit index that are, or may be, membership changes, in
-   * ascending order.
+   * The log indexes of the membership changes whose commit is not yet recorded on disk, in ascending order.
+   * At startup the entries are not inspected, so every uncommitted entry is listed as a precaution.
    */
   #uncommittedChanges: readonly LogIndex[];
   /** The index of the last committed entry that the loop has processed. */
   #applied: LogIndex;
   /**
-   * The member removals that are in the log but not yet applied. They are tracked here because a Ready omits
-   * its committed entries while applying is suspended.
+   * The log entries that remove a member and have not been applied yet. Messages to that member must stop as
+   * soon as its removal commits. The Raft Ready does not always show this, because it lists no committed
+   * entries while applying is paused.
    */
   #removals: readonly Removal[] = [];
   /**
@@ -105,12 +109,15 @@ export class ReadyLoop {
   #isStopping = false;
   #isInstalling = false;
   /**
-   * Whether to apply no more entries from the current Ready. It stays set for that Ready even if the state
-   * machine resumes in the meantime.
+   * Whether to skip the remaining committed entries of the current Raft Ready, for example because the state
+   * machine asked for a pause. They are left for a later Ready, even if the pause ends sooner.
    */
   #isCutShort = false;
   #offers: PeerMessage[] = [];
-  /** The callbacks that resolve the pending `settled` calls once no snapshot is waiting to be installed. */
+  /**
+   * Callbacks to run once all snapshots received from the leader have been installed. Each resolves one call
+   * to `settled`.
+   */
   #awaitSettled: (() => void)[] = [];
   #isSettled = true;
 
@@ -158,8 +165,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Frees disk space during startup replay. If space is low, compacts the log before the first entry that the
-   * state machine must reapply. Returns the unprocessed part of `ready`.
+   * Compacts the Raft log during the replay at startup if disk space is low. This happens just before the
+   * first entry that the state machine must apply again. Returns `ready` without the entries before that one,
+   * which are processed here.
    */
   async #freeSpaceFor(ready: CoreReady): Promise<CoreReady> {
     const { keeper } = this.#options;
@@ -267,9 +275,10 @@ export class ReadyLoop {
   }
 
   /**
-   * Drops the messages to members whose removal is committed but not yet applied. Such a member would stop on
-   * learning of the commit, possibly while the others still count it towards their quorum. Instead, it learns
-   * of its removal when they reject its connections.
+   * Returns `ready` without the messages to members whose removal is committed but not yet applied.
+   *
+   * Such a message would tell the member of its removal, and it would shut down. The other nodes might still
+   * need it for their quorum at that point. It finds out later instead, when they reject its connections.
    */
   #withoutMessagesToRemoved(ready: CoreReady): CoreReady {
     const { entries, committed, hardState, messages } = ready;
@@ -283,9 +292,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns how many of the Ready's committed entries may be applied while its write is in progress. An entry
-   * must be durable before it is applied, so only commands that are already on disk and do not depend on this
-   * write qualify.
+   * Returns how many committed entries may be applied while this Raft Ready's new entries are still being
+   * written. An entry must be on disk before it is applied, so only commands that an earlier write stored
+   * qualify.
    */
   #applicableEarly({ entries, committed, snapshot, hardState }: CoreReady): number {
     const firstNew = entries[0]?.index;
@@ -305,10 +314,12 @@ export class ReadyLoop {
   }
 
   /**
-   * Returns whether new commits may be processed while this Ready is being written. The Ready must only
-   * replicate commands to peers, and they must follow a durable entry of the current term. The Raft engine
-   * counts the leader's unwritten entries towards the quorum, so a commit is valid only up to such an entry.
-   * A single node has no messages, and never qualifies.
+   * Returns whether the node may keep applying new commits while it writes this Raft Ready to disk. There are
+   * two conditions:
+   *
+   * - The Ready only replicates ordinary commands to peers. A single node has no peers, and never qualifies.
+   * - The last entry already on disk is from the current term. The Raft engine counts the leader towards the
+   *   quorum even for entries that it has not written yet, so a commit is safe only up to such an entry.
    */
   #isRoutine({ entries, messages, snapshot, hardState }: CoreReady): boolean {
     const firstNew = entries[0]?.index;
@@ -354,9 +365,11 @@ export class ReadyLoop {
   }
 
   /**
-   * Sends the messages that need not wait for this node's disk write, and returns the rest in order. Only a
-   * leader's appends and heartbeats qualify, and only if the term and vote are unchanged and the local log is
-   * durable up to their commit index.
+   * Sends a leader's appends and heartbeats before its own disk write, so that followers write in parallel.
+   * Returns, in order, the messages that must wait for that write.
+   *
+   * All messages must wait if the term or vote has changed. So must a message that announces the commit of an
+   * entry that is not on this node's disk yet.
    */
   #sendEarly(ready: CoreReady): readonly PeerMessage[] {
     const { send, log } = this.#options;
@@ -391,8 +404,9 @@ export class ReadyLoop {
   }
 
   /**
-   * Writes a Ready's entries, snapshot metadata and hard state to the log. If only the commit index changed,
-   * it is normally saved with the next append instead, because a leader can determine it again.
+   * Writes the entries, snapshot metadata and hard state of a Raft Ready to the log. The write is normally
+   * skipped if only the commit index changed. The next append saves that index, and after a crash a leader
+   * can determine it again.
    */
   async #persist(ready: CoreReady): Promise<void> {
     const mustPersist = ready.hardState !== null && this.#mustPersist(ready.hardState);
@@ -401,8 +415,8 @@ export class ReadyLoop {
     const { monotonicMs, onAppended, log, keeper } = this.#options;
     const begunMs = monotonicMs();
     const batch = { entries: ready.entries, hardState: this.#hardState };
-    // Use the stored snapshot's metadata, because the Raft engine's copy lacks the roster of member
-    // addresses.
+    // Take the metadata of a received snapshot from the snapshot store. The copy in the Raft Ready lacks the
+    // members' addresses.
     const snapshot = ready.snapshot && this.#received(ready.snapshot.index).meta;
     await log.append(snapshot === null ? batch : { ...batch, snapshot });
     let bytes = 0;
@@ -412,7 +426,10 @@ export class ReadyLoop {
     onAppended(monotonicMs() - begunMs);
   }
 
-  /** Updates `#uncommittedChanges` after these entries and the current commit index became durable. */
+  /**
+   * Updates the list of uncommitted membership changes after `entries` were written to the log. It adds the
+   * changes among `entries`, and drops those that are now committed or overwritten.
+   */
   #noteAppended(entries: readonly RaftEntry[]): void {
     if (this.#uncommittedChanges.length === 0 && entries.every(isCommand)) return;
     const { commit } = this.#hardState;

@@ -33,8 +33,8 @@ export interface Stores {
 export interface Restart {
   readonly hardState: HardState;
   /**
-   * The log index at which the recovered membership is valid. The Ready loop replays every membership change
-   * after it.
+   * The last log index that the membership loaded at startup reflects. Membership changes after it must still
+   * be replayed from the log.
    */
   readonly from: LogIndex;
   /**
@@ -120,9 +120,11 @@ async function recoverMachine(
 }
 
 /**
- * Resets the log to start after `snapshot`, unless the log contains the snapshot's last entry. That entry is
- * missing after a crash between receiving and installing a snapshot, and any conflicting entries were never
- * committed. Call this before restoring the state, because a state that is ahead of its log is treated as
+ * Finishes a snapshot installation that a crash interrupted. If the Raft log lacks the snapshot's last entry,
+ * the log is emptied and restarts after the snapshot. That is safe, because entries that conflict with a
+ * snapshot were never committed.
+ *
+ * Call this before restoring the state machine, because a state that is ahead of its log is treated as
  * corruption.
  */
 async function resetLogToSnapshot(
@@ -140,8 +142,9 @@ async function resetLogToSnapshot(
 }
 
 /**
- * Initializes `membership` from the log's compaction point, or from the newest snapshot if that is later and
- * already applied. Returns the log index of that membership.
+ * Loads the cluster's membership at startup, and returns the last log index that it reflects. It normally
+ * comes from the record of the last log compaction. The newest snapshot is used instead if it is more recent
+ * and the state machine has reached it.
  */
 function adoptMembership(
   { machine, snapshots }: Stores,
@@ -167,10 +170,12 @@ function adoptMembership(
 const PAGE_BYTES = 1024 * 1024;
 
 /**
- * Returns each member's latest data directory tag and address from the log entries after `from`. The leader
- * saw these tags in handshakes, so they are valid even if the entries never commit. They reveal a member
- * whose disk was wiped even while the stored commit index lags. The log is read only if the roster is missing
- * a tag.
+ * Scans the log entries after index `from` for each member's latest address and `tag`, the random id of its
+ * data directory. The scan is skipped if `roster` already has every member's tag.
+ *
+ * A changed tag reveals a member whose disk was wiped. That check must work even if the stored commit index
+ * lags, so uncommitted entries count too. They can be trusted, because the leader got each tag from the
+ * member itself.
  */
 export function tagsInLog(
   log: LogStore,

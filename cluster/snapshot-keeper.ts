@@ -47,8 +47,9 @@ export interface SnapshotKeeperOptions {
 }
 
 /**
- * Limits the log kept for a lagging member to this multiple of `snapshotLogBytes`, or to the snapshot's size
- * if that is larger. Beyond the limit, the member is sent a snapshot.
+ * How large the Raft log may grow to keep entries for a lagging follower, as a multiple of the usual growth
+ * between snapshots. The limit is never less than the snapshot's size. Beyond it, the log is compacted anyway
+ * and the follower is sent a snapshot.
  */
 const HELD_BACK_FACTOR = 8;
 /**
@@ -57,13 +58,14 @@ const HELD_BACK_FACTOR = 8;
  */
 const BACKOFF_ROUNDS = 256;
 /**
- * The maximum number of partial log compactions between two snapshots, made as a lagging member catches up.
- * Each compaction is a log write that publishers wait for.
+ * While a lagging follower catches up, the Raft log is compacted in steps behind it. This is the maximum
+ * number of such steps between two snapshots. They are limited because each is a log write that delays
+ * publishers.
  */
 const PARTIAL_CUTS = 8;
 /**
- * The number of ticks and Ready loop iterations between checks of whether a new snapshot would free disk
- * space (`StateMachine.hasOutgrown`).
+ * How often to check whether replacing the newest snapshot would free disk space. The interval is counted in
+ * events: each Raft tick and each processed Ready counts as one.
  */
 const CHECK_ROUNDS = 64;
 const LOW_SPACE_CHECK_ROUNDS = 4;
@@ -76,11 +78,14 @@ export class SnapshotKeeper {
   #takeAtBytes: number;
   /** The total payload bytes appended to the log since startup. */
   #appendedBytes = 0;
-  /** The value of `#appendedBytes` at which the next partial log compaction is allowed. */
+  /**
+   * While a lagging follower catches up, the Raft log is compacted in steps behind it. The next step is
+   * allowed once the total bytes appended to the log (`#appendedBytes`) reach this value.
+   */
   #partialCutAtBytes = 0;
   /**
-   * The log index that the newest snapshot must cover. Until it does, a snapshot is due regardless of the
-   * log's size.
+   * The highest log index for which a snapshot has been requested, for example after a membership change.
+   * While the newest snapshot is older than this, a new one is due even if the log is small.
    */
   #wantedIndex: LogIndex = 0;
   /** Whether the newest snapshot is corrupt and must be replaced. */
@@ -90,24 +95,26 @@ export class SnapshotKeeper {
   /** Whether a new snapshot was requested through `refresh`, for example by a member whose disk is full. */
   #isAsked = false;
   /**
-   * The index of the last snapshot requested through `refresh`. The log must be compacted up to it promptly,
-   * because Raft offers the snapshot to a member only then.
+   * The log index of the last snapshot that was taken on request (`refresh`). The log must be compacted up to
+   * it promptly. Until then, Raft would send a lagging follower log entries instead of this snapshot.
    */
   #askedIndex: LogIndex = 0;
   #rounds = 0;
   /** The remaining backoff after a failed snapshot, counted in ticks and Ready loop iterations. */
   #backoffRounds = 0;
   /**
-   * The snapshot indexes up to which the log may be compacted, oldest first. `atBytes` is the value of
-   * `#appendedBytes` when the snapshot was taken.
+   * The planned compactions of the Raft log, one per snapshot, oldest first. `index` is the snapshot's last
+   * entry. `atBytes` is the total of bytes appended to the log when the snapshot was taken, and shows how
+   * much the log has grown since.
    */
   #cuts: { readonly index: LogIndex; readonly atBytes: number }[] = [];
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
     this.#takeAtBytes = options.log.bytes() + options.snapshotLogBytes;
-    // Compact up to the newest snapshot only if it is applied. A snapshot from a peer may not be installed
-    // yet, and compaction must not go beyond the applied index.
+    // At startup, plan a log compaction up to the newest snapshot, but only if the state machine has reached
+    // it. A snapshot received from a peer may not be installed yet, and unapplied entries must never be
+    // compacted.
     const newest = options.snapshots.latest()?.meta.index ?? 0;
     if (newest > 0 && newest <= options.machine.durableIndex) this.#cuts.push({ index: newest, atBytes: 0 });
   }
@@ -161,8 +168,9 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Starts a snapshot if one is due and none is in progress. Called after each Raft Ready, and also on each
-   * tick, because a node without writes may have no Readys.
+   * Starts a snapshot if one is due and none is in progress. It is called after each Raft Ready, and also
+   * from the tick timer, because an idle node may have no Readys. `rounds` is the number of ticks or Readys
+   * that this call stands for.
    */
   takeWhenDue(rounds = 1): void {
     const { log, snapshots, snapshotLogBytes } = this.#options;
@@ -230,8 +238,9 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Whether the log should be compacted without delay, because it is too large for the remaining disk space,
-   * or because a requested snapshot can only be offered after compaction.
+   * Whether the Raft log should be compacted without the usual delay. One reason is that the log is too large
+   * for the remaining disk space. The other is that a member has requested a snapshot, which Raft sends only
+   * once the entries that it covers are compacted.
    */
   get isUrgent(): boolean {
     const { log } = this.#options;
@@ -242,9 +251,11 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Returns the index up to which the log may be compacted now. `isPartial` means that a lagging reader keeps
-   * it below the snapshot's index. Compaction normally waits until half of `snapshotLogBytes` has been
-   * appended after the snapshot, so that slightly lagging members can catch up from the log.
+   * Returns the index up to which the Raft log may be compacted now. That is normally a snapshot's index. It
+   * is lower, and `isPartial` is true, if a lagging node still needs earlier entries.
+   *
+   * Compaction normally waits until the log has grown by half of `snapshotLogBytes` since the snapshot. This
+   * lets slightly lagging followers catch up from the log.
    */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;
@@ -259,9 +270,11 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Returns the maximum size of the log to keep for lagging members. After a snapshot transfer, a member
-   * needs the entries appended during it. Those are smaller than the snapshot as long as the transfer is
-   * faster than the writes; beyond that size, sending another snapshot is cheaper.
+   * Returns how large the Raft log may grow while it keeps entries for lagging followers.
+   *
+   * The limit is at least the snapshot's size, because a follower that downloads a snapshot then needs all
+   * entries written meanwhile. Those fit as long as the download is faster than the writes. If they do not
+   * fit, sending another snapshot is cheaper.
    */
   #heldBackMaxBytes(): number {
     const { snapshots, snapshotLogBytes } = this.#options;
@@ -276,8 +289,8 @@ export class SnapshotKeeper {
       onBeyondRepair(error);
       return;
     }
-    // For `not_ready`, log the cause instead. The state machine is repairing a file, and only the cause says
-    // which.
+    // A snapshot fails with `not_ready` while the state machine is repairing a file. Log the underlying error
+    // in that case, because only it names the file.
     const cause = systemCode(error) === "not_ready" ? asError(error).cause : undefined;
     onWarning(
       { error: cause ?? error },
@@ -331,19 +344,22 @@ export interface LogNeeds {
   readonly status: CoreStatus;
   readonly isAlive: (id: NodeId) => boolean;
   /**
-   * The lowest log index that a peer will need after its snapshot transfer, or `null` if no transfer is in
-   * progress.
+   * The oldest log index to keep for followers that are receiving a snapshot, or `null` if there are none.
+   * Each will continue with the entry after its snapshot.
    */
   readonly ofTransfers: LogIndex | null;
   /**
-   * The lowest log index that a non-member reader, such as an edge, still needs, or `null` if there is none.
+   * The oldest log index still needed by processes that replicate from this node without being Raft members,
+   * or `null` if none needs any.
    */
   readonly ofReaders?: LogIndex | null;
 }
 
 /**
- * Returns the lowest log index that a non-member reader, a live member or a snapshot's recipient still needs,
- * or `null` if there is none. Members count only on the leader, because only the leader sends them entries.
+ * Returns the oldest log index that compaction should keep for other nodes, or `null` if they need none.
+ *
+ * Any node keeps entries for the non-member processes that replicate from it. A leader also keeps them for
+ * its reachable followers, and for those that are receiving a snapshot.
  */
 export function neededFrom({
   id,

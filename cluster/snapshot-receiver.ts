@@ -23,8 +23,8 @@ export interface SnapshotReceiverOptions {
    */
   readonly idle: () => Promise<void>;
   /**
-   * Called when the offered snapshot, or a newer one, is on disk, so that the offer can be passed to the Raft
-   * core.
+   * Called once the snapshot that the leader offered, or a newer one, is on this node's disk. The leader's
+   * Raft message, `offer`, may only now be passed to the Raft engine.
    */
   readonly onReady: (offer: PeerMessage) => void;
   /** Whether a snapshot of this size fits on the disk. */
@@ -77,8 +77,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Notifies a peer, on the first connection since startup, that any snapshot transfer to this node's
-   * previous process has failed.
+   * Called when a connection to `peer` is established. The peer may have been sending a snapshot when this
+   * node restarted. So, on the first connection since startup, tell it that any such transfer has failed.
    */
   met(peer: NodeId): void {
     if (this.#met.has(peer)) return;
@@ -92,8 +92,8 @@ export class SnapshotReceiver {
     if (this.#isStopping) return;
     this.#offer = offer;
     if (this.#from === null) this.#begin(offer);
-    // Abort a download from an unreachable sender when a new leader offers a snapshot, because a quorum may
-    // depend on this node.
+    // A new leader offers a snapshot while this node is still downloading one from the old leader. If the old
+    // leader is unreachable, abort that download now, because the cluster may need this node for a quorum.
     else if (this.#from !== offer.from && !isAlive(this.#from))
       calls.giveUp(this.#from, SNAPSHOT_METHODS.read);
   }
@@ -121,7 +121,8 @@ export class SnapshotReceiver {
     const { calls, snapshots, idle, onReady } = this.#options;
     const { from } = offer;
     const timeoutMs = CHUNK_TIMEOUT_MS;
-    // Wait for any snapshot that is being installed, because it may already satisfy the offer.
+    // Wait until this node has finished taking or installing any other snapshot. That one may be recent
+    // enough to make the download unnecessary.
     await idle();
     // Loops because the same leader may offer a newer snapshot during the transfer.
     for (let received: SnapshotSource | null = null; !(await this.#hasOffered(from, received)); ) {
@@ -140,8 +141,8 @@ export class SnapshotReceiver {
       .call(from, SNAPSHOT_METHODS.close, { isComplete: true }, { timeoutMs })
       .catch(() => undefined);
     const newest = snapshots.latest();
-    // Report the stored snapshot even if it is newer than the offered one. This is safe because both come
-    // from the same committed log.
+    // Hand Raft the newest snapshot on disk, even if it is newer than the one that the leader offered. This
+    // is safe because both come from the same committed log.
     if (newest === null || this.#isStopping) return;
     onReady({ ...(this.#offer ?? offer), snapshot: newest.meta });
     void this.#reportInstalled(from, newest.meta.index);
@@ -182,9 +183,11 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Returns whether the newest local snapshot is intact and at least as new as the one that `from` offered.
-   * Verifies its checksums, so that a corrupt snapshot is never installed, unless it is `received`, which was
-   * verified during the download.
+   * Returns whether this node already has an intact snapshot that is at least as new as the one offered by
+   * the leader `from`.
+   *
+   * The checksums are verified, so that a corrupt snapshot is never installed. That is skipped for
+   * `received`, the snapshot that was just downloaded and verified.
    */
   async #hasOffered(from: NodeId, received: SnapshotSource | null): Promise<boolean> {
     const { snapshots, onWarning } = this.#options;
@@ -206,8 +209,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Returns the index of the snapshot that `from` last offered, or 0 if another leader has made an offer
-   * since.
+   * Returns the log index of the snapshot that the leader `from` wants this node to install. Returns 0 if
+   * another leader has offered a snapshot since.
    */
   #wanted(from: NodeId): LogIndex {
     return this.#offer?.from === from ? (this.#offer.snapshot?.index ?? 0) : 0;
@@ -267,8 +270,8 @@ export class SnapshotReceiver {
         const isOver = attempt >= ATTEMPTS_MAX || this.#isStopping || this.#offer?.from !== from;
         const isTimeout = error instanceof ClusterError && error.code === "call_timeout";
         if (isOver || !isTimeout) throw error;
-        // Double the timeout that this request used, so that concurrent requests that time out together
-        // double it only once.
+        // The chunk request timed out, so double the timeout. Start from the value that this request used,
+        // not the current one. Otherwise several requests that time out together would each double it again.
         this.#chunkTimeoutMs = Math.max(this.#chunkTimeoutMs, Math.min(2 * timeoutMs, CHUNK_TIMEOUT_MAX_MS));
         await pause(after, PAUSE_MS);
       }

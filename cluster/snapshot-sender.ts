@@ -45,8 +45,9 @@ export interface SnapshotSenderOptions {
 /** The time within which a peer must start downloading an offered snapshot, or the offer fails. */
 const OFFER_MS = 1_000;
 /**
- * The time without a request after which a snapshot transfer fails. It exceeds the receiver's longest
- * timeout. A peer that restarts reports the failure itself.
+ * How long a follower that is downloading a snapshot may go without requesting a chunk before the transfer
+ * fails. It is longer than the follower's own timeout for a chunk. A follower that restarts reports the
+ * failure itself, without this wait.
  */
 const IDLE_MS = 15_000;
 /** The time within which a peer must install a downloaded snapshot and report that it has done so. */
@@ -91,9 +92,11 @@ export class SnapshotSender {
   }
 
   /**
-   * Fails the snapshot transfer to an unreachable peer, because the offer may have been lost or the peer may
-   * have crashed while installing. A false alarm only costs another offer. A download in progress is not
-   * failed, because the peer resumes it.
+   * Called when `peer` is unreachable. Marks a snapshot transfer to it as failed, so that Raft offers the
+   * snapshot again. The first offer may have been lost, or the peer may have crashed while installing; if
+   * not, repeating the offer is harmless.
+   *
+   * A transfer that is in the middle of its download is left alone, because the peer resumes it.
    */
   unreachable(peer: NodeId): void {
     const state = this.#transfers.get(peer)?.state;
@@ -103,8 +106,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Returns the lowest log index that a peer will need after its snapshot transfer, or `null` if no transfer
-   * is in progress.
+   * Returns the oldest log index to keep for followers that are receiving a snapshot, or `null` if there are
+   * none. Each will continue with the entry after its snapshot.
    */
   neededFrom(): LogIndex | null {
     const indexes = [...this.#transfers.values()].map(({ index }) => index + 1);
@@ -201,8 +204,9 @@ export class SnapshotSender {
   }
 
   /**
-   * Calls `onDamaged` if `error` means that the newest snapshot is corrupt. Other disk errors surface at the
-   * next use of the disk.
+   * Handles an error from reading the snapshot at log index `index`. Calls `onDamaged` if the error means
+   * corruption and that snapshot is still the newest. Other disk errors are ignored here, because the next
+   * disk operation reveals them.
    */
   #reportDamage(error: unknown, index: LogIndex): void {
     if (
@@ -244,8 +248,9 @@ export class SnapshotSender {
     const transfer = this.#transfers.get(from);
     if (transfer === undefined) return {};
     if (isInstalled === true) {
-      // Accept the installation report in any transfer state, because the earlier report of a completed
-      // download may have been lost. Ignore it if it is for an older snapshot.
+      // The follower says that it has installed a snapshot. Ignore that if the snapshot is older than the one
+      // being sent. Otherwise end the transfer even if the download seems unfinished, because the follower's
+      // earlier "download complete" message may have been lost.
       if (typeof index !== "number" || index < transfer.index) return {};
       this.#forget(from);
       this.#options.onInstalled(from);

@@ -23,13 +23,19 @@ export interface CommittedEntry {
  */
 export interface PinnedState {
   /**
-   * The index of the last entry included in the pinned state. The effects of all entries up to it are durable
-   * without the log.
+   * The index of the last log entry reflected in this frozen view of the state. The state up to that entry is
+   * already on disk, so a restart need not replay those entries.
    */
   readonly index: LogIndex;
-  /** Writes the pinned state to a snapshot. Entries may be applied concurrently. */
+  /**
+   * Writes this frozen view of the state to `sink` as the files of a snapshot. The state machine may keep
+   * applying new entries meanwhile.
+   */
   write(sink: SnapshotSink): Promise<void>;
-  /** Releases the pinned state. Called once, whether or not `write` worked. */
+  /**
+   * Releases this frozen view of the state when the snapshot no longer needs it. Called once, whether or not
+   * `write` succeeded.
+   */
   release(): void;
 }
 

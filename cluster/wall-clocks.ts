@@ -1,6 +1,6 @@
 /**
- * Polls the voters for their wall-clock times, and the leader for the log time (the monotonic clock written
- * into log entries).
+ * Asks the Raft voters for their wall-clock times, to find a time that a majority agrees on. It also fetches
+ * the leader's reading of the cluster's replicated clock, the monotonic clock that timestamps log entries.
  */
 
 import type { ClockPoll, LeaderTime, TimeBounds } from "../common/log-time.js";
@@ -12,17 +12,23 @@ import type { RaftCore } from "./raft-core.js";
 const METHOD = "wall-clock";
 const TIMEOUT_MS_MIN = 1_000;
 /**
- * The maximum drift between the wall clock and the monotonic clock during one poll. A larger difference means
- * that the wall clock was stepped.
+ * The threshold for detecting that this node's wall clock jumped while it was asking the voters for their
+ * times. The clock has jumped if it moved by more than this relative to the monotonic clock.
  */
 const DRIFT_MS_MAX = 1_000;
 
 type Core = Pick<RaftCore, "leaderId" | "followedTerm" | "logTime">;
 
 interface ClockReading {
-  /** The voter's wall clock minus the local monotonic clock. */
+  /**
+   * A voter's wall-clock time, stored as an offset from this node's monotonic clock. Adding the current
+   * monotonic time gives an estimate of the voter's clock now.
+   */
   readonly offsetMs: number;
-  /** The voter's log time minus the local monotonic clock, or `null` if the voter reported no log time. */
+  /**
+   * A voter's reading of the cluster's replicated clock, stored as an offset from this node's monotonic
+   * clock. It is `null` if the voter reported no such reading.
+   */
   readonly logOffsetMs: number | null;
   readonly ageMs: number;
   readonly isOlder: boolean;
@@ -66,8 +72,8 @@ export class WallClocks {
     if (leaderId !== "" && !asked.includes(leaderId)) void this.#ask(leaderId, onLeaderTime);
     const all = await Promise.all(asked.map((voter) => this.#ask(voter, onLeaderTime)));
     const nowMs = this.#own.monotonicMs();
-    // Discard this node's reading if its wall clock was stepped during the poll. Otherwise two clocks that
-    // were wrong at different moments could form a majority.
+    // Discard this node's own clock reading if its wall clock jumped while it waited for the other voters.
+    // Otherwise two clocks that were wrong at different moments could look like a majority for a wrong time.
     const isSet = ({ offsetMs }: ClockReading): boolean =>
       Math.abs(this.#own.nowMs() - nowMs - offsetMs) > DRIFT_MS_MAX;
     const responses = all.filter(
@@ -117,9 +123,11 @@ export class WallClocks {
 }
 
 /**
- * Returns the time bounds that a majority supports: more than half of all `voters` have a clock at or after
- * `earliestMs`, and more than half at or before `latestMs`. Returns `null` if there are too few readings for
- * a majority.
+ * Computes an interval that contains the true time if a majority of the voters have correct clocks.
+ * `clocksMs` holds the times of the voters that responded, and `voters` counts all voters.
+ *
+ * A majority of the clocks show `earliestMs` or later, and a majority show `latestMs` or earlier. Returns
+ * `null` if no majority responded.
  */
 export function boundsOf(clocksMs: readonly number[], voters: number): TimeBounds | null {
   const sorted = [...clocksMs].sort((a, b) => a - b);

@@ -61,7 +61,10 @@ export class RoundRobin<Item> {
 export class FairQueue {
   readonly #waiting = new RoundRobin<() => void>();
   readonly #userCostMax: number;
-  /** The cost of each user's running tasks. */
+  /**
+   * Maps each user to the summed `cost` of their running tasks. A task's cost is the weight that its caller
+   * gave it, 1 by default.
+   */
   readonly #running = new Map<string, number>();
   #freeCost: number;
 

@@ -26,8 +26,9 @@ const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
  */
 const DECIMAL_COMMA = /^[+-]?(?:\d+,(?:\d\d?|\d{4,})|0,\d+)$/;
 /**
- * The character ranges that count as letters in a unit. `\p{L}` is avoided because it grows with each Unicode
- * version: alarms depend on the parsed number, so all nodes must get the same result.
+ * The regex character ranges that count as letters in a unit of measurement, as in `21.5 kWh`. `\p{L}` is
+ * avoided because it grows with each Unicode version. The replicated state machine raises alarms from the
+ * parsed numbers, so all nodes must parse them identically.
  */
 const LETTER = String.raw`A-Za-z\xb5\xba\xc0-\u1fff\u2100-\u214f\u3040-\ud7a3`;
 /**

@@ -7,8 +7,8 @@ export interface IdleAwareTimerOptions {
   };
   readonly periodMs: number;
   /**
-   * The function to run. `periods` is normally 1; after a pause has elapsed, it is the pause's length in
-   * periods.
+   * The function that the timer runs. `periods` is the number of timer intervals that this run stands for. It
+   * is normally 1, but is 20, for example, after the timer has slept for 20 intervals.
    */
   readonly task: (periods: number) => void;
   /**

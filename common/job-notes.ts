@@ -26,8 +26,8 @@ export function beginPiece(): number {
 }
 
 /**
- * Records the duration of a synchronous piece of work that has just ended, for reports of event loop stalls.
- * `startMs` is the result of `beginPiece`.
+ * Records how long a synchronous step of `job` blocked the thread, so that the log line for an event loop
+ * stall can name the cause. Call it when the step ends, with the start time that `beginPiece` returned.
  */
 export function notePiece(job: string, startMs: number): void {
   const ms = performance.now() - startMs;
@@ -35,8 +35,9 @@ export function notePiece(job: string, startMs: number): void {
 }
 
 /**
- * Returns the jobs that ran since the previous call and the longest synchronous piece of work, and resets
- * both records.
+ * Returns what this thread has done since the previous call, to help explain an event loop stall. `jobs`
+ * names the background jobs that ran. `longest` is the synchronous step that blocked the thread longest. Both
+ * records are then reset.
  */
 export function takeNotes(): { readonly jobs: readonly string[]; readonly longest: typeof longest } {
   const notes = { jobs: [...noted], longest };

@@ -1,35 +1,39 @@
 /** The types of the clock information that nodes exchange. */
 
 /**
- * A node's reading of log time, the cluster-wide clock that the leader writes into log entries. `lagMs` is
- * the amount of downtime that may be missing from the corresponding date.
+ * A reading (`timeMs`) of the cluster's replicated clock, the monotonic clock with which the leader
+ * timestamps log entries.
+ *
+ * After an outage, the cluster may not know exactly how long it was down. A wall-clock time derived from the
+ * reading may then be too early by up to `lagMs`.
  */
 export interface LogTime {
   readonly timeMs: number;
   readonly lagMs: number;
   /**
-   * The offset that converts log time to a date (date minus log time), as applied by the node. Defaults to 0.
+   * The milliseconds to add to the cluster's replicated clock to get wall-clock time, according to the
+   * entries that the node has applied. Defaults to 0.
    */
   readonly offsetMs?: number | undefined;
 }
 
 /**
- * A member's log time with the Raft term that it belongs to. The reading is stale once another node has been
- * leader in a term after `term`.
+ * A reading of the cluster's replicated clock, with the Raft term in which it was valid. A new leader may
+ * reset that clock, so the reading is stale once another node has led a later term.
  */
 export interface TermTime extends LogTime {
   readonly term: number;
 }
 
-/** The leader's log time, as received by a follower or an edge. */
+/** The leader's reading of the cluster's replicated clock, as received over the network by another node. */
 export interface LeaderTime extends TermTime {
-  /** An upper bound on how long the reading was in transit from the leader, in milliseconds. */
+  /** The longest that the leader's clock reading can have taken to reach this node, in milliseconds. */
   readonly ageMs: number;
 }
 
 /**
- * An interval that contains the true time, unless a majority of the voters have wrong clocks. The bounds
- * differ when a voter does not respond.
+ * An estimate of the current time from the Raft voters' clocks, as an interval. It contains the true time
+ * unless a majority of those clocks are wrong. A voter that does not respond can widen the interval.
  */
 export interface TimeBounds {
   readonly earliestMs: number;
@@ -39,20 +43,25 @@ export interface TimeBounds {
 /** The result of asking the voters for their clocks. */
 export interface ClockPoll extends TimeBounds {
   /**
-   * The longest round-trip time of the poll, in milliseconds. The time bounds may be too early by this much.
+   * The round-trip time of the slowest voter that reported its clock, in milliseconds. `earliestMs` and
+   * `latestMs` may be too early by this much, because the responses aged in transit.
    */
   readonly ageMs: number;
   /**
-   * The latest Raft term in which the polling node has seen another node as leader (`RaftCore.followedTerm`).
+   * The latest Raft term in which this node had seen another node as leader when it collected the voters'
+   * clock readings. It shows whether the readings predate a leader change.
    */
   readonly term: number;
   /**
-   * An upper bound on the log time of a majority of the voters, or `null` if no majority reported its log
-   * time.
+   * The time on the cluster's replicated clock according to the voters: a majority of them read this value or
+   * less. It is `null` if fewer than a majority reported a reading.
    */
   readonly runningMs: number | null;
   /** Whether the polling node is the only voter. */
   readonly isAlone: boolean;
-  /** Whether any voter runs an older release that does not report its log time. */
+  /**
+   * Whether any voter runs an older release that reports only its wall clock, and not its reading of the
+   * cluster's replicated clock.
+   */
   readonly hasOlderVoter: boolean;
 }

@@ -16,7 +16,10 @@ interface Timers {
  */
 const KINDS_MAX = 1_000;
 
-/** The state of a kind of event that was logged within the last period. */
+/**
+ * Tracks the suppressed repeats of one recently logged warning, so that they can be summarized in a single
+ * log line.
+ */
 interface Kind {
   /**
    * The number of events suppressed since the last log line. `facts` holds the log fields of the latest

@@ -22,8 +22,8 @@ const BUDGET_MS_MAX = 10;
  */
 const AT_ONCE_MS_MAX = 5;
 /**
- * The number of steps that exhausts a turn's budget if the clock does not advance during work, as in the
- * simulator.
+ * The number of `isDue` calls after which long-running work must yield even though no time seems to have
+ * passed. It is needed in simulated tests, whose clock stands still while code runs.
  */
 const STEPS_MAX = 2_000;
 
@@ -33,21 +33,30 @@ export interface SchedulerClock {
 }
 
 /**
- * The key by which queued work is scheduled fairly: a kind of work, or a user. Kinds are served round-robin.
- * All users together count as one kind, and are served round-robin within it, so many users cannot starve
- * checkpoints or deliveries.
+ * Says whom a queued task is for, so that the scheduler can share time fairly. It is either a category, such
+ * as "maintenance", or a user.
+ *
+ * The categories take turns. All users together get the share of one category, and take turns within it. Many
+ * users therefore cannot starve the node's own work, such as saving state or delivering messages.
  */
 export type WorkOwner = string | { readonly user: string };
 
 interface Waiting {
   readonly run: () => void;
-  /** Whether `run` only resolves a promise, so that the actual work happens in a later microtask. */
+  /**
+   * Whether this queued task resumes an async function that awaits `nextTurn`. If so, `run` only resolves a
+   * promise, and the real work happens in a microtask after `run` returns.
+   */
   readonly isAsync: boolean;
 }
 
 export class Scheduler {
   readonly #clock: SchedulerClock;
-  /** The queued work, by kind. The entry `"user"` is a placeholder for the next task in `#ofUsers`. */
+  /**
+   * The tasks waiting to run, with one queue per category of work. Users' tasks are stored separately, in
+   * `#ofUsers`. Each is represented here by the string `"user"`, so that all users share one turn in the
+   * rotation.
+   */
   readonly #waiting = new RoundRobin<Waiting | "user">();
   readonly #ofUsers = new RoundRobin<Waiting>();
   /**
@@ -57,7 +66,10 @@ export class Scheduler {
   #budgetMs = BUDGET_MS_MIN;
   #steps = 0;
   #atOnceMs = 0;
-  /** The monotonic time at which the scheduler last ran queued work or started a budget. */
+  /**
+   * The monotonic time at which the scheduler was last active. The time since then shows how busy the event
+   * loop is, and determines how long queued tasks may run next.
+   */
   #steppedMs = 0;
 
   constructor(clock: SchedulerClock) {
@@ -83,9 +95,11 @@ export class Scheduler {
   }
 
   /**
-   * Runs a short task that a client is waiting for, normally at once. It bypasses long-running work, because
-   * a subscriber's retained message could be replaced during the wait. To smooth out bursts, the task is
-   * queued as with `later` if this turn has already run many such tasks, or if its owner has queued tasks.
+   * Runs a short task that a client is waiting for, normally at once and ahead of queued background work. A
+   * delay could change the result: the retained message due to a new subscriber might be replaced meanwhile.
+   *
+   * To smooth out bursts, the task is queued if this event loop turn has already run many such tasks. It is
+   * also queued if `owner` has earlier tasks waiting.
    */
   run(task: () => void, owner: WorkOwner = "maintenance"): void {
     const isBehind = typeof owner === "string" ? this.#waiting.has(owner) : this.#ofUsers.has(owner.user);
@@ -150,16 +164,18 @@ export class Scheduler {
   };
 
   /**
-   * Runs up to `left` queued tasks while the budget lasts. The count excludes work that is queued again
-   * during this turn, so a loop that always yields cannot block client I/O.
+   * Runs up to `left` queued tasks, and stops early when the time allowed for this event loop turn is used
+   * up. `left` starts as the queue's length at the beginning of the turn. A task that keeps queuing itself
+   * again therefore cannot block client I/O.
    */
   #serve(left: number): void {
     for (; left > 0; left -= 1) {
       const taken = this.#waiting.take();
       const next = taken === "user" ? this.#ofUsers.take() : taken;
       next?.run();
-      // Continue after the resumed async work has run: a `nextTick` requested from a microtask runs only
-      // after all microtasks.
+      // This task only resolved a promise, and its real work follows in microtasks. Let those finish before
+      // starting the next task. A `nextTick` requested from a microtask does that, because it runs after all
+      // microtasks.
       if (next?.isAsync) {
         queueMicrotask(() => process.nextTick(() => this.#serve(this.isDue() ? 0 : left - 1)));
         return;

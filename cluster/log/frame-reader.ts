@@ -1,7 +1,9 @@
 /**
- * Reads frames from a log segment file through a read buffer (the window), and verifies both checksums of
- * each frame. Recovery scans whole segments and reuses one buffer. Reads of old entries retain views of the
- * buffers, and so do not reuse them.
+ * Reads frames from a segment file of the Raft log, and verifies the header and body checksums of each. A
+ * frame is the stored form of one append.
+ *
+ * Reads go through a buffer. Startup recovery scans whole files, and reuses one buffer throughout. A caller
+ * that loads old entries keeps views into the buffer, so each of its reads gets a new one.
  */
 import { type DiskFile, readFully, readFullySync } from "../../common/disk.js";
 import { FRAME_HEADER_BYTES, FRAME_MAGIC, isBodyIntact, readFrameHeader } from "./frame.js";
@@ -68,9 +70,11 @@ export class FrameReader {
   }
 
   /**
-   * Returns the offset of the first valid frame header at or after `position` with a sequence number above
-   * `sequence`, or -1 if there is none. Such a header proves that frame `sequence` was completely written.
-   * Stale frames in a recycled file have lower sequence numbers.
+   * Searches the log file, from offset `position`, for a frame that was written after frame number
+   * `sequence`. Returns the offset of its header, or -1 if there is none.
+   *
+   * Finding one proves that frame `sequence` was completely written. Leftover frames in a reused file never
+   * match, because their numbers are lower.
    */
   findLaterFrame(position: number, sequence: number): number {
     for (let at = position; at + FRAME_HEADER_BYTES <= this.#options.end; ) {
@@ -101,8 +105,11 @@ export class FrameReader {
   }
 
   /**
-   * Returns a view of `length` bytes at `position`, or fewer at the end of the file. If `some` is true and
-   * more than a frame header is already buffered, returns the buffered bytes without reading more.
+   * Returns `length` bytes of the log file from offset `position`, or fewer at the end of the file. The
+   * result is a view of the read buffer.
+   *
+   * With `some`, the caller accepts a shorter result to save a disk read. It gets the bytes that are already
+   * buffered, provided that they are longer than a frame header.
    */
   #view(position: number, length: number, some = false): Buffer {
     const wanted = Math.min(length, this.#options.end - position);

@@ -94,8 +94,8 @@ export class LogState implements LogBounds {
   hardState: HardState;
   snapshot: SnapshotMeta | null;
   /**
-   * The terms and file locations of the uncompacted entries. While recovery reads the oldest segments, it may
-   * start later than `firstIndex`.
+   * The lookup table from a Raft log index to that entry's term and location on disk. It normally covers the
+   * whole log. While startup recovery is still reading the oldest files, it may lack the first entries.
    */
   readonly index: EntryIndex;
 

@@ -27,8 +27,8 @@ export interface LogAppend {
 export interface RecoveredLog {
   readonly hardState: HardState;
   /**
-   * The snapshot metadata of the point up to which the log is compacted, or `null` if the log was never
-   * bootstrapped.
+   * The index, term and membership of the last entry that was compacted away. The log starts after that
+   * entry. It is `null` if the log was never bootstrapped.
    */
   readonly snapshot: SnapshotMeta | null;
   readonly firstIndex: LogIndex;
@@ -124,9 +124,11 @@ export interface LogStore {
   bytes(from?: LogIndex): number;
 
   /**
-   * Stops using the current log files and any spare files that once held entries, so that their contents can
-   * be erased from disk. The returned function deletes the files that have been compacted, and reports
-   * whether all are gone. An in-memory log does not have this method.
+   * Starts erasing the Raft log's current files from disk. The log stops writing to them, and deletes the old
+   * files that it had kept for reuse.
+   *
+   * The returned function finishes the erasure: it deletes the files once their entries are compacted, and
+   * reports whether all are gone. An in-memory log does not have this method.
    */
   retireFiles?(): Promise<() => Promise<boolean>>;
 

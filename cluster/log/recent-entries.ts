@@ -10,8 +10,9 @@ import type { LogIndex, RaftEntry } from "../base/types.js";
  */
 const ENTRY_OVERHEAD_BYTES = 128;
 /**
- * The maximum number of cached entries. With more, small entries and their buffers would outlive the garbage
- * collector's young generation. A member that lags further is served from disk.
+ * The maximum number of recent Raft log entries cached in memory. A follower that lags further is served from
+ * disk. A larger cache would keep small entries alive so long that the garbage collector moves them to its
+ * old generation.
  */
 const ENTRIES_MAX = 256;
 

@@ -1,6 +1,7 @@
 /**
- * Encodes and decodes log records, without I/O. A record is the body of a frame, and stores one append.
- * Layout, little-endian:
+ * Encodes and decodes the records of the on-disk Raft log, without I/O. A record stores one append, and is
+ * the body of a checksummed frame. Flag 1 means that it includes the hard state, flag 2 an installed
+ * snapshot, and flag 4 a compaction. Layout, little-endian:
  *
  *     u8 flags, 3 zero bytes, u32 entry count, f64 index of the first entry (0 without entries)
  *     [flag 1] f64 term, f64 commit, u8 length, vote
@@ -24,8 +25,8 @@ export interface LogRecord {
   readonly entries: readonly RaftEntry[];
   readonly hardState?: HardState;
   /**
-   * The snapshot metadata of the index after which the log now starts. It is set when the log is compacted or
-   * a snapshot is installed.
+   * The new start of the Raft log, which now begins after entry `marker.index`. Only the record of a
+   * compaction or of a snapshot installation has this field.
    */
   readonly marker?: SnapshotMeta;
   /**

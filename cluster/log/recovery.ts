@@ -100,7 +100,10 @@ export async function checkLog(options: RecoveryOptions): Promise<void> {
   }
 }
 
-/** Reads and verifies all segments of the log. Returns whether the log has an end mark file. */
+/**
+ * Reads and verifies all segment files of the Raft log. Returns whether the directory also has the small file
+ * that records the log's last completed write.
+ */
 async function scanAll(
   scan: Scan,
   { disk, dir }: RecoveryOptions,
@@ -300,9 +303,10 @@ interface Tail {
 }
 
 /**
- * Measures the incomplete write after a segment's last valid frame. In a zero-filled file, any data there is
- * from an incomplete write. A recycled file has harmless stale data there, so only a valid frame header
- * indicates one.
+ * Measures the bytes that a crash left half-written after the last valid frame of a log file.
+ *
+ * A new file starts out as zeros, so all non-zero data after that frame counts. A reused file still has
+ * harmless old data there, so bytes count only if they start with a valid header for the next frame.
  */
 function tailOf(segment: SegmentFile, reader: FrameReader, sequence: number, lastFrameBytes: number): Tail {
   const { end } = segment;

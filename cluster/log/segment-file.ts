@@ -40,7 +40,10 @@ export interface SegmentFile {
   readonly capacity: number;
   readonly recycled: boolean;
   readonly headerBytes: number;
-  /** The initial value of the frames' checksums. */
+  /**
+   * The starting value of each frame's CRC-32 in this file. It differs between segments, so that leftover
+   * frames in a reused file fail their checksums.
+   */
   readonly seed: number;
   /** The file offset at which the next frame will be written. */
   end: number;
@@ -57,7 +60,10 @@ export interface SegmentFile {
  */
 export type Durability = "fsync" | "os";
 
-/** Turns a spare file into a log segment: durably writes the header, then durably renames the file. */
+/**
+ * Creates a segment of the Raft log at `path` from the preallocated file `spare`. It writes the header and
+ * then renames the file, and makes each step durable.
+ */
 export async function createSegment(
   disk: Disk,
   spare: SpareFile,

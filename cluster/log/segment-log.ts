@@ -53,8 +53,9 @@ const SEGMENT_BYTES_MIN = 4096;
 const SEGMENT_BYTES_MAX = 1024 * MIB;
 const CACHE_BYTES_MAX = 32 * MIB;
 /**
- * The idle time after which the log records its last complete frame in the end mark file. Under continuous
- * appends, it does so after `END_MARK_WAITS_MAX` such periods.
+ * How long the Raft log must be idle before it saves the number of its last completed write to a separate
+ * file. Recovery uses that number to tell corruption from an interrupted write. A log that is never idle
+ * saves it after `END_MARK_WAITS_MAX` such periods.
  */
 const END_MARK_IDLE_MS = 100;
 const END_MARK_WAITS_MAX = 10;
@@ -252,8 +253,9 @@ export class SegmentLog implements LogStore {
   }
 
   /**
-   * Stops appending to the `unwanted` segments, and removes them once all their entries are compacted.
-   * Returns false while any of them remains.
+   * Tries to delete the `unwanted` files of the Raft log, and returns whether all are gone. They can be
+   * deleted only once all their entries are compacted. If the log is still appending to one of them, it
+   * switches to a new file.
    */
   async #dropAll(unwanted: WeakSet<SegmentFile>): Promise<boolean> {
     const isLeft = (): boolean => this.#segments.some((segment) => unwanted.has(segment));
@@ -298,8 +300,9 @@ export class SegmentLog implements LogStore {
   }
 
   /**
-   * Switches to a new, small segment so that the current large one can be deleted. Call it after older
-   * segments have been removed, which frees the disk space for the new one.
+   * Switches the Raft log to a new, small file, so that the current large one can be deleted to free disk
+   * space. `base` is the last compacted index; the large file is deleted at once if no entry follows it. Call
+   * this after older files have been removed, which makes space for the new one.
    */
   #leaveSegment(base: LogIndex): Promise<void> {
     return this.#exclusive(async () => {
@@ -427,8 +430,9 @@ export class SegmentLog implements LogStore {
   }
 
   /**
-   * Schedules a background write of the end mark, the file that records the last complete frame. Appends do
-   * not wait for it.
+   * Schedules saving the number of the log's last completed write to a separate file. Recovery uses that
+   * number to tell corruption from an interrupted write. It is saved in the background, so appends do not
+   * wait.
    */
   #markEndSoon(): void {
     if (this.#isMarkingEnd || this.#endMark === null) return;
@@ -452,8 +456,9 @@ export class SegmentLog implements LogStore {
   }
 
   /**
-   * Records the last complete frame in the end mark file. Returns false on failure, which is harmless because
-   * the previous mark remains valid.
+   * Saves the number of the log's last completed write to a separate file, so that recovery can detect a lost
+   * end of the log. Returns false on failure, which is harmless because the previously saved number stays
+   * valid.
    */
   async #markEnd(): Promise<boolean> {
     if (this.#failure !== null || this.#endMark === null) return false;

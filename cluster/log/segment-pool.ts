@@ -18,9 +18,9 @@ import { roundUp } from "./record.js";
 import type { SpareFile } from "./segment-file.js";
 
 /**
- * The maximum number of spare segment files. A snapshot frees two segments while one spare is already
- * waiting. With a lower limit, every snapshot would cause one file to be deleted and another zero-filled, and
- * both slow down appends.
+ * The maximum number of unused files kept for future segments of the Raft log. Three covers the two files
+ * that compaction frees after a snapshot, plus one that was already waiting. With fewer, each snapshot would
+ * cause one file to be deleted and another zero-filled, which both slow down appends.
  */
 const SPARES_MAX = 3;
 /**
@@ -41,8 +41,9 @@ const PAGE_BYTES = 4096;
 const FILL_PAUSE_MS = 10;
 
 /**
- * The initial backoff after preallocating a spare file fails, counted in segments created on demand. Each
- * attempt fills up a nearly full disk, which makes other writes fail.
+ * The number of Raft log files to create on demand, after a failed preallocation, before preallocating again.
+ * It doubles with each further failure. Retries must be rare, because each fills up a nearly full disk and
+ * makes other writes fail.
  */
 const BACKOFF_SEGMENTS_MIN = 16;
 const BACKOFF_SEGMENTS_MAX = 1_024;
@@ -61,15 +62,16 @@ export class SegmentPool {
   #serial = 0;
   #filling: Promise<void> | null = null;
   /**
-   * Whether a segment had to be created on demand because no spare file was ready. If so, the next spare is
-   * filled without pauses.
+   * Whether preallocation has fallen behind: the Raft log needed a new file and none was ready. The next file
+   * is then zero-filled at full speed, without the usual pauses.
    */
   #isLate = false;
   #stopped = false;
   /** The number of consecutive failures to preallocate a spare file. */
   #failures = 0;
   /**
-   * The remaining backoff: the number of segments to create on demand before preallocation is tried again.
+   * After a failed preallocation, how many more log files must be created on demand before preallocation is
+   * tried again.
    */
   #backoffSegments = 0;
 
@@ -98,8 +100,9 @@ export class SegmentPool {
   }
 
   /**
-   * Returns a file of at least `bytes` bytes for a new segment, creating one if no spare fits. `first` is
-   * true for a log's first segment.
+   * Returns a file of at least `bytes` bytes for the next segment of the Raft log. It uses a preallocated
+   * file if one is large enough, and otherwise creates one. Pass `first` for a new log, whose first file is
+   * kept small.
    */
   async take(bytes: number, first: boolean): Promise<SpareFile> {
     const spare = this.#spares[0];
@@ -169,7 +172,8 @@ export class SegmentPool {
   }
 
   /**
-   * Returns whether a segment of this size should be abandoned before it is full, because disk space is low.
+   * Returns whether a Raft log file of `capacity` bytes is too large to keep, because the disk is low on
+   * space. The log then switches to a smaller file without filling this one.
    */
   isWasteful(capacity: number): boolean {
     return capacity > EXTENT_BYTES && this.#isTight();
@@ -195,7 +199,8 @@ export class SegmentPool {
       this.#isLate = false;
       this.#failures = 0;
     } catch {
-      // Back off without reporting the error. It surfaces later if the next segment cannot be created either.
+      // Preallocating a log file failed, so wait longer before trying again. The error is not reported here.
+      // If its cause persists, it is reported when the log needs the file and cannot create it.
       this.#failures += 1;
       this.#backoffSegments = Math.min(
         BACKOFF_SEGMENTS_MAX,
@@ -205,8 +210,10 @@ export class SegmentPool {
   }
 
   /**
-   * Creates and syncs a zero-filled file, and returns its path. If `inBackground` is true, syncs and may
-   * pause after each MiB, and ends early when the pool is stopped.
+   * Preallocates a Raft log file by writing `capacity` zero bytes and syncing them. Returns the file's path.
+   *
+   * With `inBackground`, it syncs and may pause after each MiB, so that log appends are not delayed. It then
+   * also ends early if `stop` is called.
    */
   async #fill(capacity: number, inBackground: boolean): Promise<string> {
     const path = this.#nextPath("tmp");

@@ -86,7 +86,10 @@ export interface SnapshotStore {
    */
   hasOthers?(): Promise<boolean>;
 
-  /** Marks the newest snapshot as corrupt, so that the next snapshot reuses none of its checksums. */
+  /**
+   * Marks the newest snapshot as corrupt. A new snapshot normally copies the checksums of unchanged data from
+   * the previous one. After this call, the next snapshot computes all of them again.
+   */
   distrust(): void;
 
   /**

@@ -47,7 +47,8 @@ export const WireKind = {
   Proof: 18,
   Verdict: 19,
   /**
-   * `Notice`, `Entries`, `Records` and `Floors` are sent only between an edge and the member that serves it.
+   * Raft members never send the next four frame types to each other. They are used between a member and an
+   * edge node, which keeps a copy of the state without taking part in Raft.
    */
   Notice: 32,
   Entries: 33,
@@ -75,7 +76,10 @@ export interface EncodedFrame {
 export interface WireFrame {
   readonly kind: WireKind;
   readonly group: GroupId;
-  /** The frame's content, as a view of a buffer that is never overwritten. */
+  /**
+   * The bytes of the received frame after its headers. The underlying buffer is never overwritten, so the
+   * receiver may keep them without copying.
+   */
   readonly content: Buffer;
 }
 

@@ -55,8 +55,8 @@ export interface HandshakeSelf extends PeerIdentity {
   /** Whether this node accepts TLS on its peer port. */
   readonly hasTls?: boolean;
   /**
-   * The data directory tag that the dialing node expects the other node to have. It is "" or absent if
-   * unknown.
+   * The random id that this node has on record for the data directory of the peer that it dials. It lets the
+   * peer detect that it is running on a different directory. It is "" or absent if unknown.
    */
   readonly toTag?: string;
 }
@@ -68,7 +68,8 @@ export interface Decision {
   /** The reason why the peer was rejected, or `null` if it was accepted. */
   readonly refusal: HandshakeRefusalCode | null;
   /**
-   * Set if the dialing node is authenticated, but associates this node's id with a different data directory.
+   * Set if the connecting peer is authenticated, but has a different data directory on record for this node.
+   * That happens, for example, if this node's disk was wiped.
    */
   readonly expectsOtherDirectory?: true;
 }
@@ -81,8 +82,9 @@ export type Admit = (peer: PeerIdentity) => HandshakeRefusalCode | null;
 interface Hello extends PeerIdentity {
   readonly to: NodeId;
   /**
-   * The data directory tag that the dialing node expects the accepting node to have. It is "" if the dialer
-   * does not know the tag, or runs release 1.0.0 or older.
+   * The random id that the sender has on record for the receiver's data directory. It lets the receiver
+   * detect that it is running on a different directory. It is "" if the sender does not know the id, or runs
+   * release 1.0.0 or older.
    */
   readonly toTag: string;
   readonly lane: Lane;
@@ -114,8 +116,8 @@ const REFUSAL_TEXTS: Readonly<Record<HandshakeRefusalCode, string>> = {
 const SHUT_OUT =
   "jangada recover has made a new cluster without this node: join it with --join, a new --node-id and an empty --data-dir";
 /**
- * The maximum number of previous cluster ids embedded in a recovered cluster's id, which must fit in
- * `TEXT_LENGTH_MAX`.
+ * A cluster rebuilt by `jangada recover` gets a new id that also lists its former ids. At most this many are
+ * listed, so that the id fits the handshake's limit on string length.
  */
 const FORMER_IDS_MAX = 8;
 
@@ -286,8 +288,8 @@ function macOf({ secret, binding }: HandshakeSelf, role: string, hello: Buffer, 
   const lengths = Buffer.alloc(8);
   lengths.writeUInt32LE(hello.byteLength, 0);
   lengths.writeUInt32LE(challenge.byteLength, 4);
-  // Keep the MAC input unambiguous: a line break ends the role, and the lengths fix the boundary between the
-  // two messages.
+  // Delimit the HMAC's inputs, so that different handshakes never produce the same bytes. A line break ends
+  // the `role` string, and `lengths` shows where HELLO ends and CHALLENGE begins.
   const mac = createHmac("sha256", secret).update(`${MAGIC} ${role}\n`).update(lengths);
   return mac
     .update(hello)

@@ -74,7 +74,10 @@ function encode(
   return writeEntries(bytes, at, message.entries, byReferenceBytes);
 }
 
-/** Writes the fixed-size fields; returns the offset after them. */
+/**
+ * Writes the fixed-size fields of a Raft message, such as its kind, term and indexes, to `bytes` at `offset`.
+ * Returns the offset after them.
+ */
 function writeHead(bytes: Buffer, offset: number, message: PeerMessage): number {
   bytes[offset] = MESSAGE_VERSION;
   bytes[offset + 1] = message.kind;
@@ -87,8 +90,11 @@ function writeHead(bytes: Buffer, offset: number, message: PeerMessage): number 
 }
 
 /**
- * Writes the entries to `bytes` at `offset`, and returns the whole message as a list of buffers. Data of at
- * least `byReferenceBytes` is not copied: `bytes` is split there, and the data becomes a buffer of the list.
+ * Finishes encoding a Raft message by writing its entries to `bytes` at `offset`. Returns the whole message
+ * as a list of buffers to send in order.
+ *
+ * An entry's data is not copied if it has `byReferenceBytes` or more. It becomes its own item in the list,
+ * between two slices of `bytes`.
  */
 function writeEntries(
   bytes: Buffer,

@@ -43,8 +43,8 @@ const WRITE_BYTES = 1024 * 1024;
 const FAILURES_BEFORE_WARNING = 6;
 
 /**
- * The ping interval of an idle "entries" or "bulk" connection, as a multiple of `pingMs`. Pings on the
- * control connection are enough to track the peer's liveness.
+ * The factor by which pings slow down on a peer connection for log entries or snapshots while it is idle. The
+ * separate connection for heartbeats keeps the normal rate, which is enough to detect a dead peer.
  */
 const IDLE_PINGS = 5;
 const PING = encodeLinkFrame(WireKind.Ping, new Uint8Array(0));
@@ -77,7 +77,10 @@ export interface PeerLinkOptions {
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #queue: PeerSendQueue;
-  /** The address that was dialed last. `#wasThere` is whether the handshake succeeded at that address. */
+  /**
+   * The peer address used for the latest connection attempt. `#wasThere`, below, is true if the handshake
+   * succeeded there.
+   */
   #address = "";
   #wasThere = false;
   #connection: PeerConnection | null = null;
@@ -105,8 +108,8 @@ export class PeerLink {
   #heardMs = 0;
   #wroteMs = 0;
   /**
-   * Whether no data has been sent since the last pong, so that pings can be less frequent. It is always false
-   * on the control connection.
+   * Whether this peer connection has sent no data since it last received a pong. An idle connection is pinged
+   * less often. The connection that carries Raft heartbeats never counts as idle.
    */
   #isIdle = false;
   #cancelRetry: (() => void) | null = null;
@@ -356,8 +359,8 @@ export class PeerLink {
   #flush(): void {
     while (this.#isUp && !this.#awaitsDrain && !this.#queue.isEmpty) {
       this.#wroteMs = this.#options.nowMs();
-      // Restart the silence timeout when an idle connection sends data again, because its last pong may be
-      // old.
+      // An idle connection is pinged rarely, so the peer's last pong may be old. Reset that time when sending
+      // resumes, so that the peer is not mistaken for unresponsive.
       if (this.#isIdle) this.#heardMs = this.#wroteMs;
       this.#isIdle = false;
       this.#awaitsDrain = this.#connection?.write(...this.#queue.take(WRITE_BYTES)) === false;

@@ -31,8 +31,8 @@ export interface TcpTransportOptions {
   /** The `host:port` that other nodes should dial, or `null` to advertise the listening address. */
   readonly advertise: string | null;
   /**
-   * Returns this node's cluster id and data directory tag. Called for each handshake, because joining or
-   * bootstrapping a cluster changes the cluster id.
+   * Returns the id of this node's cluster, and `tag`, the random id of its data directory. Called for each
+   * handshake with a peer, because joining or bootstrapping a cluster changes the cluster id.
    */
   readonly identity: () => { readonly clusterId: string; readonly tag: string };
   /** The secret with which the cluster's nodes authenticate each other. It is empty if none is configured. */
@@ -52,8 +52,8 @@ export interface TcpTransportOptions {
    */
   readonly onOtherDirectoryExpected?: (peer: PeerIdentity) => void;
   /**
-   * Called after each successful inbound or outbound handshake: six times per peer, and again after each
-   * reconnect.
+   * Called after each successful handshake with a peer, including reconnects. Expect repeated calls for the
+   * same peer, because two nodes have three connections in each direction.
    */
   readonly onMet: (peer: PeerIdentity) => void;
   /**
@@ -282,8 +282,9 @@ export class TcpTransport implements Transport {
   }
 
   /**
-   * Reports that a peer rejected this node. All three connections get the same rejection, so a repeated code
-   * is reported only for the control connection.
+   * Calls `onRefused` when a peer rejects a connection from this node. This node dials three connections to
+   * each peer, and all get the same rejection. To avoid duplicates, only one of them ("control") reports an
+   * error code that was already reported.
    */
   #refused(peer: NodeId, lane: Lane, code: HandshakeRefusalCode, text: string): void {
     const isNews = this.#refusals.get(peer) !== code;

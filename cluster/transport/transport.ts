@@ -98,8 +98,9 @@ export type Lane = "control" | "entries" | "bulk";
 const ENTRY_MESSAGES: ReadonlySet<number> = new Set([3, 4]);
 
 /**
- * Returns the lane (connection) on which to send a frame. Small requests use "control", because on a slow
- * network the backlog on "entries" could exceed their timeout.
+ * Chooses which of the three connections to a peer carries a frame: "entries" for log replication, "bulk" for
+ * large transfers, and "control" for the rest. Small RPCs use "control", because on a slow network they could
+ * time out behind queued log entries.
  */
 export function laneOf(frame: PeerFrame): Lane {
   if (frame.kind === "raft") return ENTRY_MESSAGES.has(frame.message.kind) ? "entries" : "control";

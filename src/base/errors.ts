@@ -8,8 +8,8 @@ export interface ErrorRow<ReasonName extends string = string> {
   /** The HTTP status. 429 and 503 mean that a later retry may succeed. */
   readonly status?: number;
   /**
-   * The MQTT 5.0 reason codes in order of preference. There can be several, because each packet type allows
-   * only some codes.
+   * The MQTT 5.0 reason codes with which this error is sent to a client, in order of preference. There can be
+   * several, because each packet type allows only some codes.
    */
   readonly reasons?: readonly ReasonName[];
   /**

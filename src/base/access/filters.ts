@@ -47,8 +47,8 @@ export function overlap(a: string, b: string): string | null {
  */
 export function covers(outer: string, inner: string): boolean {
   if (!filterMatches(outer, inner)) return false;
-  // The check above treats `inner` as a topic name, so its trailing `#` also matches a `+`. Rule that out,
-  // because `+` covers fewer topics.
+  // `filterMatches` treats `inner` as a plain topic name, so it would claim that `a/+` covers `a/#`. If
+  // `inner` ends in `#`, then `outer` must also end in `#`, at the same level or an earlier one.
   return !inner.endsWith("#") || (outer.endsWith("#") && levels(outer) <= levels(inner));
 }
 
@@ -57,7 +57,11 @@ function isReserved(filter: string): boolean {
   return filter.startsWith("$");
 }
 
-/** Returns whether two lists of a filter's readable parts, as returned by `Permissions.within`, are equal. */
+/**
+ * Returns whether two lists hold the same topic filters in the same order. It is used to detect a change in
+ * which parts of a subscription a client may read. `undefined` stands for the whole subscription, and equals
+ * only itself.
+ */
 export function areSameParts(a: readonly string[] | undefined, b: readonly string[] | undefined): boolean {
   if (a === undefined || b === undefined) return a === b;
   return a.length === b.length && a.every((part, i) => part === b[i]);

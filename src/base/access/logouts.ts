@@ -8,7 +8,10 @@ import type { Identity } from "./model.js";
 export interface Logout {
   /** The identifier of the revoked cookie, as in `Identity.cookie`. */
   readonly cookie: string;
-  /** The revision of the access rules that this logout created. */
+  /**
+   * The version number of the access rules just after this logout. Each logout increments that number, so it
+   * shows which cookies were issued earlier.
+   */
   readonly revision: number;
 }
 
@@ -16,8 +19,9 @@ export interface UserLogouts {
   /** The user's most recent logouts, oldest first. */
   readonly recent: readonly Logout[];
   /**
-   * All of the user's cookies issued before this revision of the access rules are revoked. This covers the
-   * logouts that were evicted from `recent`.
+   * The cutoff for the user's session cookies: any cookie issued under a lower version number of the access
+   * rules is revoked. When an old logout is dropped from the `recent` list, this cutoff keeps its cookie
+   * invalid.
    */
   readonly endsBefore: number;
   /** The time by which all of the user's revoked cookies have expired. */

@@ -150,8 +150,8 @@ export interface Identity {
    */
   readonly revision: number;
   /**
-   * The time at which the identity expires, or 0 for never. The protocol servers enforce it; it is not
-   * replicated.
+   * The time at which the client's authentication expires, or 0 for never. The MQTT or HTTP server that the
+   * client is connected to enforces it. It is not part of the replicated state.
    */
   readonly expiresAtMs: number;
   /**

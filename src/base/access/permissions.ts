@@ -7,8 +7,8 @@ import { areSameParts, covers, overlap } from "./filters.js";
 import { NO_LIMITS, type UserLimits } from "./model.js";
 
 /**
- * Up to this many filters are checked linearly, without a cache. That is as fast as a lookup, and saves
- * memory for each device.
+ * If a client is granted at most this many topic filters, a permission check simply tests each one and caches
+ * nothing. That is as fast as a cache lookup, and saves memory for each client.
  */
 const FEW_FILTERS = 4;
 /**
@@ -30,8 +30,8 @@ export function isSubscriptionDenied({ within, share }: Narrowed & { readonly sh
 }
 
 /**
- * Returns the total UTF-8 size of the subscriptions' readable parts (`within`), which is limited by
- * `limits.narrowedBytesMax`.
+ * A subscription that a client may read only in part is replaced by narrower topic filters, stored in
+ * `within`. Returns the total UTF-8 size of those filters, for the check against `limits.narrowedBytesMax`.
  */
 export function narrowedBytes(subscriptions: readonly Narrowed[]): number {
   let bytes = 0;
@@ -42,8 +42,8 @@ export function narrowedBytes(subscriptions: readonly Narrowed[]): number {
 /** The set of topics to which one permission (read or write) applies, defined by topic filters. */
 class Scope {
   /**
-   * The granted topic filters. They are sorted, so that every node computes the same list of readable parts
-   * for a subscription.
+   * The topic filters on which the client has this permission. They are sorted, so that every node gets an
+   * identical result when it restricts a subscription to them.
    */
   readonly filters: readonly string[];
   #results: Map<string, boolean> | null = null;
@@ -93,9 +93,11 @@ export class Permissions {
   }
 
   /**
-   * Returns whether the client may publish to `topic`. Write permission for `#` also covers the bridge state
-   * topic of `clientId`. Other clients need an explicit grant for that topic: they choose their own id, and
-   * could otherwise forge the state of a bridge that is down.
+   * Returns whether the client may publish to `topic`.
+   *
+   * A mosquitto bridge publishes its status to `$SYS/broker/connection/ID/state`. A client that may write to
+   * `#` may also publish there, if ID is its `clientId`. Any other client needs explicit permission for that
+   * topic, or it could take the id of a bridge that is down and forge its status.
    */
   mayWrite(topic: string, clientId = ""): boolean {
     if (this.isAdmin || this.#write.has(topic)) return true;
@@ -108,8 +110,8 @@ export class Permissions {
   }
 
   /**
-   * Returns the intersections of `filter` with the read grants, or `undefined` if the whole filter is
-   * readable.
+   * Restricts a topic filter to what the client may read. For example, `a/#` gives `["a/b"]` if the client
+   * may read only `a/b`. Returns `undefined` if it may read everything that the filter matches.
    */
   within(filter: string): readonly string[] | undefined {
     if (this.mayRead(filter)) return undefined;
@@ -117,8 +119,8 @@ export class Permissions {
   }
 
   /**
-   * Returns the subscription with `within` set to the readable parts of its filter. Returns the same object
-   * if they are unchanged.
+   * Restricts a subscription to the topics that the client may read. Returns a copy whose `within` field
+   * lists the permitted filters, or the same object if that field is already correct.
    */
   narrow<Subscription extends Narrowed>(subscription: Subscription): Subscription {
     const within = this.within(subscription.filter);
@@ -126,16 +128,17 @@ export class Permissions {
   }
 
   /**
-   * Returns whether every part of `filter` that the permissions `before` allowed to be read is still
-   * readable.
+   * Checks that a change of permissions took nothing away from a subscription to `filter`. Returns true if
+   * the client can still read every matching topic that it could read with its old permissions, `before`.
    */
   keeps(before: Permissions, filter: string): boolean {
     return this.mayReadAll(before.within(filter) ?? [filter]);
   }
 
   mayReadAll(filters: readonly string[]): boolean {
-    // Try an exact lookup first: the readable parts of a `#` subscription are the granted filters themselves,
-    // and there can be thousands.
+    // For a long list, first look each filter up in a set of the granted filters, which is faster than
+    // wildcard matching. Exact hits are common: a subscription to `#` expands to all granted filters,
+    // possibly thousands.
     const granted = new Set(filters.length > FEW_FILTERS ? this.read : []);
     return filters.every((filter) => granted.has(filter) || this.mayRead(filter));
   }

@@ -24,8 +24,9 @@ import {
 import { ALL_PERMISSIONS, NO_PERMISSIONS, Permissions } from "./permissions.js";
 
 /**
- * A user or issuer with a revision of the access rules. Its identities that were authenticated before that
- * revision are no longer valid.
+ * A stored user or token issuer, with a cutoff for the clients that authenticated through it. `revision` is a
+ * version number of the access rules. A client that authenticated under an earlier version, for example
+ * before a password change, is no longer accepted.
  */
 type Revised<Value> = Value & { readonly revision: number };
 
@@ -60,17 +61,24 @@ export class AccessRules {
   #grantCount = 0;
   readonly #compiled = new Map<string, Permissions>();
   #compiledLength = 0;
-  /** The users affected by the latest revision of the rules, or `null` if any user may be affected. */
+  /**
+   * The names of the users affected by the latest change to the access rules, so that only their clients need
+   * to be checked again. It is `null` if the change may affect anyone.
+   */
   #touched: ReadonlySet<string | null> | null = null;
 
-  /** The total number of users, grants, limits, issuers and logouts. */
+  /**
+   * The total number of stored access control records: users, granted permissions, user and group limits,
+   * token issuers and logouts.
+   */
   get size(): number {
     return this.#users.size + this.#grantCount + this.#limits.size + this.#issuers.size + this.logouts.size;
   }
 
   /**
-   * Whether more than one user may have permissions. Users of tokens and certificates need no stored record,
-   * so they are detected by the grant or administrator group that they depend on.
+   * Whether more than one user may have access to the broker. Counting the stored users is not enough,
+   * because users with a token or certificate need not be stored. They are assumed to exist if a permission
+   * is granted to a group or an unknown name, or if tokens can confer administrator status.
    */
   get hasSeveralUsers(): boolean {
     if (!this.isClosed) return false;
@@ -118,7 +126,10 @@ export class AccessRules {
     return this.#limits.get(subject) ?? NO_LIMITS;
   }
 
-  /** Returns the names of all users and groups that have a record, a grant or limits. */
+  /**
+   * Returns the names of all stored users, and of all users and groups that have been given a permission or a
+   * limit.
+   */
   subjects(): ReadonlySet<string> {
     return new Set([...this.#users.keys(), ...this.#grants.keys(), ...this.#limits.keys()]);
   }
@@ -138,8 +149,9 @@ export class AccessRules {
     const conferred = [...new Set([...joined, ...groups])].filter(
       (group) => group.startsWith("@") && group !== ADMINS && !isImpliedGroup(group),
     );
-    // Look for the administrator group only in the token's own groups. Stored memberships must not count,
-    // because any issuer can issue a token in the name of a user who is in that group.
+    // A token makes its holder an administrator only if the token itself lists its issuer's administrator
+    // group. The groups stored for that user name must not count, because any issuer can put any user name in
+    // a token.
     const adminGroup = by === "token" ? this.#adminGroups.get(issuer) : undefined;
     if (adminGroup !== undefined && groups.includes(adminGroup)) conferred.push(ADMINS);
     return [name, EVERYONE, USERS, ...conferred];
@@ -159,8 +171,9 @@ export class AccessRules {
   }
 
   /**
-   * Returns the permissions of an identity. It does not check `admits`, so an offline session keeps its
-   * permissions after a password change.
+   * Returns what an authenticated client may read and write. It does not check that the client's credentials
+   * are still valid; `admits` does that. An offline persistent session therefore keeps its permissions after
+   * a password change.
    */
   permissionsOf(identity: Identity, clientId: string): Permissions {
     if (identity.by === "local" || (identity.by === "open" && !this.isClosed)) return ALL_PERMISSIONS;
@@ -177,8 +190,9 @@ export class AccessRules {
 
   #compile(subjects: readonly string[], identity: Identity, clientId: string): Permissions {
     if (subjects.length === 0) return NO_PERMISSIONS;
-    // The cache key includes the user, who is the first subject. All clients of a user share one cache entry,
-    // unless a grant contains the client id placeholder.
+    // Cache the computed permissions by user name and groups (`subjects`), so that a user's clients share one
+    // entry. If a granted filter contains `%c`, the placeholder for the client id, each client gets its own
+    // entry.
     const key = JSON.stringify(identity.grants === undefined ? subjects : [subjects, identity.grants]);
     const known = this.#compiled.get(key) ?? this.#compiled.get(`${key}:${clientId}`);
     if (known !== undefined) return known;
@@ -228,7 +242,11 @@ export class AccessRules {
     this.logouts.add(user, { cookie, revision: this.revision }, expiresAtMs);
   }
 
-  /** Applies a single change. It is called by `advance`, and when stored rules are loaded. */
+  /**
+   * Applies one change to the access rules, such as adding a user or granting a permission. `revision` is the
+   * version number of the rules that the change belongs to. It is used both for new changes and for loading
+   * stored rules.
+   */
   change(change: AccessChange, revision: number): void {
     switch (change.op) {
       case "add-user":
@@ -312,7 +330,10 @@ export class AccessRules {
   }
 }
 
-/** Returns the grants that a login service attached to this identity. */
+/**
+ * Returns the topic permissions that an external login service gave this client when it authenticated, in the
+ * same form as stored permissions.
+ */
 function ownGrantsOf({ user: to, grants }: Identity): AccessGrant[] {
   if (grants === undefined) return [];
   return (["read", "write"] as const).flatMap((right) =>

@@ -154,7 +154,7 @@ export class ByteReader {
     return this.list(() => this.sharedText());
   }
 
-  /** Throws unless everything was read. */
+  /** Checks that the whole input has been read, and throws if any bytes are left over. */
   end(): void {
     if (this.#at !== this.#end) throw this.malformed("bytes left over");
   }

@@ -21,7 +21,7 @@ export class ByteWriter {
     this.#bytes = Buffer.allocUnsafeSlow(this.#capacityHint);
   }
 
-  /** Bytes written so far. */
+  /** The number of bytes written to the buffer so far. */
   get length(): number {
     return this.#length;
   }

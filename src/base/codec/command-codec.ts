@@ -2,27 +2,32 @@ import type { ByteReader } from "./byte-reader.js";
 import type { ByteWriter } from "./byte-writer.js";
 
 /**
- * The state of the envelope (the encoded batch of commands) that can affect how the next command is encoded.
+ * The context for encoding the next command of a batch that becomes one Raft log entry. A command's encoding
+ * can depend on what the batch already contains.
  */
 export interface EnvelopeSoFar {
-  /** The topic of the previous publish command in the envelope, or `null` if there is none. */
+  /** The topic of the previous publish command in the batch being encoded, or `null` if there is none. */
   readonly lastTopic: string | null;
   readonly hasDeadline: boolean;
 }
 
 export interface CommandCodec<Command> {
   /**
-   * The unique one- or two-byte type code that precedes the command. The envelope's encoder and decoder
-   * handle it, not `write` and `read`.
+   * The one or two bytes that identify this type of command in a Raft log entry. They precede the command's
+   * fields. The code that encodes and decodes the whole entry handles them, so `write` and `read` must not.
    */
   readonly code: readonly [first: number] | readonly [first: number, second: number];
   /**
-   * The mask of the bits in a one-byte type code that carry the command's flags. `write` sets them with
-   * `ByteWriter.addFlags`.
+   * A command with a one-byte type code may store flags in unused bits of that byte. This is the mask of
+   * those bits. `write` sets them with `ByteWriter.addFlags`.
    */
   readonly flagBits?: number;
   /** Encodes the command. Throws `FatalError` with code `invalid_command` if a number is out of range. */
   readonly write: (writer: ByteWriter, command: Command, envelope: EnvelopeSoFar) => void;
-  /** Decodes the command. `first` is the first byte of its type code, including the flag bits. */
+  /**
+   * Decodes one command of a batch from `reader`. `first` is the command's first byte, already consumed,
+   * which holds its type and any flags. `lastTopic` is the topic of the previous publish in the batch, if
+   * any.
+   */
   readonly read: (reader: ByteReader, first: number, lastTopic: string | null) => Command;
 }

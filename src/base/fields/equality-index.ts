@@ -1,4 +1,7 @@
-/** Finds which of many conditions such as `id = 7` a value meets, without testing each of them. */
+/**
+ * An index of equality conditions on JSON fields, such as `id = 7`. Given a field's value, it finds the
+ * matching conditions by hash lookup instead of testing each one.
+ */
 import { type FieldValue, meets } from "./field-value.js";
 import { Interned } from "./interned.js";
 import type { FieldCondition, FieldPath } from "./syntax.js";
@@ -9,7 +12,10 @@ type ByValue<Item> = Map<string | number | null, Entry<Item>[]>;
 export class EqualityIndex<Item> {
   readonly #byField = new Map<FieldPath, ByValue<Item>>();
 
-  /** The operator of each condition must be `=`. */
+  /**
+   * Builds the index from pairs of a condition, such as `id = 7`, and the item to return when it matches.
+   * Every condition must use the `=` operator.
+   */
   constructor(entries: Iterable<Entry<Item>>) {
     const paths = new Interned<FieldPath>();
     for (const entry of entries) {
@@ -22,14 +28,17 @@ export class EqualityIndex<Item> {
     }
   }
 
-  /** The distinct paths of the conditions. */
+  /**
+   * Returns the JSON fields that the indexed conditions test, each once. For `id = 7` and `id = 8`, that is
+   * just `id`.
+   */
   fields(): Iterable<FieldPath> {
     return this.#byField.keys();
   }
 
   /**
-   * Appends to `into` the items whose condition on `field` is met by `value`. `field` must come from
-   * `fields()`.
+   * Finds the indexed conditions that hold when the JSON field `field` equals `value`. Appends the item
+   * registered with each of them to `into`. `field` must be one of the objects that `fields()` returns.
    */
   collect(field: FieldPath, value: FieldValue, into: Item[]): void {
     const byValue = this.#byField.get(field);

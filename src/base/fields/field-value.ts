@@ -1,4 +1,7 @@
-/** A value that the scanner found in a payload. It is decoded once, however many conditions test it. */
+/**
+ * The value of one field in a message's JSON payload. It is decoded on first use and then cached, because
+ * many conditions, such as `temperature < 80`, may test the same field.
+ */
 import { parseNumericValue } from "../../../common/fields.js";
 import { limits } from "../limits/limits.js";
 import type { FieldCondition } from "./syntax.js";
@@ -46,8 +49,8 @@ export class FieldValue {
   }
 
   /**
-   * The number as normalized text with all its digits, which `number` may have rounded. It is `null` for
-   * other values.
+   * The field's numeric value as a normalized string that keeps every digit, or `null` if it is not a number.
+   * It distinguishes long numbers that would round to the same double.
    */
   get exact(): string | null {
     if (this.#exact === undefined) this.#exact = exactNumber(this.text ?? "");
@@ -59,8 +62,8 @@ export class FieldValue {
    * other types.
    */
   canonical(): string | null {
-    // Reject a value that is too long or reaches the end of the payload: in a truncated payload, 12 may be
-    // the start of 123.
+    // Ignore a JSON value that is too long. Also ignore one that runs to the very end of the payload, which
+    // may have been truncated: 12 could be the start of 123.
     if (this.#end - this.#start > limits.matchedFieldBytesMax || this.#end >= this.#bytes.length) return null;
     const written = decode(this.#bytes, this.#start, this.#end);
     if (this.#bytes[this.#start] !== QUOTE) return exactNumber(written);
@@ -71,7 +74,10 @@ export class FieldValue {
 
 export type Comparable = Pick<FieldValue, "text" | "number" | "exact">;
 
-/** Rebuilds a value that conditions can test from the saved `text` of a `FieldValue`. */
+/**
+ * Converts the saved text of a JSON field back into a value that can be tested against conditions such as
+ * `temperature < 80`.
+ */
 export function comparableOf(text: string): Comparable {
   return { text, number: parseNumericValue(text), exact: exactNumber(text) };
 }
@@ -89,7 +95,8 @@ export function meets(value: Comparable | undefined, condition: FieldCondition):
 function isEqual(value: Comparable, { text, number }: FieldCondition): boolean {
   if (number === null) return value.text === text;
   if (value.number !== number) return false;
-  // Compare the exact digits too, because two different long ids can round to the same double.
+  // The two numbers are equal as doubles, but two different long ids can round to the same double. So compare
+  // their exact digits too.
   return value.text === text || value.exact === null || value.exact === (exactNumber(text) ?? value.exact);
 }
 

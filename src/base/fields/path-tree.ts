@@ -9,21 +9,30 @@ import type { FieldCondition, FieldPath } from "./syntax.js";
 import { afterString, BACKSLASH, decode, QUOTE, stringOf } from "./tokens.js";
 
 /**
- * The maximum number of trie nodes that cache their children, which bounds memory use. Other nodes rebuild
- * their children at each visit.
+ * The maximum number of nodes in a trie of JSON field paths that may cache their child nodes. It bounds the
+ * trie's memory. The other nodes rebuild their children each time a payload reaches them.
  */
 const CACHED_NODES_MAX = 1_024;
 
-/** How many more nodes of a tree may cache their children. */
+/**
+ * A counter that all nodes of one trie share, to bound its memory. It says how many more nodes may cache
+ * their children instead of rebuilding them on each visit.
+ */
 interface CacheBudget {
   nodes: number;
 }
 
 const NO_CACHE: CacheBudget = { nodes: 0 };
 
-/** A node in the trie of field paths. It holds the paths that lead to, or through, one value of a payload. */
+/**
+ * A node in a trie of the JSON field paths to extract from payloads. It stands for one location in the JSON.
+ * For example, the node for `a` holds the paths `a`, `a.b` and `a[0]`.
+ */
 export class PathNode {
-  /** The paths that end at this value, and those that continue inside it. */
+  /**
+   * The requested JSON field paths that end at this trie node. Longer paths that pass through it are in
+   * `continuing`. At the node for `a`, the path `a` ends and `a.b` continues.
+   */
   readonly ending: FieldPath[] = [];
   readonly continuing: FieldPath[] = [];
   /** The sequence number of the last scan that reached this node. It is used to detect duplicate keys. */
@@ -38,7 +47,11 @@ export class PathNode {
     this.#budget = budget;
   }
 
-  /** Joins the nodes that select the same array element, so that the element is read once. */
+  /**
+   * Merges several trie nodes into one that holds all their JSON field paths. It is used when different
+   * selectors, such as `[0]` and `[n=temp]`, pick the same array element, so that the element is read only
+   * once.
+   */
   static union(nodes: readonly PathNode[]): PathNode | undefined {
     const first = nodes[0];
     if (first === undefined || nodes.length === 1) return first;
@@ -73,8 +86,9 @@ export class PathNode {
   }
 
   /**
-   * Builds the child nodes by grouping the continuing paths by their next step. Skips paths for which `keyOf`
-   * returns `null`.
+   * Builds this trie node's children, one for each distinct next step of its JSON field paths. At the node
+   * for `a`, the paths `a.b` and `a.c` give the children `b` and `c`. `keyOf` converts a step to the child's
+   * key, or returns `null` to skip the path.
    */
   #childrenBy<Key>(keyOf: (step: FieldPath[number]) => Key | null): Map<Key, PathNode> {
     const children = new Map<Key, PathNode>();
@@ -99,8 +113,8 @@ export class PathNode {
 class Members {
   readonly #byKey: ReadonlyMap<string, PathNode>;
   /**
-   * Maps a hash to one of the keys that have it, so that an ASCII key in a payload can be looked up without
-   * decoding it.
+   * The JSON object keys to look for, indexed by their hash. This lets an ASCII key in a payload be matched
+   * from its raw bytes, without creating a string. If two keys have the same hash, only one is stored here.
    */
   readonly #keysByHash = new Map<number, string>();
 
@@ -113,7 +127,10 @@ class Members {
     }
   }
 
-  /** Returns the child for the key whose opening quote is at `start`. */
+  /**
+   * Looks up the JSON object key whose opening quote is at `bytes[start]`. Returns the trie node for that
+   * key, or `undefined` if no requested field path uses it.
+   */
   find(bytes: Uint8Array, start: number): PathNode | undefined {
     let hash = 0;
     let end = start + 1;
@@ -147,7 +164,10 @@ function spells(bytes: Uint8Array, start: number, end: number, text: string): bo
  */
 export class Elements {
   readonly byIndex: ReadonlyMap<number, PathNode>;
-  /** The trie of the fields that conditions such as `[n=temp]` test in each array element. */
+  /**
+   * The fields to read from each element of a JSON array to decide whether a path selects it, stored as a
+   * trie. For the selector `[n=temp]`, that is the field `n`.
+   */
   readonly tested = new PathNode();
   readonly #byCondition: EqualityIndex<PathNode>;
 
@@ -158,7 +178,8 @@ export class Elements {
   }
 
   /**
-   * Returns the child nodes whose conditions an array element meets, given the values of its `tested` fields.
+   * Finds the selectors, such as `[n=temp]`, that match one element of a JSON array, and returns their trie
+   * nodes. `fields` holds the element's values for the fields that the selectors test, here `n`.
    */
   selectedBy(fields: ReadonlyMap<FieldPath, FieldValue>): PathNode[] {
     const selected: PathNode[] = [];

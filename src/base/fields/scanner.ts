@@ -1,9 +1,12 @@
 /**
- * Finds any number of fields in one pass over a JSON payload. The payload is not parsed, because that would
- * round ids above 2^53, take many times its size in memory, and fail at the NaN or the closing NUL that
- * firmware sends. Only the elements that a step such as `[n=temp]` tests are read a second time.
+ * Extracts any number of fields from a JSON payload in one scan of its bytes. Only array elements tested by a
+ * selector such as `[n=temp]` are read twice.
  *
- * The state machine decides alarms with it, so another result for any payload needs a new cluster version.
+ * `JSON.parse` is avoided because it rounds ids above 2^53, and needs many times the payload's size in
+ * memory. It also rejects the NaN or trailing NUL that some firmware sends.
+ *
+ * The replicated state machine raises alarms from these fields, so all nodes must get identical results.
+ * Changing the result for any payload requires a new cluster version.
  */
 import { ANALYSED_CHARACTERS_MAX } from "../../../common/fields.js";
 import { FieldValue } from "./field-value.js";
@@ -33,7 +36,10 @@ type Found = ReadonlyMap<FieldPath, FieldValue>;
 
 export class FieldScanner {
   readonly #root = new PathNode();
-  /** Maps each path to the first path that equals it. Only these deduplicated paths are in the trie. */
+  /**
+   * Maps each requested JSON field path to one shared object for all equal paths. A field that was requested
+   * several times is thus searched for only once.
+   */
   readonly #distinct = new Map<FieldPath, FieldPath>();
 
   constructor(paths: Iterable<FieldPath>) {
@@ -43,9 +49,12 @@ export class FieldScanner {
   }
 
   /**
-   * Returns a lookup function that scans the whole payload on its first call. An oversized payload yields no
-   * fields, and neither does a malformed object or array, so `{"t":3,7}` is not read as 3. For a duplicate
-   * key the last value wins, as in `JSON.parse`.
+   * Returns a function that looks up the requested fields in a JSON payload. The whole payload is scanned on
+   * the first lookup.
+   *
+   * - An oversized payload has no fields.
+   * - A malformed object or array has none either, so `t` in `{"t":3,7}` is not read as 3.
+   * - If a key occurs twice, the last value wins, as in `JSON.parse`.
    */
   scan(payload: Uint8Array): FieldLookup {
     let found: Found | undefined;
@@ -56,8 +65,9 @@ export class FieldScanner {
   }
 
   /**
-   * Returns the first value at each path, and stops scanning once all are found. The payload may have any
-   * size, and may be truncated. If several paths are equal, the result contains only the first.
+   * Returns the first occurrence of each requested field in a JSON payload, keyed by field path. The scan
+   * stops once all are found. The payload may have any size, and may be truncated. A path that was requested
+   * twice appears only under the first of its path objects.
    */
   firstValues(payload: Uint8Array): Found {
     return Scan.first(payload, startOf(payload), this.#root);
@@ -85,12 +95,14 @@ class Scan {
   readonly #bytes: Uint8Array;
   readonly #isWhole: boolean;
   readonly #number: number;
-  /** The scan stops when it has found this many paths. */
+  /**
+   * The number of JSON fields to find before the scan may stop early, or -1 to always scan the whole payload.
+   */
   readonly #enough: number;
   readonly #found = new Map<FieldPath, FieldValue>();
   /**
-   * The paths that lead through a malformed object or array. They stay invalid even if a later duplicate is
-   * well-formed.
+   * The requested JSON fields that lie inside a malformed object or array, and are therefore left out of the
+   * result. They stay out even if the same key occurs again with a well-formed value.
    */
   #invalid: Set<FieldPath> | null = null;
 
@@ -123,8 +135,8 @@ class Scan {
   }
 
   /**
-   * Records the JSON value at offset `start` and the requested fields inside it. Returns the value's end
-   * offset.
+   * Scans the JSON value at offset `start`, and returns the offset after it. `node` says what the caller
+   * wants from it: the value itself, fields nested in it, or both. Those are saved in `#found`.
    */
   #visit(start: number, node: PathNode): number {
     const end = node.continuing.length > 0 ? this.#descend(start, node) : afterValue(this.#bytes, start);
@@ -135,9 +147,11 @@ class Scan {
   }
 
   /**
-   * Records the requested fields inside the JSON value at `start`. Unless the scan stops early, it returns
-   * the same end offset as `afterValue`, even for malformed input. The result for one path therefore never
-   * depends on which other paths were requested.
+   * Scans the JSON object or array at offset `start`, and saves the nested fields that `node` asks for.
+   * Returns the offset after it, unless the scan stops early because all fields are found.
+   *
+   * Even for malformed JSON, that offset is the same as if the value had been skipped with `afterValue`.
+   * Requesting one field therefore never changes the result for another.
    */
   #descend(start: number, node: PathNode): number {
     const bytes = this.#bytes;
@@ -162,8 +176,11 @@ class Scan {
   }
 
   /**
-   * Marks a trie node as visited, and returns it if its value should be read. On a duplicate key, a
-   * whole-payload scan replaces the earlier value, and a first-value scan keeps it.
+   * Handles duplicate JSON keys. Given the trie node for a key, it returns the node if the key's value should
+   * be read, and `undefined` to skip it.
+   *
+   * When a key repeats, `Scan.whole` discards the earlier value and reads the new one. `Scan.first` keeps the
+   * earlier value.
    */
   #enter(node: PathNode | undefined): PathNode | undefined {
     if (node === undefined) return undefined;

@@ -13,11 +13,17 @@ export interface FieldCondition {
   readonly path: FieldPath;
   readonly operator: "=" | "!=" | "<" | "<=" | ">" | ">=";
   readonly text: string;
-  /** The operand as a number, or `null` if it is not numeric or was quoted. */
+  /**
+   * The right-hand side of the condition as a number, such as 80 in `temperature < 80`. It is `null` if that
+   * side is not numeric or was written in quotes.
+   */
   readonly number: number | null;
 }
 
-/** Creates the error for invalid input from a description of the problem, such as "is empty". */
+/**
+ * A callback that creates the error to throw when a JSON field path or condition cannot be parsed. `cause`
+ * says what is wrong with the text, such as "is empty".
+ */
 export type Invalid = (cause: string) => Error;
 
 export const FIELD_RULE =

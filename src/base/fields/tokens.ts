@@ -15,7 +15,7 @@ const COLON = 0x3a;
 const SPACE = 0x20;
 const BYTE_ORDER_MARK = [0xef, 0xbb, 0xbf];
 
-/** The sentinel offset that means "not found" or "malformed". */
+/** Returned instead of a byte offset when the expected JSON token is missing or malformed. */
 export const NOWHERE = -1;
 
 const decoder = new TextDecoder();
@@ -24,14 +24,17 @@ export function decode(bytes: Uint8Array, start: number, end: number): string {
   return decoder.decode(bytes.subarray(start, end));
 }
 
-/** Returns the offset of the top-level value. */
+/** Returns the offset at which the JSON in `payload` begins, after any byte order mark and whitespace. */
 export function startOf(payload: Uint8Array): number {
   const hasMark =
     payload[0] === BYTE_ORDER_MARK[0] && BYTE_ORDER_MARK.every((byte, at) => payload[at] === byte);
   return afterSpace(payload, hasMark ? BYTE_ORDER_MARK.length : 0);
 }
 
-/** Returns the offset of the value of the object member at `start`. */
+/**
+ * Skips the `"key":` that begins at offset `start` in a JSON object, and returns the offset of its value.
+ * Returns `NOWHERE` if the key or the colon is missing.
+ */
 export function afterKey(bytes: Uint8Array, start: number): number {
   if (bytes[start] !== QUOTE) return NOWHERE;
   const colon = afterSpace(bytes, afterString(bytes, start));
@@ -50,7 +53,10 @@ export function afterString(bytes: Uint8Array, start: number): number {
   return at + 1;
 }
 
-/** Returns the end of a value. `openBrackets` is the number of its brackets that are open at `start`. */
+/**
+ * Skips the JSON value at offset `start`, and returns the offset after it. To skip the rest of an object or
+ * array from inside it, pass the current nesting depth as `openBrackets`.
+ */
 export function afterValue(bytes: Uint8Array, start: number, openBrackets = 0): number {
   let at = start;
   for (let depth = openBrackets; at < bytes.length; ) {

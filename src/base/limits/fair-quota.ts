@@ -1,46 +1,58 @@
 /**
- * Computes per-user quotas of a shared limit, so that the user who consumes the most is the first to be
- * rejected or evicted.
+ * Divides a limited resource, such as memory, fairly among users. As the resource runs out, the user who
+ * consumes the most is the first to have requests rejected or data evicted.
  */
 
 export interface QuotaPolicy {
-  /** The fraction that one user may take of the capacity that the other users are not using. */
+  /**
+   * The fraction of a shared resource that one user may take, out of what the other users leave free. With
+   * 0.9, a limit of 100 and 50 used by others, the user may take 45.
+   */
   readonly ofRest: number;
-  /** The minimum quota, as a fraction of the limit. A user below it is subject only to the overall limit. */
+  /**
+   * The smallest quota that any user gets, as a fraction of a resource that all users share. A user who
+   * consumes less is rejected only when the whole resource is exhausted.
+   */
   readonly least: number;
 }
 
 /**
- * The per-user quota for creating long-lived resources. The `least` floor lets a fleet with one user per
- * device use the whole limit.
+ * The per-user quota for creating long-lived data, such as topics. A user may take 90% of the capacity that
+ * others leave free. The quota is never below 1% of the total, so that many small users, such as one per
+ * device, can together use all of it.
  */
 export const GROWTH_QUOTA: QuotaPolicy = { ofRest: 0.9, least: 0.01 };
 /**
- * The per-user quota for growth from routine operation, such as a connection or a slightly longer value. A
- * user that has reached `GROWTH_QUOTA` can keep working until the limit is nearly reached, but cannot exhaust
- * it.
+ * The per-user quota for the small amounts of a shared resource that routine work needs, such as a new
+ * connection or a slightly longer retained message. It is more generous than `GROWTH_QUOTA`. A user who may
+ * create no more data can thus keep working, but still cannot exhaust the resource.
  */
 export const WORK_QUOTA: QuotaPolicy = { ofRest: 0.97, least: 0.5 };
 
 export interface SharedUse {
   readonly max: number;
-  /** The amount used by all users together. `held` is the part used by the requesting user. */
+  /**
+   * How much of a shared resource, such as memory, all users consume together. `held`, below, is the part
+   * consumed by the user whose quota is being checked.
+   */
   readonly used: number;
   readonly held: number;
 }
 
 /**
- * Returns how much more of a shared limit a user may take. Larger users are rejected sooner, which leaves
- * capacity for smaller ones. The formula needs no list of users, which is unavailable with tokens and
- * certificates.
+ * Returns how much more of a shared resource one user may take. `max` is the capacity, `used` is everyone's
+ * usage, and `held` is this user's part of it.
+ *
+ * Heavy users run out first, which leaves capacity for light ones. The formula needs no list of users,
+ * because the broker has none for users with tokens or certificates.
  */
 export function remainingQuota({ max, used, held }: SharedUse, { ofRest, least }: QuotaPolicy): number {
   return Math.max(Math.floor(ofRest * (max - (used - held))), Math.ceil(least * max)) - held;
 }
 
 /**
- * Returns the cap that, applied to each size, reduces their sum to `total` (max-min fairness). Returns
- * `Infinity` if they already fit.
+ * Returns the value at which to cap each of `sizes` so that they add up to `total` (max-min fairness). For
+ * sizes 2, 10 and 10 and a total of 12, the cap is 5. Returns `Infinity` if the sizes already fit.
  */
 export function maxMinFairCap(sizes: Iterable<number>, total: number): number {
   const rising = Float64Array.from(sizes).sort();

@@ -13,7 +13,10 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 const HOUR_MS = 3_600_000;
 
-/** Limits on the replicated state. A limit that affects a command's result must be the same on all nodes. */
+/**
+ * Limits on the data that Raft replicates, such as topics, sessions and retained messages. Those that the
+ * state machine enforces must be the same on all nodes, or the replicas would diverge.
+ */
 const stateLimits = {
   /**
    * The maximum length of a topic name or filter in UTF-8 bytes. MQTT allows 65,535, but names are kept in
@@ -28,8 +31,8 @@ const stateLimits = {
    */
   topicsMax: 500_000,
   /**
-   * The maximum number of topics in the replicated state. It affects command results, so it cannot be
-   * configurable.
+   * The hard limit on the number of topics in the cluster. It is not configurable, because the replicated
+   * state machine enforces it and must decide the same way on every node.
    */
   topicsInStateMax: 1_000_000,
   /** How often the leader checks whether all members support the next cluster version. */
@@ -69,8 +72,9 @@ const stateLimits = {
   sharedWaitingInStateMax: 1_000_000,
 
   /**
-   * The default and the maximum grace period for which a presence is kept after its last connection closes. A
-   * page reload takes a second or two.
+   * How long a presence, a retained message that shows that a client is online, is kept after the client's
+   * last connection closes. This is the default, and the maximum follows. It covers a page reload, which
+   * takes a second or two.
    */
   presenceGraceMs: 10_000,
   presenceGraceMsMax: 24 * HOUR_MS,
@@ -104,8 +108,9 @@ const stateLimits = {
   delayDaysMax: 3_660,
 
   /**
-   * The limits on the number and total size of retained messages, which every node holds in memory. The
-   * `AtFirst` limits apply at the first cluster version.
+   * The limits on the number and total size of retained messages, which every node holds in memory. A cluster
+   * that has not been upgraded from the first cluster version uses the two lower `...AtFirstMax` limits
+   * instead.
    */
   retainedMessagesMax: 1_000_000,
   retainedBytesMax: 1024 * MIB,
@@ -114,8 +119,8 @@ const stateLimits = {
 };
 
 /**
- * Limits on consumers, webhooks and bridges. Those in the first block affect command results, so they must be
- * the same on all nodes.
+ * Limits on consumers, which deliver stored messages to worker programs, webhooks or remote MQTT brokers. The
+ * limits down to `pullBytesMax` affect the replicated state machine, so they must be the same on all nodes.
  */
 const consumerLimits = {
   consumersMax: 10_000,
@@ -124,58 +129,63 @@ const consumerLimits = {
   consumerWorkersMax: 1_000,
   /** The highest allowed value of a consumer's `maxOpen` setting. */
   consumerOpenMax: 10_000,
-  /** The maximum duration of a job's lease, and of the delay between two delivery attempts. */
+  /**
+   * The upper bound of two settings of a queue consumer: the time that a worker has to acknowledge a message,
+   * and the delay before a failed message is delivered again.
+   */
   consumerWaitMsMax: 7 * 24 * HOUR_MS,
   consumerBackoffsMax: 64,
   /**
-   * The maximum number of ready jobs in one consumer's table; `jobsInStateMax` applies to all consumers
-   * together. Every node holds these jobs in memory. The rest of a backlog is only on disk.
+   * The maximum number of messages that one queue consumer keeps ready for delivery. Every node tracks these
+   * in memory, while the rest of the backlog is only on disk. `jobsInStateMax` is the limit for all consumers
+   * together.
    */
   consumerWindowMax: 10_000,
   jobsInStateMax: 200_000,
   consumerReadAheadBytes: 64 * MIB,
   /**
-   * The bounds on how many jobs of one topic a consumer with per-topic ordering holds in memory. Within these
-   * bounds, the topics divide half of `consumerWindowMax` among them.
+   * The lower and upper bound on the pending messages per topic that a queue consumer tracks in memory, if it
+   * delivers each topic in order. Within these bounds, its topics share half of the consumer's total
+   * (`consumerWindowMax`).
    */
   laneJobsMin: 32,
   laneJobsMax: 256,
   /**
-   * The maximum number of separate ranges of dead letters that were redriven or discarded by id while an
-   * older dead letter remains.
+   * The maximum number of gaps in a consumer's dead-letter queue. A gap arises when a message is retried or
+   * discarded by id while an older one stays in the queue. Adjacent removed messages form one gap.
    */
   settledRangesMax: 10_000,
   /** The initial retry delay after a push to an endpoint that is down. It doubles up to `outageMsMax`. */
   outageFirstMs: 1_000,
   outageMsMax: 300_000,
   /**
-   * How long an endpoint may accept nothing before the consumer gives up on a message that it keeps
-   * rejecting. Each consumer can override this default.
+   * How long all deliveries to a push target, such as a webhook, may fail before a repeatedly rejected
+   * message is moved to the dead-letter queue. Each consumer can override this default.
    */
   giveUpMs: 3 * 24 * HOUR_MS,
   /**
-   * The maximum number of pull requests that may wait on one consumer. `pullWaitMsMax` limits how long each
-   * waits.
+   * The maximum number of long-polling requests that may wait for messages from one queue consumer.
+   * `pullWaitMsMax` limits how long each waits.
    */
   waitingPullsMax: 10_000,
   pullWaitMsMax: 300_000,
   /**
-   * The maximum total size of the message bodies returned by one pull. A larger message is returned on its
-   * own.
+   * The maximum total size of the message bodies that a worker can fetch from a queue consumer in one
+   * request. A single message above this size is still returned, on its own.
    */
   pullBytesMax: 8 * MIB,
 
   pullMessagesMax: 1_000,
   /**
-   * The maximum size of the message bodies that the leader reads in one step, to refill a consumer's job
-   * table or to write dead letters.
+   * The maximum bytes of stored messages that the leader reads at a time for a queue consumer. It reads them
+   * to line up the next deliveries, or to copy failed messages to the dead-letter topic.
    */
   fillBytesMax: 1 * MIB,
-  /** The maximum number of job receipts in one acknowledgement request. */
+  /** The maximum number of messages that a worker of a queue consumer can acknowledge in one HTTP request. */
   acksMax: 10_000,
   /**
-   * The maximum body size of an acknowledgement request. It fits `acksMax` receipts, each with a reason of
-   * maximum length.
+   * The maximum body size of the HTTP request in which a worker acknowledges queue messages. It fits
+   * `acksMax` acknowledgements, each with a failure reason of maximum length.
    */
   ackBodyBytesMax: 6 * MIB,
   /**
@@ -198,7 +208,10 @@ const consumerLimits = {
    * acknowledged yet.
    */
   bridgeBytesMax: 8 * MIB,
-  /** The maximum number of unacknowledged messages that the remote broker may send to a bridge. */
+  /**
+   * The maximum number of unacknowledged messages that a remote MQTT broker may send to this node over one
+   * bridge connection.
+   */
   bridgeReceiveMax: 4_096,
   /**
    * The timeout for opening a bridge's connection. The same timeout applies again to the wait for CONNACK.
@@ -212,8 +225,8 @@ const consumerLimits = {
 };
 
 /**
- * Limits on users and permissions. Those in the first block affect command results, so they must be the same
- * on all nodes.
+ * Limits on users and permissions. The limits down to `logoutMarginMs` affect the replicated state machine,
+ * so they must be the same on all nodes.
  */
 const accessLimits = {
   /**
@@ -230,8 +243,9 @@ const accessLimits = {
   /** The maximum number of grants of one user or group, which are stored in a single state record. */
   grantsPerSubjectMax: 20_000,
   /**
-   * The maximum total size, in UTF-8 bytes, of the filters that result from restricting one session's
-   * subscriptions to what it may read. One wildcard subscription can expand to a filter for every grant.
+   * The maximum total size of one session's topic filters after expansion, in UTF-8 bytes. A wildcard
+   * subscription that the client may read only in part is expanded into the filters that it may read. That
+   * can produce one filter for each of its permissions.
    */
   narrowedBytesMax: 4 * 1024 * 1024,
   /**
@@ -268,11 +282,15 @@ const httpLimits = {
   historyLimitDefault: 100,
   historyBytesMax: 8 * MIB,
   /**
-   * The maximum size of a history page encoded as JSON. Only control characters, which take six bytes each,
-   * can make it more than twice `historyBytesMax`.
+   * The maximum size of one HTTP page of message history after JSON encoding. It is twice the limit before
+   * encoding (`historyBytesMax`). Only payloads with control characters can exceed it, because JSON escapes
+   * each as six bytes.
    */
   historyTextBytesMax: 16 * MIB,
-  /** The maximum value of `?last=`. The search keeps the position of each of these messages in memory. */
+  /**
+   * The largest N in `?last=N`, with which a subscriber asks for the N most recent stored messages. It is
+   * limited because finding them keeps each message's sequence number in memory.
+   */
   lastMax: 100_000,
   listLimitMax: 1_000,
   listLimitDefault: 100,
@@ -299,7 +317,10 @@ const httpLimits = {
    * that have been received and still await a response.
    */
   httpBodyBytesHeldMax: 64 * MIB,
-  /** The maximum number of concurrent requests on one read route. Others wait for up to `httpTurnWaitMs`. */
+  /**
+   * The default number of requests that one HTTP GET route handles concurrently. Further requests are queued
+   * for up to `httpTurnWaitMs`.
+   */
   httpReadsAtOnce: 4,
   httpTurnWaitMs: 30_000,
   /**
@@ -332,8 +353,8 @@ const httpLimits = {
    */
   httpBodyBytesUnderWayMax: 64 * MIB,
   /**
-   * The minimum upload rate: 4 kbit/s, slower than any real network. A request body has no deadline, but is
-   * aborted after `httpBodyTimeoutMs` below this rate.
+   * The slowest rate at which a client may upload an HTTP request body: 4 kbit/s, below any real network. An
+   * upload that stays slower for `httpBodyTimeoutMs` is aborted. There is no limit on its total duration.
    */
   httpBodyBytesPerSecondMin: 500,
   httpBodyTimeoutMs: 30_000,
@@ -372,8 +393,8 @@ const httpLimits = {
   http2StreamWindowBytes: 128 * KIB,
   http2ConnectionWindowBytes: 4 * MIB,
   /**
-   * The memory use above which an HTTP/2 connection is refused new streams. Unsent bytes count once per
-   * stream, even if streams share the buffer.
+   * The memory that one HTTP/2 connection may use before its new streams are refused. Unsent response data
+   * counts towards it. A buffer that is queued on several streams counts once for each.
    */
   http2SessionBytesMax: 256 * MIB,
   /**
@@ -389,15 +410,16 @@ const httpLimits = {
   sseCommentPeriodMs: 15_000,
   sseRetryMs: 1_000,
   /**
-   * The interval between HTTP/2 PINGs to a client whose event stream holds a presence. The client must
-   * respond within `presencePingPeriodsMax` intervals.
+   * The interval between HTTP/2 PINGs to a client that is shown as online for as long as its SSE stream is
+   * open. The client counts as gone if it does not respond within `presencePingPeriodsMax` intervals.
    */
   presencePingPeriodMs: 12_000,
   presencePingPeriodsMax: 2,
   /**
-   * Over HTTP/1.1, an event stream that holds a presence is closed after at most this time, if its client
-   * reconnects automatically. The client waits `renewalRetryMs`, and the presence is kept for at least
-   * `renewalGraceMs`.
+   * How often an HTTP/1.1 client that is shown as online must prove that it is still there. The server closes
+   * its SSE stream after at most this time, provided that the client reconnects automatically.
+   *
+   * The client reconnects after `renewalRetryMs`. It stays online for at least `renewalGraceMs` meanwhile.
    */
   presenceRenewalMs: 60_000,
   renewalRetryMs: 250,
@@ -434,25 +456,28 @@ const connectLimits = {
    */
   handshakesMax: 1_024,
   /**
-   * The maximum memory of large MQTT CONNECT packets that wait for a login service. The service's own queue
-   * accounts only for their credentials.
+   * The maximum total size of the large MQTT CONNECT packets held in memory while an external login service
+   * checks their credentials. They need their own limit, because the queue for that service counts only the
+   * credentials, not whole packets.
    */
   waitingConnectBytesMax: 32 * MIB,
   /**
-   * CONNECT packets up to this size are exempt from `waitingConnectBytesMax`, so that an unauthenticated
-   * client cannot lock them out by sending large ones.
+   * MQTT CONNECT packets up to this size do not count towards the memory limit for packets that await
+   * authentication (`waitingConnectBytesMax`). An attacker who fills that limit with large packets thus
+   * cannot lock out ordinary clients.
    */
   shortConnectBytesMax: 4 * KIB,
   /**
-   * The number of uncommitted MQTT session openings at which the node stops reading new connections. Openings
-   * delayed by an election are all applied in one event loop turn.
+   * The maximum number of connecting MQTT clients that wait for Raft to commit their session. At this number,
+   * the node stops reading from new connections. Otherwise they would pile up during an election, and then
+   * all be processed in one long event loop turn.
    */
   sessionsOpeningMax: 512,
   /** How long an MQTT client has to read the remaining bytes after the node closes its connection. */
   closeLingerMs: 1_000,
   /**
-   * The timeout for the PROXY header and the TLS handshake together. It excludes time spent in the node's own
-   * queue.
+   * The total time that a new connection has to send its PROXY protocol header and complete the TLS
+   * handshake. Time spent waiting for a busy node to start the handshake does not count.
    */
   tlsHandshakeMs: 5_000,
   /**
@@ -483,13 +508,13 @@ const mqttLimits = {
    */
   subscriptionsMax: 50_000,
   /**
-   * The maximum number of subscriptions of one session in the replicated state. It affects command results,
-   * so it must be the same on all nodes.
+   * The hard limit on the subscriptions of one MQTT session. The replicated state machine enforces it, so it
+   * must be the same on all nodes.
    */
   subscriptionsPerSessionMax: 100_000,
   /**
-   * The per-session limits on subscriptions and on unreleased QoS 2 packet identifiers that the state machine
-   * applies before cluster version `HIGHER_LIMITS_SINCE`.
+   * Two older limits per MQTT session: on its subscriptions, and on its QoS 2 publishes that await PUBREL.
+   * They apply only until the cluster is upgraded to the version `HIGHER_LIMITS_SINCE`.
    */
   subscriptionsPerConnectionMax: 1_000,
   unreleasedMax: 4_096,
@@ -547,30 +572,36 @@ const deliveryLimits = {
   /** The maximum number of unacknowledged QoS 1 and 2 messages sent to one connection. */
   inflightMax: 1_024,
   /**
-   * The initial size of a client's window of unacknowledged bytes, close to TCP's initial window (RFC 6928).
-   * The window then adapts to what the client acknowledges within `lineWaitMs`, because response packets
-   * queue behind these bytes.
+   * How many bytes of messages may be sent to a new MQTT client before it acknowledges any. This is close to
+   * TCP's initial window (RFC 6928).
+   *
+   * The limit then adapts to the amount that the client acknowledges within `lineWaitMs`. Sending more would
+   * delay responses such as PINGRESP, which queue behind the messages.
    */
   lineBytesStart: 16 * KIB,
   lineBytesMin: 1 * KIB,
   lineWaitMs: 2_000,
-  /** The time without an acknowledgement after which a client's full send window is enlarged. */
+  /**
+   * How long to wait for an acknowledgement from an MQTT client that has reached its limit of unacknowledged
+   * bytes. If none arrives, the limit is doubled, because the client may acknowledge in batches and be
+   * waiting for more messages.
+   */
   lineSilenceMs: 4_000,
   /**
-   * The number of bytes that may be buffered for a new or slow client. A fast client gets up to
-   * `subscriberBufferBytesMax`. It must not be below the stream's high-water mark (64 KiB in newer Node
-   * versions), or no "drain" event would fire.
+   * The outgoing bytes that may be buffered in the socket of a new or slow MQTT client. A fast client gets up
+   * to `subscriberBufferBytesMax`. This value must not be below the socket's high-water mark (64 KiB in newer
+   * Node versions), or no "drain" event would fire.
    */
   backlogBytesStart: 64 * KIB,
   /**
-   * The maximum number of a persistent session's QoS 1 and 2 deliveries that are in flight, or whose
-   * completion is not committed yet.
+   * The maximum number of unfinished QoS 1 and 2 deliveries to one persistent session. A delivery is finished
+   * only once the client has acknowledged it and Raft has committed that acknowledgement.
    */
   unsettledMax: 4_096,
   /**
-   * The maximum number of copies of one message sent for overlapping subscriptions with subscription
-   * identifiers. Beyond it, subscriptions with the same identifier share a copy. If the distinct identifiers
-   * also exceed it, a single copy is sent.
+   * The maximum number of copies of one message sent to an MQTT client whose subscriptions overlap and have
+   * subscription identifiers. The client normally gets one copy per matching subscription. If that is too
+   * many, it gets one per distinct identifier. If that is still too many, it gets a single copy.
    */
   copiesMax: 64,
   /**
@@ -579,13 +610,14 @@ const deliveryLimits = {
    */
   sharedWaitingMax: 4_096,
   /**
-   * The prefetch of a shared subscription. Beyond its Receive Maximum, a subscriber is assigned as many
-   * messages as it completes in this time, so that it never waits for a commit.
+   * How many milliseconds' worth of messages a shared subscription assigns to a subscriber in advance, on top
+   * of its Receive Maximum. Each assignment needs a Raft commit, so without this reserve a fast subscriber
+   * would sit idle.
    */
   sharedAheadMs: 100,
   /**
-   * How often subscribers' acknowledgements are committed. `cursorPeriodMs` is the interval between passes
-   * that update the cursors of idle sessions.
+   * How often the acknowledgements from MQTT subscribers are committed to the Raft log. An idle session also
+   * saves how far it has read, but only every `cursorPeriodMs`.
    */
   progressPeriodMs: 50,
   cursorPeriodMs: 10_000,
@@ -593,19 +625,25 @@ const deliveryLimits = {
   topicAliasesOutMax: 1_024,
 };
 
-/** Limits on serving subscribers, who receive live batches, or read from the store when they fall behind. */
+/**
+ * Limits on sending messages to subscribers. A subscriber that keeps up gets new messages in batches from
+ * memory. One that falls behind catches up from the message store.
+ */
 const readingLimits = {
-  /** The size at which a topic broker's message queue is flushed immediately, in bytes and in messages. */
+  /**
+   * New messages are collected into batches before they are sent to subscribers. A batch is sent immediately
+   * once it reaches this many bytes, or `flushMessagesMax` messages.
+   */
   flushBytesMax: 256 * KIB,
   flushMessagesMax: 4_096,
   /**
-   * The maximum number of subscribers that a flush writes to without yielding, which takes a few
-   * milliseconds.
+   * The maximum number of subscribers to which a batch of messages is written before yielding to the event
+   * loop. That many writes take a few milliseconds.
    */
   flushReadersMax: 512,
   /**
-   * The longest time for which a message is held back under load, so that it can be flushed in a larger
-   * batch.
+   * The longest time for which a busy node delays a message, so that it can send it to subscribers in a
+   * larger batch.
    */
   flushDelayMsMax: 50,
   /**
@@ -640,15 +678,15 @@ export const limits = Object.freeze({
   /** The maximum number of messages in one NDJSON batch publish, which is committed as a single log entry. */
   batchMessagesMax: 10_000,
   /**
-   * The maximum number of items in each list of a transaction. The request body has the same size limit as a
-   * batch.
+   * The maximum number of conditions, of messages to publish, and of queue jobs in one HTTP transaction. Each
+   * of the three is counted separately. The size of the request body is limited by `batchBytesMax`.
    */
   transactionPartsMax: 1_000,
   /** The maximum body size of one NDJSON batch publish. */
   batchBytesMax: 8 * MIB,
   /**
-   * The maximum total size of a batch's header properties, counted once per message because each message
-   * stores a copy.
+   * The maximum total size of the message properties in one HTTP batch publish. Properties given in the
+   * request headers are stored with every message, so their size is multiplied by the number of messages.
    */
   batchPropertiesBytesMax: 16 * MIB,
 
@@ -660,8 +698,8 @@ export const limits = Object.freeze({
   /** The maximum number of log entries that one process has proposed but not yet applied. */
   proposalsInFlightMax: 4,
   /**
-   * The limits on a node's submitted but uncommitted commands. Beyond them, publishers are slowed down and
-   * then rejected.
+   * The maximum total size and number of commands, such as publishes, that wait on one node for a Raft
+   * commit. Beyond these limits, publishers are slowed down and then rejected.
    */
   submitBytesMax: 32 * MIB,
   submitCommandsMax: 100_000,
@@ -681,11 +719,14 @@ export const limits = Object.freeze({
   leaderlessMsMax: 2_000,
 
   /**
-   * A node is declared down, and its clients disconnected, after it has been silent for this time plus one
-   * election timeout (counted as at least a second).
+   * How long a node may stay silent, on top of one election timeout, before the cluster declares it down and
+   * treats its clients as disconnected. An election timeout below one second counts as one second here.
    */
   nodeGoneAfterMs: 1_000,
-  /** The maximum number of unsent bytes on the connection between an edge and its member. */
+  /**
+   * The maximum number of unsent bytes on the connection between a Raft member and an edge node. An edge node
+   * serves clients from a copy of the state, which the member keeps up to date.
+   */
   feedQueueBytesMax: 4 * MIB,
 
   /** The default of `--max-connections`, which applies separately to MQTT and HTTP. */
@@ -732,17 +773,22 @@ export const limits = Object.freeze({
   /** How often a node asks whether a checkpoint is due. */
   checkpointPeriodMs: 500,
   /**
-   * The thresholds for a checkpoint under load; reaching any one triggers it. `logBytes` limits log replay
-   * after a restart to about a second. `records` limits the hand-over to LMDB, the only step that cannot
-   * yield, to about 25 ms.
+   * When a busy node takes a checkpoint, which saves its in-memory state to LMDB. Reaching any one threshold
+   * triggers it:
+   *
+   * - `logBytes` of new Raft log. This keeps the replay after a restart to about a second.
+   * - `records` changed records. Passing them to LMDB is the only step that cannot yield, and this keeps it
+   *   to about 25 ms.
+   * - An age of `ageMs`.
    */
   checkpointAt: { logBytes: 16 * MIB, records: 25_000, ageMs: 30_000 },
   /**
-   * The number of records that a checkpoint processes per event loop turn, which takes about a millisecond.
+   * The number of changed records processed per event loop turn while the node saves its state to disk. That
+   * many take about a millisecond.
    */
   checkpointSliceRecords: 256,
 
-  /** Default retention: a day, and 1 GiB on the node. */
+  /** By default, stored messages are kept for one day, and up to a total of 1 GiB per node. */
   retentionAgeMs: 24 * HOUR_MS,
   retentionBytes: 1024 * MIB,
   retentionPeriodMs: 10_000,
@@ -753,8 +799,8 @@ export const limits = Object.freeze({
   erasure: { afterMs: 12 * HOUR_MS, lookPeriodMs: 60_000 },
   erasureNamesMax: 10_000,
   /**
-   * The maximum number of retention rules. It affects command results, so changing it requires a new cluster
-   * version.
+   * The maximum number of rules that say how long topics keep their messages. The replicated state machine
+   * enforces this limit, so changing it requires a new cluster version.
    */
   retentionRulesMax: 1_000,
 
@@ -813,8 +859,9 @@ export const authenticationLimits = {
   argon2KibPassesMax: 1 * MIB,
 
   /**
-   * The memory limit of each authentication queue: one for password hashing, and one for signature checks.
-   * One IP address may use half, about 20,000 passwords.
+   * The maximum memory of the authentication attempts that are queued for checking. It applies separately to
+   * the queue for passwords and the queue for token signatures. One IP address may fill half a queue, which
+   * is about 20,000 passwords.
    */
   waitingBytesMax: 128 * MIB,
   /**
@@ -838,14 +885,16 @@ export const authenticationLimits = {
   guessPeriodMs: 6_000,
 
   /**
-   * The burst of wrong login service tokens allowed per IP address, since tokens come without a user name.
-   * Long passwords get the same allowance per user name.
+   * The number of wrong tokens that one IP address may try against the external login service before it is
+   * rate limited. They are counted by address because tokens come without a user name. The same number
+   * applies to wrong long passwords, counted per user name.
    */
   tokenGuessesMax: 100,
   tokenGuessPeriodMs: 100,
   /**
-   * A secret of at least this length that is sent without a user name is exempt from the rate limit on failed
-   * attempts.
+   * The length from which a password or token is considered impossible to guess. Failed attempts with such a
+   * secret and no user name are not rate limited. Otherwise one attacker could lock out all clients behind
+   * the same proxy.
    */
   unguessableLength: 32,
   /**
@@ -859,8 +908,9 @@ export const authenticationLimits = {
    */
   refusalCacheMs: 1_000,
   /**
-   * How long an HTTP connection reuses an identity from the login service before it checks the shared cache
-   * again.
+   * After the external login service has accepted an HTTP client, requests on the same connection reuse that
+   * result for this long. The credentials are then looked up again in the node's cache of the service's
+   * responses.
    */
   connectionCacheMs: 1_000,
   responseCacheBytesMax: 64 * MIB,
@@ -870,8 +920,8 @@ export const authenticationLimits = {
    */
   responseEntriesMax: 256,
   /**
-   * The maximum total size of the group names and grant filters in a login service response. It equals what a
-   * token in an HTTP header can carry.
+   * The maximum total size of the group names and permitted topic filters that the external login service may
+   * return for one client. It matches the HTTP header limit, which bounds the same data in a token.
    */
   responseBytesMax: 16 * KIB,
   responseBodyBytesMax: 64 * KIB,
@@ -880,17 +930,20 @@ export const authenticationLimits = {
   /** The maximum size of a session cookie. Browsers drop a cookie whose name and value exceed 4,096 bytes. */
   cookieBytesMax: 4_000,
 
-  /** The default lifetime of a stream ticket, so that a page that stays open for a day needs only one. */
+  /**
+   * The default lifetime of a ticket, the signed credential in a URL that opens one event stream. A web page
+   * that stays open for a day needs only one.
+   */
   ticketMs: 24 * HOUR_MS,
   ticketMsMax: 7 * 24 * HOUR_MS,
   /**
-   * The maximum size of a stream ticket. It must fit, with other query parameters, in the 8 KiB request line
-   * that nginx and Apache accept.
+   * The maximum size of a ticket, the signed credential in a URL that opens one event stream. The whole URL
+   * must fit in the 8 KiB request line that nginx and Apache accept.
    */
   ticketBytesMax: 6_000,
   /**
-   * The size above which a ticket's group list is reduced to the relevant groups, so that typical tickets
-   * stay far below `ticketBytesMax`.
+   * A signed stream URL (ticket) lists its user's groups. If that list is larger than this, only the groups
+   * that affect access to the stream are included. This keeps typical tickets far below `ticketBytesMax`.
    */
   ticketGroupBytesMax: 300,
 
@@ -926,44 +979,46 @@ export function diskBounds(totalBytes: number) {
   const fileBytes = (divisor: number): number => Math.max(1, Math.floor(totalBytes / divisor / MIB)) * MIB;
   return {
     /**
-     * The free bytes below which the Raft log and the snapshots release disk space that they hold only for
-     * performance.
+     * The free disk space below which the node saves space at the cost of speed. For example, it compacts the
+     * Raft log sooner and stops preallocating log files.
      */
     tight: part(512, 4),
     /** The free bytes above which a full disk accepts writes again. */
     resume: part(256, 8),
     /**
-     * The free bytes below which publishes are rejected. This leaves space for publishes in flight, a
-     * checkpoint and one segment rewrite.
+     * The free disk space below which the disk counts as full and publishes are rejected. The remainder is
+     * enough to finish the publishes in flight, save the state, and rewrite one message file.
      */
     full: part(192, 10),
     /**
-     * The free space above the `full` threshold that the user who writes the most must leave for other users.
+     * The disk space kept for lighter users when the disk is nearly full. The user who writes the most is
+     * rejected this many bytes before the `full` threshold rejects everyone.
      */
     shared: part(128, 10),
     /**
-     * The free bytes below which a member stops accepting log entries, provided that the cluster can continue
-     * without it.
+     * The free disk space below which a Raft member stops accepting log entries, provided that the cluster
+     * can continue without it.
      */
     pause: part(96, 20),
     /**
-     * The free bytes below which the reserved space is released, and only commands that free space are
-     * accepted.
+     * The lowest threshold of free disk space. Below it, the node releases the space that it set aside for
+     * emergencies (`reserveBytes`), and accepts only commands that free space.
      */
     last: part(16, 40),
     /**
-     * The disk space held in reserve: enough to start, replay the log and rewrite a segment whose messages
-     * are mostly deleted.
+     * The disk space that a node sets aside so that it can recover from a full disk. It is enough to start,
+     * replay the Raft log, and rewrite one message file whose messages are mostly deleted.
      */
     reserveBytes: part(48, 16),
     /**
-     * The size of the Raft log when disk space is low. It is small enough that compacting the log cannot lift
-     * a full disk above `resume`.
+     * The size at which the Raft log is compacted while disk space is low. It is small, so that a compaction
+     * alone never frees enough space for a full disk to accept publishes again.
      */
     tightLogBytes: part(16, 160),
     /**
-     * Upper bounds on the defaults of the settings with these names. They ensure that a full disk still has
-     * space to rewrite any message segment.
+     * On a small disk, these cap the default size of a message file, of a Raft log file, and of the log's
+     * growth between snapshots. A disk that counts as full then still has space to rewrite any one message
+     * file.
      */
     messageSegmentBytes: fileBytes(32),
     logSegmentBytes: fileBytes(64),

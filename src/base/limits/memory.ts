@@ -15,12 +15,16 @@ export interface GivenMemory {
 
 export interface StateSize {
   readonly memoryBytes: number;
-  /** The part of `memoryBytes` that is outside the JavaScript heap. */
+  /**
+   * How much of the replicated state's memory (`memoryBytes`) is outside the JavaScript heap, such as payload
+   * buffers.
+   */
   readonly outsideBytes: number;
   readonly topicCount: number;
   /**
-   * Memory that is not in use yet, but is reserved for the next checkpoint or for scheduled work. It counts
-   * when new data is admitted, but not in the memory check at startup.
+   * Memory that is not in use yet, but will be needed to save the state to disk or to run scheduled work. It
+   * counts when the node decides whether to accept new data. It does not count when a starting node checks
+   * that the state fits in memory.
    */
   readonly reservedBytes?: number;
 }
@@ -51,8 +55,9 @@ export function memoryBounds(totalBytes: number) {
     MIB * Math.max(1, Math.min(mibMax, Math.floor(totalBytes / divisor / MIB)));
   return {
     /**
-     * The size of V8's old generation, chosen so that the state still gets `TOTAL_RATIO` of the memory. V8's
-     * default is half of the memory, but at least 256 MiB.
+     * The heap limit to set with `--max-old-space-size`. It is large enough for the replicated state to reach
+     * its allowed fraction of the memory (`TOTAL_RATIO`). V8's default would be half of the memory, but at
+     * least 256 MiB.
      */
     oldSpaceBytes: MIB * Math.ceil((0.57 * totalBytes) / MIB),
     /**
@@ -61,8 +66,8 @@ export function memoryBounds(totalBytes: number) {
      */
     semiSpaceBytes: part(16, 128),
     /**
-     * The size of the cache of recent Raft log entries, which serves members and edges that are slightly
-     * behind.
+     * The size of the cache of recent Raft log entries. It lets nodes that are slightly behind catch up
+     * without disk reads on this node.
      */
     logCacheBytes: part(8, 64),
     /**
@@ -71,13 +76,13 @@ export function memoryBounds(totalBytes: number) {
      */
     recentMessageBytes: part(16, 64),
     /**
-     * The size of the cache of encoded batches for subscribers that are slightly behind. An additional
-     * quarter is used for pages read from the store.
+     * The size of the cache of recently sent message batches, which are kept in encoded form for subscribers
+     * that are slightly behind. A second cache, a quarter of this size, holds messages read from disk.
      */
     recentBatchBytes: part(32, 64),
     /**
-     * An upper bound on the default of `--message-segment-bytes`. The newest segment's index is in memory,
-     * and takes up to 40% of the segment's size.
+     * Caps the default size of a message file (`--message-segment-bytes`) on a node with little memory. The
+     * file being written has its index in memory, which takes up to 40% of the file's size.
      */
     messageSegmentBytes: part(64, 16),
     /**
@@ -88,7 +93,8 @@ export function memoryBounds(totalBytes: number) {
     /** The size of the cache of aggregates for time series queries. It is on the heap. */
     seriesCacheBytes: part(16, 128),
     /**
-     * The maximum size of a response with several time series. Up to twelve responses are built concurrently.
+     * The maximum size of the HTTP response to a query for several time series. It must allow for up to
+     * twelve such responses being built in memory at once.
      */
     seriesResponseBytes: part(24, 100),
     /** The size of a group of messages that are compressed together. */
@@ -97,8 +103,9 @@ export function memoryBounds(totalBytes: number) {
 }
 
 /**
- * Returns the limit on the buffers of all connections (`BufferBudget`): an eighth of the memory. One message
- * must always fit, and an event stream may encode each payload byte as seven bytes.
+ * Returns how many bytes all client connections together may buffer, normally an eighth of the memory. It is
+ * at least eight times the maximum payload, so that one message always fits. Encoding for SSE can make a
+ * payload seven times larger.
  */
 export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadBytesMax: number): number {
   return Math.max(Math.floor(totalBytes / 8), 8 * payloadBytesMax);
@@ -111,8 +118,9 @@ export function connectionBufferBytesMax({ totalBytes }: GivenMemory, payloadByt
 const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;
 /**
- * The fraction of the heap above the baseline that the state and the clients may use. The rest is headroom
- * for `ALLOWANCES` and the garbage collector.
+ * The fraction of the heap that the replicated state and the clients may use, after subtracting the node's
+ * own fixed needs. The rest is headroom for the garbage collector, and for the permitted overshoot of the
+ * memory limit (`ALLOWANCES`).
  */
 const HEAP_RATIO = 0.68;
 /**
@@ -121,32 +129,40 @@ const HEAP_RATIO = 0.68;
  */
 const TOTAL_RATIO = 0.4;
 /**
- * The fraction of the heap above which a state is too large to serve. It exceeds `HEAP_RATIO` times the
- * largest of `ALLOWANCES`.
+ * The largest fraction of the available heap that the replicated state may fill for the node to run at all.
+ * It is higher than the fraction at which the node rejects all new data (`HEAP_RATIO` times the largest of
+ * `ALLOWANCES`).
  */
 const HEAP_RATIO_MAX = 0.95;
 
 /**
- * The multiples of the memory limit up to which each kind of growth is admitted. Connections get extra,
- * because clients must reach a full node to continue their work or delete data. Sessions get the most: they
- * are replicated, and a connection storm on one member must not lock clients out of the others.
+ * The memory use at which a node rejects each kind of request, as a multiple of its memory limit:
+ *
+ * - `lasting`: data that stays until it is deleted, such as a topic.
+ * - `passing`: data that is freed in normal operation, such as an idempotency key.
+ * - `connection`: a new connection. Clients must reach a full node to continue their work or delete data.
+ * - `session`: a new session. This is highest because sessions are replicated, and a connection storm on one
+ *   member must not lock clients out of the others.
  */
 export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 1.2, session: 1.25 });
 
 /** The measured heap usage of a node's local clients, in bytes. */
 const CLIENT_COSTS = Object.freeze({
   /**
-   * The cost of an MQTT connection or event stream. `delivery` is added once if it subscribes, and `filter`
-   * for each subscription.
+   * The heap bytes used by one MQTT connection or SSE stream. A client that subscribes also uses `delivery`
+   * bytes once, and `filter` bytes per subscription.
    */
   client: 3.5 * KIB,
   delivery: 4 * KIB,
   filter: 300,
-  /** The cost of a socket that is neither an MQTT client nor an event stream, usually an HTTP connection. */
+  /**
+   * The heap bytes used by a socket that is neither an MQTT client nor an SSE stream, usually a plain HTTP
+   * connection.
+   */
   otherSocket: 6 * KIB,
   /**
-   * The extra cost of a TLS connection: 3 KiB of heap, plus 20 KiB outside the heap weighted by
-   * `TOTAL_RATIO`.
+   * The extra memory counted for a connection that uses TLS. It takes 3 KiB of heap and 20 KiB outside the
+   * heap. The latter counts at 40% (`TOTAL_RATIO`), which gives 11 KiB in total.
    */
   tls: 11 * KIB,
 });
@@ -181,19 +197,25 @@ interface Filters {
 }
 
 /**
- * The filter length, and the number of wildcard filters per client, that `CLIENT_COSTS` already accounts for.
+ * The standard memory estimate for a client assumes topic filters of this length, and up to `USUAL_WILDCARDS`
+ * filters with wildcards. Anything beyond that is counted as extra memory.
  */
 const USUAL_FILTER_LENGTH = 48;
 const USUAL_WILDCARDS = 16;
 /**
- * The additional memory costs of topic filters, in bytes. Each character takes up to two bytes, in both the
- * filter and the set's key. A wildcard filter may need a branch in two tries.
+ * The estimated memory of a subscriber's topic filters, in bytes:
+ *
+ * - `character`: per character, which takes up to two bytes and is stored twice, in the filter and in a
+ *   lookup key.
+ * - `wildcard`: per wildcard filter, which may need a branch in each of two tries.
+ * - `part`: per additional filter, as when a subscription is split to fit the client's permissions.
  */
 const FILTER_COSTS = Object.freeze({ character: 4, wildcard: 500, part: 150 });
 
 /**
- * Returns the memory that a subscriber's filters use beyond `CLIENT_COSTS`: for long filters, many wildcards,
- * and filters that were split into their readable parts.
+ * Estimates the memory that a subscriber's topic filters use on top of the standard estimate per client. It
+ * counts unusually long filters and unusually many wildcards. It also counts the filters added by splitting a
+ * subscription to fit the client's permissions.
  */
 export function extraBytesOf({ asked, filters, key }: Filters): number {
   const wildcards = filters.reduce((sum, { filter }) => sum + Number(/[+#]/.test(filter)), 0);
@@ -205,25 +227,29 @@ export function extraBytesOf({ asked, filters, key }: Filters): number {
 }
 
 /**
- * Returns the memory held by a pending delivery of retained messages. It keeps its filters even after the
- * client has replaced or removed them.
+ * Estimates the memory of the topic filters that are kept while retained messages are being sent to a new
+ * subscriber. They stay in memory until that is done, even if the client has unsubscribed.
  */
 export function passBytesOf({ filters, key }: Filters): number {
   return FILTER_COSTS.part * filters.length + FILTER_COSTS.character * key.length;
 }
 
 /**
- * The working memory reserved for each topic, because all topics may be active at once. An active topic has a
- * rate meter, and an entry in a checkpoint or a retention pass.
+ * The extra memory that a topic needs while it is active: for measuring its message rate, and for saving its
+ * state or expiring its messages. It is reserved for every topic, because all may be active at once.
  */
 export const ACTIVE_TOPIC_BYTES = 550;
 /**
- * The maximum memory reserved for a checkpoint's copies of payloads. A checkpoint copies new payloads three
- * times, and this much can accumulate during the previous checkpoint.
+ * The maximum memory reserved for temporary copies of payloads while the state is saved to disk. Each save
+ * copies new payloads three times. The value reflects how much can accumulate while the previous save is
+ * running.
  */
 const COPIED_BYTES_MAX = 128 * MIB;
 
-/** Returns the bytes that the state counts against the memory limit: its idle size plus working memory. */
+/**
+ * Returns how many bytes the replicated state counts towards the node's memory limit. That is its current
+ * size, plus reserves for active topics and for the copies made while it is saved to disk.
+ */
 export function chargedBytesOf(size: StateSize): number {
   const { memoryBytes, topicCount, reservedBytes = 0 } = size;
   return (
@@ -239,8 +265,9 @@ function copiedBytesOf({ outsideBytes, reservedBytes = 0 }: StateSize): number {
 }
 
 /**
- * Returns the part of `chargedBytesOf(all)` that is attributed to one user. `held.memoryBytes` already
- * includes the working memory of the user's topics.
+ * Returns how many bytes one user's data counts towards the node's memory limit. `held` is the size of that
+ * user's data, and `all` is the size of the whole replicated state. Unlike `chargedBytesOf`, it adds no
+ * reserve per topic, because `held.memoryBytes` already includes that.
  */
 export function chargedPartOf(held: Omit<StateSize, "topicCount">, all: StateSize): number {
   return held.memoryBytes + held.outsideBytes * Math.min(1, COPIED_BYTES_MAX / copiedBytesOf(all));
@@ -253,8 +280,8 @@ export function memoryLimitOf({ heapBytes, totalBytes }: GivenMemory): number {
 }
 
 /**
- * Returns the memory left above the baseline, but at least an eighth of `bytes`: a process smaller than the
- * baseline never fills its caches.
+ * Returns how much of `bytes` of memory remains after the node's own needs, `baseBytes`. The result is at
+ * least an eighth of `bytes`. `baseBytes` assumes full caches, which a node with so little memory never has.
  */
 function beyond(baseBytes: number, bytes: number): number {
   return Math.max(bytes - baseBytes, bytes / 8);
@@ -280,8 +307,9 @@ export function memoryFor(size: StateSize): GivenMemory {
 const PROGRAM_HEAP_BYTES = 32 * MIB;
 
 /**
- * Returns the heap that one large request may use when state and clients use `usedBytes`. It is at least an
- * eighth of the heap, so that a node over its limit still accepts acknowledgements.
+ * Returns the heap available for processing one large request, given that the replicated state and the
+ * clients occupy `usedBytes`. It is at least an eighth of the heap, so that a node over its memory limit
+ * still accepts requests that acknowledge messages.
  */
 export function spareHeapBytesOf({ heapBytes }: GivenMemory, usedBytes: number): number {
   return Math.max(heapBytes - PROGRAM_HEAP_BYTES - usedBytes, heapBytes / 8);
@@ -295,20 +323,23 @@ export interface JsonSize {
 }
 
 /**
- * Estimates the heap used while a route processes a JSON body. A string may take two bytes per character, and
- * exist in three copies.
+ * Estimates the heap bytes needed to process a JSON request body. Each string character counts as six bytes,
+ * because it may take two bytes and exist in three copies.
  */
 export function bodyHeapBytes({ objects, values, characters }: JsonSize): number {
   return 100 * (objects + values) + 6 * characters;
 }
 
-/** The number of JSON values assumed per user or grant in an access document. Each has four to six. */
+/**
+ * The number of JSON values assumed for each user or permission in an uploaded access control document
+ * (`PUT /access`). Real entries have four to six.
+ */
 export const VALUES_PER_ENTRY = 6;
 
 /**
- * Returns the maximum number of users, grants, limits and issuers in one access document or import. Until it
- * is applied, each entry exists in several copies: parsed, validated, as a change, as audit text, in the log
- * and in the state.
+ * Returns how many entries, such as users and permissions, one upload of access rules may contain without
+ * exhausting the heap. Until the upload is applied, each entry exists in several copies: parsed, validated,
+ * as a change, as audit text, in the Raft log and in the state.
  */
 export function documentEntriesMax({ heapBytes }: GivenMemory, spareHeapBytes = heapBytes): number {
   return Math.floor(Math.min(heapBytes / (2 * KIB), spareHeapBytes / KIB));

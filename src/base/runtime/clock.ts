@@ -20,7 +20,10 @@ export interface Clock {
   every(periodMs: number, task: () => void): Cancel;
   /** Runs `task` once, after pending I/O events have been handled, like `setImmediate`. */
   soon(task: () => void): Cancel;
-  /** The cooperative scheduler shared by all long-running work that uses this clock. */
+  /**
+   * The scheduler that tells long-running work when to yield to the event loop, so that clients are not
+   * delayed. All code that uses this clock shares it.
+   */
   readonly scheduler: Scheduler;
 }
 

@@ -30,17 +30,17 @@ interface Memory {
 let budget: Memory = { heapBytes: Number.POSITIVE_INFINITY, totalBytes: Number.POSITIVE_INFINITY };
 
 /**
- * Sets the memory budget of an embedded node, whose thread shares the process with the host application. V8's
- * flags apply to all threads and override a thread's own limits (nodejs/node 43991), so the actual heap may
- * be smaller than requested.
+ * Sets how much memory a broker node may use when it runs in a thread of another application. `hostFlags` are
+ * that application's Node flags. They override the thread's own limits (nodejs/node 43991), so the heap may
+ * be smaller than `heapBytes`.
  */
 export function limitMemory({ heapBytes, totalBytes }: Memory, hostFlags: string): void {
   const { maxOldGenerationSizeMb: old = 0, maxYoungGenerationSizeMb: young = 0 } = resourceLimits;
   // V8 rounds the semi-space size up to a power of two.
   const semi = 2 ** Math.ceil(Math.log2(young / SEMI_SPACES));
   const limitBytes = getHeapStatistics().heap_size_limit;
-  // Use the host's flags only if they visibly changed the heap limit, because the host may have modified
-  // NODE_OPTIONS after startup.
+  // Ignore the embedding application's Node flags if the heap limit is exactly what this thread asked for.
+  // They are then not in effect, for example because the application changed NODE_OPTIONS after startup.
   const flags = limitBytes === (old + SEMI_SPACES * semi) * MIB ? "" : hostFlags;
   const oldBytes = oldSpaceBytes(limitBytes, `--max-semi-space-size=${semi} ${flags}`);
   budget = { heapBytes: Math.min(heapBytes, oldBytes), totalBytes };
@@ -70,8 +70,11 @@ export function containerBytes(): number {
 }
 
 /**
- * Returns the memory limit reported by Node, which also covers systems other than Linux. On Linux, Node
- * ignores ancestor cgroups, and reports a soft reservation as a limit, which is discarded here.
+ * Returns the process's memory limit according to Node, or `Infinity` if there is none. Unlike reading cgroup
+ * files, this also works outside Linux.
+ *
+ * On Linux, Node misses the limits of ancestor cgroups. It may also report a soft reservation as the limit,
+ * in which case its value is ignored.
  */
 function limitKnownToNode(): number {
   // Without a limit, Node returns 0, `undefined` or 2^64, depending on its version.
@@ -80,8 +83,9 @@ function limitKnownToNode(): number {
 }
 
 /**
- * Estimates the size of V8's old generation. V8's heap limit includes the young generation, which holds no
- * state, but is negligible unless a flag sets the size of either generation.
+ * Estimates the capacity of V8's old generation, the part of the heap that holds long-lived data.
+ * `heapLimitBytes` also includes the young generation. The difference matters only if the Node `flags` set
+ * the size of either generation, so it is ignored otherwise.
  */
 export function oldSpaceBytes(heapLimitBytes: number, flags: string): number {
   const bytesOf = (space: string): number => {

@@ -10,8 +10,8 @@ import http, { type Agent, type ClientRequest, type IncomingMessage, type Reques
 
 export interface RoundTrip extends RequestOptions {
   /**
-   * The agent that opens the connections, including TLS, and so determines which servers are reachable.
-   * `Pool` in src/protocols/dial/ connects only to addresses that the address guard allows. Only Node's
+   * The HTTP agent that opens the TCP or TLS connection. The choice of agent decides which servers can be
+   * reached. For example, `Pool` in src/protocols/dial/ refuses forbidden IP addresses, and only Node's
    * global agents use the proxy enabled by NODE_USE_ENV_PROXY.
    */
   readonly agent: Agent;
@@ -84,8 +84,8 @@ export class SilenceError extends Error {
 
 const CONNECT_MS_MAX = 10_000;
 /**
- * The assumed upload rate, 128 kbit/s. The response timeout is extended by the time that the request body
- * takes at this rate.
+ * The upload speed assumed for outgoing HTTP requests, 128 kbit/s. A request's timeout is extended by the
+ * time needed to send its body at this speed.
  */
 const SENT_BYTES_PER_MS = 16;
 /** The maximum number of redirects to follow, as in the Fetch Standard, 4.4. */
@@ -142,7 +142,8 @@ async function headOf(url: URL, request: HttpRequest): Promise<IncomingMessage> 
   const { method, signal, silenceMsMax, httpsAgent } = request;
   const isEncrypted = url.protocol === "https:";
   const agent = (isEncrypted ? httpsAgent : undefined) ?? (await agentFor(url, request.hasLocalSecret));
-  // Convert a string body to bytes. Otherwise Node would encode the headers as UTF-8 too.
+  // Convert a string body to bytes. Given a string, Node would write the headers together with it as UTF-8,
+  // but they must be sent as Latin-1.
   const body = typeof request.body === "string" ? Buffer.from(request.body) : request.body;
   const headers = {
     accept: "*/*",

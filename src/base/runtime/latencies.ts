@@ -26,7 +26,10 @@ export class Latencies {
     this.#sum += seconds;
   }
 
-  /** Returns the cumulative bucket counts, followed by the sum and the total count. */
+  /**
+   * Returns the histogram's numbers in Prometheus order: the cumulative count of each bucket, the sum of all
+   * observed durations, and the number of observations.
+   */
   values(): readonly number[] {
     let count = 0;
     const buckets = Array.from(this.#counts, (inBucket) => {

@@ -40,8 +40,8 @@ export function createLogger(
 }
 
 /**
- * Wraps a destination that parses and prints log lines, which would undo `\uXXXX` escapes. The escapes are
- * doubled, so that they are printed literally.
+ * Wraps a log pretty-printer so that control characters stay escaped in its output. The printer parses each
+ * JSON line, which would turn `\uXXXX` back into the raw character. Doubling the backslash prevents that.
  */
 export function keepingEscapes(destination: DestinationStream): DestinationStream {
   return {

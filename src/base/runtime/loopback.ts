@@ -12,9 +12,15 @@ export interface Listening {
 }
 
 export interface SecondAddressOptions {
-  /** The configured host. Only `localhost` and 127.0.0.1 get a second address. */
+  /**
+   * The host that the server was configured to listen on. Only for `localhost` and 127.0.0.1 does it listen
+   * on both the IPv4 and the IPv6 loopback address.
+   */
   readonly host: string;
-  /** The first listener's address. */
+  /**
+   * The loopback address and port on which the node is already listening. The same port is then opened on the
+   * other loopback address (IPv4 or IPv6).
+   */
   readonly bound: { readonly address: string; readonly port: number };
   readonly backlog: number;
   readonly logger: Pick<Logger, "warn"> | undefined;
@@ -23,7 +29,10 @@ export interface SecondAddressOptions {
 /** The error codes with which listening on ::1 fails on a machine without IPv6. They are not logged. */
 const NO_SUCH_ADDRESS: ReadonlySet<string | undefined> = new Set(["EADDRNOTAVAIL", "EAFNOSUPPORT"]);
 
-/** Listens on the other loopback address too. Never rejects: the first address is enough to serve. */
+/**
+ * Makes `server` listen on ::1 if the node already listens on 127.0.0.1, or the reverse, because clients
+ * resolve `localhost` to either. It never rejects, since the node can run with only one of the two.
+ */
 export function listenOnSecondLoopback(
   server: Listening,
   { host, bound, backlog, logger }: SecondAddressOptions,

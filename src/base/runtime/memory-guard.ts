@@ -15,8 +15,8 @@ const MIB = 1024 * 1024;
 const MARGIN_BYTES = 72 * MIB;
 const MARGIN_RATIO_MAX = 0.3;
 /**
- * The assumed worst-case allocation rate, that of a backup. The next check is scheduled before this rate
- * could exhaust the free memory.
+ * The fastest rate at which the process is assumed to allocate memory, as it does during a backup. Memory use
+ * is checked again before growth at this rate could exhaust the free memory.
  */
 const GROWTH_BYTES_PER_MS = MIB / 4;
 const PERIOD_MS_MIN = 20;
@@ -62,8 +62,8 @@ const SYSTEM: MemoryPorts = {
     try {
       return 1024 * Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1] ?? 0);
     } catch {
-      // Report no usage on other systems. Only Linux has this file, and only Linux kills a process at its
-      // memory limit.
+      // Report zero memory use if /proc/self/status cannot be read, as on systems other than Linux. The
+      // figure is not needed there, because only Linux kills a process at its memory limit.
       return 0;
     }
   },
@@ -83,7 +83,8 @@ const SYSTEM: MemoryPorts = {
         .post("HeapProfiler.collectGarbage")
         .finally(() => setImmediate(() => session.disconnect()));
     } catch {
-      // Skip the collection if Node was built without the inspector.
+      // Skip the forced garbage collection if Node was built without the inspector module, which is needed to
+      // trigger it.
     }
   },
 };

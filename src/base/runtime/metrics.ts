@@ -26,7 +26,7 @@ export interface DurationHistogram {
 
 export type ProtocolName = "mqtt" | "http";
 
-/** Counters of one protocol. */
+/** The traffic and error counters of one client protocol, MQTT or HTTP. */
 export interface ProtocolMetrics {
   readonly messagesIn: Total;
   readonly bytesIn: Total;
@@ -52,8 +52,8 @@ export interface Metrics {
   /** The time from submitting a command until it is applied, in seconds. */
   readonly publishSeconds: DurationHistogram;
   /**
-   * The time from commit on this node until messages are handed to live subscribers, in seconds. It is
-   * observed once per flush.
+   * The time from a message's commit on this node until it is handed to the subscribers that are caught up,
+   * in seconds. One value is recorded per batch of messages sent.
    */
   readonly deliverySeconds: DurationHistogram;
   /** The duration of one durable append to the Raft log, in seconds. */
@@ -133,7 +133,8 @@ function addLoopDelays(registry: Registry, take: () => EventLoopDelays): void {
   const gauges = DELAY_STATISTICS.map((figure, at) => {
     const name = delayName(figure);
     const help = `Event loop delay while the loop was busy, since the last scrape: ${figure}`;
-    // A scrape collects the gauges in order, and the first one sets them all.
+    // Only the first event loop delay gauge gets the `collect` callback, which sets the values of all of
+    // them. That works because a Prometheus scrape reads the gauges in order.
     return { figure, gauge: new Gauge({ name, help, registers: [registry], ...(at === 0 && { collect }) }) };
   });
 }
@@ -276,8 +277,9 @@ class Sum implements Total {
 }
 
 /**
- * Registers a per-protocol counter whose increment is a plain addition. prom-client's counter hashes its
- * labels on every increment, which happens twice per subscriber in a flush.
+ * Registers a Prometheus counter with one total for MQTT and one for HTTP, each kept as a plain number.
+ * prom-client's own counter is too slow here, because it hashes its labels on every increment. Each batch of
+ * messages causes two increments per subscriber.
  */
 function sumsOf(totals: Metrics["totals"], name: string, help: string): (protocol: ProtocolName) => Total {
   const sums = { mqtt: new Sum(), http: new Sum() };

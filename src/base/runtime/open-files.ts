@@ -14,8 +14,9 @@ const FILES_PER_SEGMENT = 2;
  */
 const SEGMENTS_OPEN_MAX = 64;
 /**
- * The maximum length of the Raft log in snapshot intervals, reached while a member receives a snapshot. All
- * log segments stay open.
+ * The largest expected size of the Raft log, as a multiple of its growth between two snapshots. The log gets
+ * this large while a follower is receiving a snapshot. All its files stay open, so this determines how many
+ * file descriptors to reserve.
  */
 const LOG_SNAPSHOTS_MAX = 8;
 /**

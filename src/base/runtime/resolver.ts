@@ -1,8 +1,10 @@
 /**
- * Resolves the host names of endpoints, login services and issuers with the system resolver, including its
- * hosts file and search domains. A lookup cannot be cancelled, and blocks a thread of the pool that also
- * writes the Raft log. Node allows lookups half of that pool, two threads by default. This module uses only
- * one, so that peers' names still resolve while another DNS server hangs.
+ * Resolves the host names of external servers, such as webhooks, login services and token issuers. It uses
+ * the system resolver, including its hosts file and search domains.
+ *
+ * A lookup cannot be cancelled, and blocks a thread of the pool that also writes the Raft log. Node lets
+ * lookups use half of that pool, two threads by default. This module runs only one lookup at a time, so that
+ * a hanging DNS server leaves a thread free to resolve Raft peers.
  */
 import { lookup } from "node:dns/promises";
 import { isIP, type LookupFunction } from "node:net";

@@ -1,6 +1,7 @@
 /**
- * Detects event loop stalls by measuring how late a timer fires. It logs and counts each stall with its cause
- * and the running job, provides delay statistics, and estimates how long a request may have waited unread.
+ * Detects event loop stalls by measuring how late a timer fires. Each stall is counted, and logged with its
+ * cause and the job that was running. The module also provides event loop delay statistics, and estimates how
+ * long a stall kept requests waiting in their sockets.
  */
 import { createHistogram } from "node:perf_hooks";
 import { takeNotes } from "../../../common/job-notes.js";
@@ -21,8 +22,9 @@ const BUSY_PERIOD_MS = 20;
 const IDLE_PERIOD_MS = 1_000;
 const BUSY_RATIO = 0.1;
 /**
- * After a stall longer than this, incoming requests are assumed to have waited in their sockets. The
- * assumption lasts for the same time again, by which all sockets have been read.
+ * After an event loop stall longer than this, incoming requests are assumed to have waited in their sockets
+ * since the stall began. This is assumed for another `UNREAD_MS` after the stall ends, which is enough time
+ * to read all sockets.
  */
 const UNREAD_MS = 1_000;
 /**
@@ -46,7 +48,10 @@ interface ThreadSample extends ThreadTimes {
   readonly collectingMs: number;
 }
 
-/** The dependencies for diagnosing and reporting stalls. The simulator omits them. */
+/**
+ * The tools for finding the cause of an event loop stall, and for reporting it in the log and the metrics.
+ * Simulated tests run without them.
+ */
 export interface StallReports {
   readonly meter: () => ThreadMeter;
   readonly logger: Pick<Logger, "info">;
@@ -72,8 +77,9 @@ export class StallSensor {
   /** The end of the last stall of the event loop. */
   #stalledUntilMs = Number.NEGATIVE_INFINITY;
   /**
-   * The most recent stall longer than `UNREAD_MS`. It is reset to `null` once the sockets have had time to be
-   * read.
+   * Set after a long event loop stall, while requests that arrived during it may still be waiting in their
+   * sockets. `sinceMs` is when the stall began. By `untilMs`, all sockets should have been read, and the
+   * field is reset to `null`.
    */
   #unread: { readonly sinceMs: number; readonly untilMs: number } | null = null;
 
@@ -112,8 +118,9 @@ export class StallSensor {
   }
 
   /**
-   * Returns how long a request that is read now may have waited in its socket, or 0 unless a long stall has
-   * just ended. The result may be too low by one sampling interval.
+   * Returns how long an event loop stall may have kept a newly read request waiting in its socket. It is 0
+   * unless a long stall has just ended. Stalls are detected with a periodic timer, so the result may be too
+   * low by one timer interval.
    */
   unreadMs(): number {
     const nowMs = this.#clock.monotonicMs();
@@ -126,8 +133,9 @@ export class StallSensor {
     const ms = 1_000 * seconds;
     if (ms < STALL_MS_MIN || this.#meter === undefined) return;
     const nowMs = this.#clock.monotonicMs();
-    // Do not blame the disk if an event loop stall delayed the write's completion. The timer may not have
-    // detected that stall yet.
+    // A log write also looks slow if the event loop was stalled when it completed, and then the disk is not
+    // to blame. Such a stall may not be recorded yet, so also check whether the timer that detects stalls is
+    // overdue.
     const isLoopLate = nowMs - this.#dueMs > ms / 2;
     if (!isLoopLate && this.#stalledUntilMs < nowMs - ms / 2) this.#report("disk", ms, {});
   }
@@ -149,7 +157,8 @@ export class StallSensor {
     else this.#delays.record(Math.max(1, Math.round(1_000 * lateMs)));
     if (meter === undefined) this.#wait();
     else if (lateMs < STALL_MS_MIN) this.#scheduleNextSample(meter);
-    // Defer the analysis, because Node reports garbage collections only at the end of the event loop turn.
+    // The event loop has stalled. Wait until the end of this turn before looking for the cause, because Node
+    // reports garbage collections only then.
     else this.#cancel = this.#clock.soon(() => this.#stalled(meter));
   };
 
@@ -161,7 +170,8 @@ export class StallSensor {
     const collectingMs = meter.collectingMs() - last.collectingMs;
     this.#stalledUntilMs = this.#clock.monotonicMs();
     const ms = this.#stalledUntilMs - this.#dueMs;
-    // The reported GC time includes time spent waiting for a CPU, so cap it to avoid counting that twice.
+    // Node's garbage collection time includes time in which the thread waited for a CPU. That wait is already
+    // counted in `waitingMs`, so cap the collection time to avoid counting it twice.
     const collectedMs = Math.min(collectingMs, Math.max(runningMs, ms - waitingMs));
     const parts: [Cause, number][] = [
       ["work", runningMs - collectedMs],
@@ -186,7 +196,10 @@ export class StallSensor {
     this.#wait();
   }
 
-  /** Records which jobs have run since the last call, and returns the longest synchronous piece of work. */
+  /**
+   * Updates the time at which each background job was last seen running, to help explain event loop stalls.
+   * Returns the job that blocked the thread longest since the previous call, and for how long.
+   */
   #readNotes(nowMs: number): { readonly job: string; readonly ms: number } {
     const { jobs, longest } = takeNotes();
     for (const job of jobs) this.#jobs.set(job, nowMs);

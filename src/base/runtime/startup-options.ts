@@ -34,8 +34,8 @@ export function tuneStartupOptions(
     ...(oldSpaceBytes < heapBytes && { "--max-old-space-size": oldSpaceBytes / MIB }),
     // Limit the semi-space, which by default grows to 64 MiB.
     "--max-semi-space-size": semiSpaceBytes / MIB,
-    // Fix the heap growth between full collections, each of which delays messages. With many clients, V8's
-    // own choice varies from 10% to fourfold.
+    // Let the heap grow by a constant 80% between full garbage collections, each of which delays messages.
+    // With many clients, V8's own choice varies from 10% to fourfold.
     ...(mayTune && totalBytes >= SMALL_BYTES && { "--heap-growing-percent": 80 }),
     // Disable pretenuring. After one backlog, V8 may decide that messages are long-lived, and allocate all
     // later ones in the old generation.
@@ -45,11 +45,13 @@ export function tuneStartupOptions(
     "--v8-pool-size": Math.max(1, Math.min(4, cores - 1)),
   };
   const allocator = {
-    // glibc's malloc arenas rarely shrink, so fewer arenas use less memory. However, an arena that the main
-    // thread shares with the maintenance thread grows with each compression run.
+    // Use few glibc malloc arenas when memory is scarce, because arenas rarely shrink. Otherwise allow enough
+    // that the main thread need not share one with the thread that compresses messages. A shared arena grows
+    // with each compression run.
     MALLOC_ARENA_MAX: totalBytes < SMALL_BYTES ? "2" : "16",
-    // Buffers above this size are mapped separately, and return to the system when freed. Each socket read
-    // allocates 64 KiB, and mapping those buffers makes a publish a seventh slower.
+    // glibc allocates buffers above this size with mmap, so their memory returns to the system when they are
+    // freed. Unless memory is scarce, stay above the 64 KiB that each socket read allocates. Using mmap for
+    // those makes a publish a seventh slower.
     MALLOC_MMAP_THRESHOLD_: String(totalBytes < SMALL_BYTES ? 12 * KIB : 68 * KIB),
     MALLOC_TRIM_THRESHOLD_: String(2 * MIB),
   };

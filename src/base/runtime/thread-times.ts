@@ -4,7 +4,7 @@ import { type PerformanceEntry, PerformanceObserver, performance } from "node:pe
 
 /** A thread's cumulative scheduler times, counted from an arbitrary origin. */
 export interface ThreadTimes {
-  /** The time spent running on a CPU. */
+  /** The total time that the thread has spent running on a CPU. */
   readonly runningMs: number;
   /**
    * The time spent runnable but not running, because other threads had the CPUs or the container's CPU quota

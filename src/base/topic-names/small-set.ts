@@ -1,12 +1,12 @@
 /**
- * Sets optimized for a single element, which they store directly: a one-element `Set` is several times larger
- * than the filter or topic broker that owns it. `Held` is the raw representation, and `SmallSet` wraps it in
- * a set interface.
+ * Memory-saving sets for cases that usually have a single element. That element is stored directly, because a
+ * `Set` around it would be several times larger than the object that owns the set. `Held` is the raw
+ * representation, and `SmallSet` wraps it in a set interface.
  */
 
 /**
- * The representation of a small set with two or more elements. The subclass distinguishes it from a single
- * element.
+ * The storage that a `SmallSet` switches to when it gets a second element; a single element is stored
+ * directly. It is a subclass so that `instanceof` can tell it from a single element that is itself a `Set`.
  */
 export class Several<Value> extends Set<Value> {}
 
@@ -42,8 +42,8 @@ export function valuesOf<Value>(held: Held<Value>): Iterable<Value> {
  */
 export class SmallSet<Value extends NonNullable<unknown>> implements Iterable<Value> {
   /**
-   * The elements. Once this is a `Several`, it stays one until it is empty, so that active iterators remain
-   * valid.
+   * The set's contents: `undefined` if empty, a single element stored directly, or a real `Set`. A real `Set`
+   * is kept until it is empty, even with only one element left, so that running iterators stay valid.
    */
   #held: Held<Value>;
 

@@ -130,17 +130,17 @@ export function withoutReplySecret(text: string): string {
 }
 
 /**
- * The marker appended to a prefix to delete all topics with that prefix. It is unambiguous because topic
- * names cannot contain it.
+ * In a list of deleted topics, a name that ends in this character stands for all topics with that prefix, as
+ * in `sensors/#`. This is unambiguous, because topic names cannot contain `#`.
  */
 export const ANY_SUFFIX = "#";
 
 export const DEAD_PREFIX = "$dead/";
 
 /**
- * Whether a cache may keep this topic's messages. A dead letter is the only message that can change: it loses
- * its payload when its source topic is deleted. Only a member's store checks that, so every read must go
- * there.
+ * Returns whether a topic's messages may be cached, which is true except for dead-letter topics. A dead
+ * letter loses its payload when the topic that it came from is deleted. Only a Raft member's message store
+ * checks for that, so a cached copy could expose deleted data.
  */
 export function isCacheable({ name }: { readonly name: string }): boolean {
   return !name.startsWith(DEAD_PREFIX);
@@ -216,8 +216,11 @@ export function filterMatches(filter: string, name: string): boolean {
 }
 
 /**
- * Returns the name prefixes to scan for topics that start with `prefix` and may match the filters. The result
- * is sorted and has no overlaps. `a/#` yields `a`, because it also matches the topic `a`.
+ * Returns the name prefixes under which to search for topics that match `filters`. Each is a filter's text
+ * before its first wildcard: `a/b/+` gives `a/b/`. The filter `a/#` gives `a`, because it also matches the
+ * topic `a`.
+ *
+ * The search is restricted to names that start with `prefix`. The result is sorted and has no overlaps.
  */
 export function stemsOf(filters: readonly string[], prefix: string): readonly string[] {
   const all = filters
