@@ -1,4 +1,7 @@
-/** Validates a presence's topic, info text and grace period, in the same way for every protocol. */
+/**
+ * Validates a client's request for a presence: a retained message that lasts as long as its connection. The
+ * topic, info text and grace period follow the same rules in every protocol.
+ */
 
 import { invalid, JangadaError } from "../base/errors.js";
 import { limits } from "../base/limits/limits.js";
@@ -7,7 +10,10 @@ import { readDuration } from "../config/units.js";
 import type { PresenceRequest } from "../services/presences.js";
 import { refuseAmbiguous } from "./duration-rules.js";
 
-/** The unparsed presence options from a client's request. */
+/**
+ * The unparsed options with which a client asks for a presence, a retained message that lasts as long as its
+ * connection. `presence` is that message's topic.
+ */
 export type PresenceTexts = Readonly<Record<"presence" | "info" | "grace", string | undefined>>;
 
 /**

@@ -66,9 +66,12 @@ export function timeMsOf(since: ReplayWindow["since"], nowMs: number): number {
 }
 
 /**
- * Finds the position after which a replay starts, considering messages up to position `through`. `filters`
- * must be restricted to the client's permissions, or unreadable messages would count toward `last`. The
- * search stops if the client disconnects.
+ * Finds where to start replaying for a client that asked for the `last` N messages, or for those `since` a
+ * time. Resolves with the stream position just before the first one. Messages after the position `through`
+ * are ignored, and the search stops if the client disconnects.
+ *
+ * `filters` must match only topics that the client may read, or unreadable messages would count toward
+ * `last`.
  */
 export function findReplayStart(
   { broker }: { readonly broker: NodeBroker },

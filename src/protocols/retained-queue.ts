@@ -11,20 +11,17 @@ import type { NodeBroker } from "../replica/broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import { type Filter, FilterSet } from "../topics/filter-set.js";
 
-/**
- * The topics with retained messages that matched one `add` call, such as for the SUBSCRIBE packets in one
- * network chunk.
- */
+/** The topics whose retained messages are to be sent to a client for one group of new subscriptions. */
 interface Matched {
   readonly topics: readonly string[];
   /**
-   * The position at which the client's subscription starts. Messages retained after it are delivered by the
-   * subscription itself.
+   * The stream position at which the client's subscription starts. Retained messages published after it reach
+   * the client as ordinary messages, so this queue skips them.
    */
   readonly asOf: number;
   /**
-   * The newest position when the topics were matched. It is greater than `asOf` if the subscription replays
-   * history.
+   * The position of the newest published message when this list of topics was built. It is later than the
+   * subscription's start, `asOf`, if the client asked for past messages.
    */
   readonly head: number;
   readonly release: () => void;
@@ -33,7 +30,10 @@ interface Matched {
 export class RetainedQueue {
   readonly #broker: NodeBroker;
   #waiting: Matched[] = [];
-  /** Index of the next topic in `#waiting[0]`. */
+  /**
+   * The index of the next topic whose retained message is to be sent, within the oldest queued list of
+   * topics.
+   */
   #at = 0;
 
   constructor(broker: NodeBroker) {
@@ -55,7 +55,8 @@ export class RetainedQueue {
     if (release === null) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
     this.#waiting.push({ topics, asOf, head: this.#broker.head, release });
     const total = this.#waiting.reduce((sum, matched) => sum + matched.topics.length, 0);
-    // Deduplicate the topics, which bounds the queue of a client that keeps subscribing without reading.
+    // Too many retained messages are queued, so drop duplicate topics. This bounds the queue of a client that
+    // keeps subscribing without reading.
     if (total > limits.retainedMessagesMax) this.#merge(asOf);
   }
 
@@ -90,8 +91,9 @@ export class RetainedQueue {
   }
 
   /**
-   * Returns whether the subscription itself will deliver this retained message, so that the queue can skip
-   * it. A replay does not if retention has removed the message from the topic's history.
+   * Returns whether the client will receive this retained message as an ordinary message anyway, so that it
+   * need not be sent twice. That is so if it was published after the subscription's start position, unless
+   * retention has removed it from the history being replayed.
    */
   #isDeliveredBySubscription({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
     if (position <= asOf || position > head) return position > asOf;
@@ -133,8 +135,8 @@ export class RetainedQueue {
       for (const topic of index === 0 ? matched.topics.slice(this.#at) : matched.topics) topics.add(topic);
     }
     this.clear();
-    // Continue even if the memory reservation fails, because the merged list is no longer than the lists that
-    // it replaces.
+    // Reserve memory for the merged list of topics. Continue even if that fails, because the list is no
+    // longer than those that it replaces.
     const release = this.#broker.memory.reserveList(topics.size) ?? (() => undefined);
     this.#waiting = [{ topics: [...topics], asOf, head: this.#broker.head, release }];
   }

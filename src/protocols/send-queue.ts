@@ -151,8 +151,8 @@ export class SendQueue {
       this.#piecesInStream -= 1;
       if (!error) this.#continue();
     });
-    // Release the budget now if the operating system accepted the write immediately, because the callback
-    // runs only after the whole fan-out.
+    // If the operating system accepted the write immediately, stop counting its bytes as buffered now. The
+    // write callback would do so only after the message has been written to all other subscribers.
     if (stream.writableLength === 0) release();
   }
 

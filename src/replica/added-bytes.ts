@@ -1,6 +1,7 @@
 /**
- * Measures how much data a log entry produces beyond its own size. A ten-byte patch stores a whole document,
- * and a tick publishes all due messages, so entry size alone bounds neither memory use nor apply time.
+ * Measures how much message data a Raft log entry produces beyond its own size. For example, a ten-byte patch
+ * to a retained document stores the whole new document, and a timer entry publishes all delayed messages that
+ * are due. An entry's size alone therefore bounds neither memory use nor apply time.
  */
 import { type Applied, bodyBytes } from "../state-machine/effects.js";
 

@@ -36,10 +36,13 @@ export interface MembershipView {
     | undefined;
 }
 
-/** An edge or a worker as GET /cluster shows it. */
+/**
+ * A process that serves clients but stores no Raft log, as GET /cluster shows it. It is either a separate
+ * edge server or a node's worker process.
+ */
 export interface EdgeView {
   readonly name: string;
-  /** The id of the member that the edge is connected to. */
+  /** The id of the Raft member from which this edge server receives its log entries. */
   readonly member: string;
   readonly isWorker: boolean;
   readonly version: string;
@@ -73,8 +76,8 @@ export interface DiskNotice {
   /** The bytes in use on disk, grouped by the reason why they are kept. */
   readonly heldBytes: Readonly<Record<string, number>>;
   /**
-   * The number of messages removed ahead of their retention since startup, by whether the node's or the
-   * topic's retention setting was cut short.
+   * The number of messages deleted since startup before their retention settings required it. `node` counts
+   * those under the node's settings, and `topic` those under a topic's own.
    */
   readonly removedEarly: { readonly node: number; readonly topic: number };
 }
@@ -176,15 +179,16 @@ export interface NodeBroker {
   readiness(): Readiness;
   status(): NodeStatus;
   /**
-   * Returns the current log time, the cluster-wide time in which all timestamps are stored. Clients send and
-   * receive wall-clock dates, so convert with `state.calendar`.
+   * Returns the current time on the cluster's replicated clock, which all stored timestamps use. It can
+   * differ from the wall-clock dates that clients send and receive, so convert with `state.calendar`.
    */
   nowMs(): number;
   /** Returns the wall-clock timestamp that a message published now would get. */
   dateMs(): number;
   /**
-   * Returns the earliest log time at which a request being read now may have arrived. This is earlier than
-   * `nowMs` if the process has just been stalled.
+   * Returns the earliest time at which a request being read now may have arrived, on the cluster's replicated
+   * clock. It is earlier than `nowMs` if the process has just been stalled, leaving requests unread in their
+   * sockets.
    */
   arrivalMs(): number;
 }

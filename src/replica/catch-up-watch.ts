@@ -10,9 +10,15 @@ import type { Logger } from "../base/runtime/logger.js";
 import { approximateBytes } from "../config/units.js";
 
 const ASK_MS = 500;
-/** The slower polling interval, used once the node has been up to date for this long. */
+/**
+ * How often an up-to-date node asks the leader whether it has fallen behind. The node switches to this slow
+ * rate after being up to date for the same length of time.
+ */
 const IDLE_POLL_MS = 5_000;
-/** The number of progress responses per log line. */
+/**
+ * A node that is catching up polls the leader for how much is left, and logs one line per this many
+ * responses.
+ */
 const RESPONSES_PER_LINE = 10;
 
 /** Formats catch-up progress, for example as `120MiB of 400MiB left by log, about 3 s`. */
@@ -27,7 +33,10 @@ export class CatchUpWatch {
   readonly #nodeId: string;
   readonly #logger: Pick<Logger, "info">;
   #current: MemberCatchUp | undefined;
-  /** The number of progress responses received since this node fell behind. */
+  /**
+   * How many times the leader has told this node how much it has left to catch up, since the node fell
+   * behind.
+   */
   #responses = 0;
   /** The number of consecutive responses from the current leader that showed this node as up to date. */
   #upToDateResponses = 0;

@@ -47,7 +47,10 @@ export class SessionEvents {
     this.#incarnation = incarnation;
   }
 
-  /** The node id and incarnation that identify this process as the owner of a session. */
+  /**
+   * Identifies this process in the replicated sessions of its clients: its node id, and a number that changes
+   * at every restart.
+   */
   get owner(): SessionOwner {
     return { node: this.#nodeId, incarnation: this.#incarnation() };
   }
@@ -76,8 +79,9 @@ export class SessionEvents {
 }
 
 /**
- * Reconstructs the effects on one process's connections by comparing the states before and after a snapshot.
- * QoS 0 messages of shared subscriptions leave no trace in the state, and are lost.
+ * Works out what happened to this process's clients in the log entries that a snapshot replaced, by comparing
+ * the states before and after. A client may have lost its session, or been assigned shared-subscription
+ * messages. Assignments at QoS 0 leave no trace in the state, and are lost.
  */
 function skippedEffects(
   before: PreSnapshotState,
@@ -99,9 +103,9 @@ function skippedEffects(
 }
 
 /**
- * Infers why a connection lost its session during the log entries that a snapshot skipped, since the state
- * does not record it. Unless another connection took the session over, a node this far behind was most likely
- * declared down.
+ * Guesses why a connected client no longer has its session after a snapshot was installed; the snapshot does
+ * not record the reason. Either another connection took the session over, or, most likely, the cluster
+ * declared this lagging node down.
  */
 function reasonOf({ number, clientId, epoch }: Session, now: Machine): DisplacedReason {
   const present = now.sessions.byClientId(clientId);
@@ -110,9 +114,15 @@ function reasonOf({ number, clientId, epoch }: Session, now: Machine): Displaced
 }
 
 export interface WatchedState {
-  /** Identifies this process, whose connected sessions are to be compared after a snapshot. */
+  /**
+   * Identifies this process. The sessions of its clients are remembered before a snapshot is installed, to
+   * find out afterwards what changed for them.
+   */
   readonly owner: SessionOwner;
-  /** The topic names that some subscriber has as its only filter. */
+  /**
+   * The topics to remember before a snapshot is installed, to find out afterwards what changed. They are
+   * those that some subscriber has as its only filter.
+   */
   readonly topics: Iterable<string>;
 }
 
@@ -130,7 +140,8 @@ export function capturePreSnapshotState(
 ): PreSnapshotState {
   const sessions = watched === undefined ? [] : machine.sessionsAt(watched.owner);
   const topics = new Map<string, Topic | undefined>();
-  // Copy the topics out. A closure that referred to the old state machine would keep all of it in memory.
+  // Copy the subscribed topics into a separate map. Looking them up later in the old state machine would keep
+  // all of it in memory while the snapshot is installed.
   for (const name of watched?.topics ?? []) topics.set(name, machine.topics.byName(name));
   return { topics: { byName: (name) => topics.get(name) }, sessionsAt: () => sessions };
 }

@@ -1,7 +1,7 @@
 /**
- * Raises the cluster version (state-machine/cluster-version.ts) once every member and every live edge
- * supports a newer one. The leader polls the members and needs a response from all, because an absent member
- * may come back with its old release.
+ * Completes a rolling upgrade by raising the cluster version (state-machine/cluster-version.ts), once every
+ * Raft member and every running edge server supports a newer one. The leader needs a response from all
+ * members, because an absent one may come back with its old release.
  */
 
 import type { Cancel, Clock } from "../base/runtime/clock.js";
@@ -32,8 +32,8 @@ export interface ClusterVersionUpgraderOptions {
 }
 
 /**
- * How often the warning about outdated edges is repeated. An overlooked edge would block the upgrade
- * indefinitely.
+ * How often to repeat the warning that edge servers on an old release are blocking a cluster upgrade. If the
+ * operator overlooked it, the upgrade would never complete.
  */
 const REMINDER_MS = 10 * 60_000;
 

@@ -1,7 +1,7 @@
 /**
- * Detects whether this process is cut off from its cluster, by running periodic read barriers. Knowing a
- * leader is not enough: the network may work in only one direction, the disk may be stalled, or an edge's
- * member may be far behind. A read barrier fails in each of these cases.
+ * Detects whether this process is cut off from its cluster, by running a Raft ReadIndex check periodically.
+ * Knowing a leader is not enough: the network may work in only one direction, the disk may be stalled, or an
+ * edge server may be following a member that is far behind. The check fails in each of these cases.
  */
 import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
 import type { Clock } from "../base/runtime/clock.js";
@@ -19,7 +19,10 @@ export interface ContactWatchOptions {
     readonly knowsLeader: boolean;
     cutOffIs(isCutOff: boolean): void;
   };
-  /** The heartbeat interval (`FeedLimits.beatMs`), which scales with the election timeout. */
+  /**
+   * The heartbeat interval (`FeedLimits.beatMs`), which scales with the election timeout. Contact with the
+   * cluster is checked every `BEATS_PER_PERIOD` of these intervals.
+   */
   readonly beatMs: number;
   readonly clock: Clock;
   readonly logMs: () => number;
@@ -28,23 +31,24 @@ export interface ContactWatchOptions {
 
 const BEATS_PER_PERIOD = 2;
 /**
- * The number of check periods without confirmed contact after which a `tick` command is submitted too. A read
- * barrier needs fast round trips, so on a slow network an applied command serves as the confirmation.
+ * After this many periodic ReadIndex checks without success, the node also tests its contact with the cluster
+ * by submitting a `tick` command. ReadIndex needs fast round trips, whereas a command can still commit on a
+ * slow network.
  */
 const TICK_PERIODS = 2;
 /**
- * The number of check periods without confirmed contact after which a member warns its edges. This leaves an
- * edge time to reach another member before the leader declares it down.
+ * After this many periodic checks without reaching the cluster, a node warns the edge servers that replicate
+ * from it. They then have time to switch to another node before the leader declares them down.
  */
 const DOUBT_PERIODS = 3;
 /**
- * The number of check periods without confirmed contact after which the node counts as cut off. This allows
- * for several elections, and for the full timeout of a `tick` command.
+ * After this many periodic checks without reaching the cluster, the node considers itself cut off. That is
+ * long enough for several elections, and for a command submitted as a test to time out.
  */
 const CUT_OFF_PERIODS = 15;
 /**
- * How often, in check periods, a cut-off node disconnects its clients. It has to repeat this because clients
- * can still open new event streams.
+ * A node that is cut off from the cluster disconnects its clients again after every this many connectivity
+ * checks. Once is not enough, because clients can still open new SSE streams.
  */
 const REPEAT_PERIODS = 5;
 const IDLE_PERIOD_MS = 10_000;
@@ -52,8 +56,8 @@ const IDLE_PERIOD_MS = 10_000;
 export class ContactWatch {
   readonly #options: ContactWatchOptions;
   /**
-   * The number of check periods since contact with the cluster was last confirmed. Counting periods instead
-   * of time gives a process that was frozen the chance to catch up.
+   * The number of periodic connectivity checks since this process last reached the cluster. Counting checks
+   * instead of elapsed time gives a process that was frozen the chance to catch up.
    */
   #unconfirmedPeriods = 0;
   #isTicking = false;
@@ -64,14 +68,16 @@ export class ContactWatch {
     this.#options = options;
   }
 
-  /** Whether confirmation of contact with the cluster is overdue. */
+  /**
+   * Whether this process has failed to reach the cluster for several checks in a row, and so may be cut off.
+   */
   get isInDoubt(): boolean {
     return this.#unconfirmedPeriods >= DOUBT_PERIODS;
   }
 
   /**
-   * The log time at which the last successful read barrier began, or 0 before the first. This node has
-   * applied everything committed before then.
+   * When the last successful ReadIndex check began, on the cluster's replicated clock, or 0 before the first.
+   * This node has applied everything committed before then.
    */
   get currentAtMs(): number {
     return this.#options.isAlone() ? this.#options.logMs() : this.#currentAtMs;

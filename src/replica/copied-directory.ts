@@ -1,7 +1,7 @@
 /**
  * Handles startup from a copied data directory, which may lack the writes made after the copy. A single node
- * would reuse message positions, so it changes the stream tag to keep event ids unique. A member of a larger
- * cluster cannot repair this, and warns the operator.
+ * would reuse the sequence numbers of those messages, so it changes the random suffix of its event ids to
+ * keep them unique. A member of a larger cluster cannot repair the loss, and warns the operator.
  */
 import type { RaftNode } from "../../cluster/node.js";
 import type { Logger } from "../base/runtime/logger.js";
@@ -14,15 +14,17 @@ export interface CopiedDirectoryParts {
   readonly replica: Pick<Replica, "machine">;
   readonly logger: Logger;
   /**
-   * Proposes replacing `streamTag` with a new tag. Resolves when the change is applied or should be retried.
+   * Proposes a new random suffix for event ids, to replace the current one, `streamTag`. Resolves when the
+   * change is applied or should be retried.
    */
   readonly renew: (streamTag: string) => Promise<void>;
   readonly isStarting: () => boolean;
 }
 
 /**
- * If the data directory is a copy, changes the stream tag (single node) or logs a warning (cluster). Call
- * this after the log is applied and before any client is served.
+ * Handles a data directory that was copied and may be out of date. A single node changes the random suffix of
+ * its event ids, so that no id is used twice. A member of a larger cluster logs a warning. Call this after
+ * the log is applied and before any client is served.
  */
 export async function handleCopiedDirectory(parts: CopiedDirectoryParts): Promise<void> {
   const { directory, raft, replica, logger, renew, isStarting } = parts;

@@ -1,7 +1,7 @@
 /**
- * The layout and ownership of the data directory. A lock restricts it to one process, node.json binds it
- * permanently to one node id, and each Raft group has a subdirectory. node.json also holds the directory's
- * unique tag and the incarnation, which increases at every startup.
+ * The layout and ownership of the data directory. A lock restricts it to one process, and each Raft group has
+ * a subdirectory. The file node.json binds it permanently to one node id. That file also holds a random id
+ * for the directory, and a number that increases at every startup.
  */
 import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
@@ -40,15 +40,18 @@ export const NAMES = {
   /** A marker file that exists while `jangada recover` has not finished. */
   recovering: "recovering",
   /**
-   * A marker file written when members of another cluster report that this node belongs to them. See
-   * wiped-founder.ts.
+   * A marker file written when members of another cluster say that this node belongs to them. That happens if
+   * the node lost its data and bootstrapped a second cluster by accident. See wiped-founder.ts.
    */
   disputed: "disputed",
   log: "log",
   snapshots: "snapshots",
   /** The file that identifies the backup from which the data was restored. */
   restored: "restored",
-  /** The file that holds the state of retention's grace period. See grace-period.ts. */
+  /**
+   * The file that tracks the 24-hour delay before stricter retention settings or a clock jump may delete many
+   * messages. See grace-period.ts.
+   */
   retention: "retention.json",
 } as const;
 
@@ -79,8 +82,8 @@ export interface DataDirectory {
    */
   readonly restoredFrom: string;
   /**
-   * Whether the directory is a copy, and so may lack writes that this node acknowledged. It stays set across
-   * restarts until `keepSettled` is called.
+   * Whether the data directory was copied from elsewhere, and so may lack writes that this node acknowledged.
+   * The flag survives restarts until startup has dealt with the copy and cleared it with `keepSettled`.
    */
   readonly isCopy: boolean;
   /** One warning for each feature that the directory's file system lacks. */
@@ -188,8 +191,9 @@ function assertFinished(root: string): void {
 }
 
 /**
- * Reads or creates node.json, verifies that it belongs to `nodeId`, and stores a new incarnation. A directory
- * is bound to one id, because using the same history under two ids would let one node vote twice.
+ * Reads or creates node.json, verifies that it belongs to `nodeId`, and stores a new number that identifies
+ * this run of the node. A directory is bound to one id, because using the same history under two ids would
+ * let one node vote twice.
  */
 async function claim(path: string, nodeId: string, nowMs: number): Promise<NodeIdentity> {
   const text = await readFile(path, "utf8").catch((error: NodeJS.ErrnoException) => {
@@ -205,8 +209,8 @@ async function claim(path: string, nodeId: string, nowMs: number): Promise<NodeI
       `the data directory belongs to node ${known.nodeId}; start with --node-id ${known.nodeId} or another --data-dir`,
     );
   }
-  // Store the new incarnation before anything is proposed under it. It must increase even if the clock was
-  // set back.
+  // `incarnation` identifies this run of the node in its Raft proposals, so save it before proposing
+  // anything. It must increase at every startup, even if the clock was set back.
   const incarnation = Math.max(nowMs, known.incarnation + 1);
   const isCopy = known.isCopy || (known.place !== "" && known.place !== (await fileIdOf(path)));
   const identity = { ...known, version: IDENTITY_VERSION, tag: known.tag || newTag(), incarnation, isCopy };

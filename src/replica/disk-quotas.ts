@@ -6,9 +6,15 @@ import { THRESHOLDS } from "./admission/thresholds.js";
 export interface DiskFreeSpace {
   /** The bytes that can still be written before the member's disk counts as full. */
   readonly spareBytes: number;
-  /** The free space that the user who writes the most must leave to other users. See `DiskBounds.shared`. */
+  /**
+   * The free disk space that is kept for light users. A user that writes a lot is rejected once only this
+   * much is left. See `DiskBounds.shared`.
+   */
   readonly sharedBytes: number;
-  /** The number of members and edges. A user may submit commands at all of them at the same time. */
+  /**
+   * The number of processes in the cluster that accept client writes. A user's disk quota is divided by it,
+   * because the user may write through all of them at once.
+   */
   readonly processes: number;
 }
 
@@ -17,7 +23,10 @@ export interface DiskQuotasOptions {
    * Returns the current state machine. This is a getter because installing a snapshot replaces the instance.
    */
   readonly machine: () => Pick<Machine, "access" | "holdings">;
-  /** Returns the member's free disk space, or `undefined` on an edge whose member does not report it. */
+  /**
+   * Returns this node's free disk space. An edge server has no disk, and returns the figure of the Raft
+   * member that it follows, or `undefined` if that member sends none.
+   */
   readonly freeSpace: () => DiskFreeSpace | undefined;
 }
 
@@ -31,7 +40,10 @@ export class DiskQuotas {
     this.#options = options;
   }
 
-  /** The member's free disk space, or `undefined` on an edge whose member does not report it. */
+  /**
+   * This node's free disk space. An edge server has no disk, and uses the figure of the Raft member that it
+   * follows, or `undefined` if that member sends none.
+   */
   get freeSpace(): DiskFreeSpace | undefined {
     return this.#options.freeSpace();
   }

@@ -1,7 +1,7 @@
 /**
  * Monitors free disk space, and rejects writes before the disk is full: a failed log append stops the node,
- * whereas a rejected publisher only has to wait. Commands that free space are still accepted. It also fills
- * and releases the reserve file (reserve.ts).
+ * whereas a rejected publisher only has to wait. Commands that free space are still accepted. It also manages
+ * a placeholder file that is deleted to gain space in an emergency (reserve.ts).
  */
 import type { FreeSpaceThreshold } from "../../cluster/disk-pressure.js";
 import { IdleAwareTimer } from "../../common/idle-aware-timer.js";
@@ -30,14 +30,14 @@ const REST_MS_MAX = 5_000;
 /** The disk is also measured whenever the node has written this fraction of the free space. */
 const WRITTEN_RATIO = 1 / 32;
 /**
- * The free space above which creating the reserve file is delayed by a minute, so that a short-lived node
- * avoids the cost.
+ * With more free disk space than this, the node waits a minute before it writes the placeholder file that
+ * reserves space for emergencies. A short-lived node thus avoids the cost.
  */
 const AMPLE_BYTES = 2 * 1024 ** 3;
 const AMPLE_PERIODS = 120;
 /**
- * How much the reserve file grows per period when there is plenty of free space. Writing it all at once would
- * delay syncs of the Raft log.
+ * How much the placeholder file that reserves emergency disk space grows at each periodic check, while space
+ * is plentiful. Writing it all at once would delay syncs of the Raft log.
  */
 const AMPLE_STEP_BYTES = 1024 ** 2;
 
@@ -172,7 +172,8 @@ export class DiskWatch {
     const dueBytes =
       this.freeBytes > AMPLE_BYTES ? (this.#periods - AMPLE_PERIODS) * AMPLE_STEP_BYTES : reserveBytes;
     if (dueBytes <= reserve.bytes) return;
-    // Limit the size of the reserve file, so that it does not itself make the disk full.
+    // Grow the placeholder file that reserves emergency space, but not so far that it makes the disk count as
+    // full.
     await reserve.fill(Math.min(reserveBytes, dueBytes, reserve.bytes + this.bytesAbove("resume")));
     await this.look();
   }

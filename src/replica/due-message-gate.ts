@@ -1,7 +1,9 @@
 /**
- * Holds back timed messages (delayed messages, will messages, alarms and presence expiries) while there is no
- * disk space for them. The state machine cannot inspect a disk, so the leader flags each log entry for which
- * space is lacking. The flag applies to that entry only, so it cannot be stale or missing after a restart.
+ * Postpones messages that the cluster publishes on a timer, such as delayed messages, will messages and
+ * alarms, while there is no disk space for them.
+ *
+ * The state machine cannot inspect a disk, so the leader sets a "no space" flag on each log entry that it
+ * appends meanwhile. The flag applies to that entry only, so it cannot be stale or missing after a restart.
  */
 
 import type { Logger } from "../base/runtime/logger.js";
@@ -22,7 +24,7 @@ export interface DueMessageGateOptions {
   >;
   readonly disk: () => DiskStatus;
   readonly isLeader: () => boolean;
-  /** Returns the current log time, the cluster-wide time recorded in log entries. */
+  /** Returns the current time on the cluster's replicated clock, which timestamps the Raft log entries. */
   readonly nowMs: () => number;
   readonly logger: Logger;
 }
@@ -30,8 +32,8 @@ export interface DueMessageGateOptions {
 export class DueMessageGate {
   readonly #options: DueMessageGateOptions;
   /**
-   * The number of entries appended without the no-space flag that were not yet applied at `#appliedIndex`.
-   * Each may still publish the maximum amount of due messages.
+   * The number of log entries, appended but not yet applied, that the leader has allowed to publish delayed
+   * and will messages. Disk space is set aside for each, as if it published the maximum.
    */
   #unmarked = 0;
   #appliedIndex = 0;
@@ -42,7 +44,8 @@ export class DueMessageGate {
   }
 
   /**
-   * Returns the payload for the leader to append, flagged if there is no disk space to publish due messages.
+   * Returns the log entry payload for the leader to append. If disk space is short, it gets a flag that tells
+   * the state machine not to publish delayed, will or other timed messages with this entry.
    */
   marked(payload: Uint8Array): Uint8Array {
     const { appliedIndex } = this.#options.machine();
@@ -54,8 +57,9 @@ export class DueMessageGate {
   }
 
   /**
-   * Returns the time at which something is next due, like `Machine.nextDueMs`, but ignores work that is
-   * waiting for disk space. Submitting ticks for that work would only fill the disk further.
+   * Returns when the state machine's next timer is due, such as a delayed message or a session expiry. Timers
+   * that are waiting for disk space are ignored, because log entries proposed to fire them would only fill
+   * the disk further.
    */
   nextDueMs(): number {
     const { machine, nowMs, isLeader } = this.#options;
@@ -63,8 +67,8 @@ export class DueMessageGate {
     const isDue = (dueMs !== 0 && dueMs <= nowMs()) || machine().schedules.holdsDelays();
     const isHeld = isDue && isLeader() && !this.#hasFreeSpaceFor(1);
     const otherMs = isHeld ? machine().nextDueMs(false) : dueMs;
-    // Do not report waiting for disk space if the due item needs none, such as an expiring lease or session.
-    // It says nothing about whether other items are waiting.
+    // Log whether timed messages are waiting for disk space. Skip this if the earliest due timer needs no
+    // space, such as a session expiry, because it hides whether any message is waiting behind it.
     if (!isHeld || otherMs !== dueMs || dueMs === 0) this.#logWaiting(isHeld);
     return otherMs;
   }
@@ -72,10 +76,12 @@ export class DueMessageGate {
   #hasFreeSpaceFor(entries: number): boolean {
     const { machine, disk } = this.#options;
     const { clusterVersion, delays, sessions } = machine();
-    // Count delayed and will messages, because no admission check runs when they are published.
+    // Set aside disk space for all pending delayed and will messages. Unlike a client's publish, they cannot
+    // be rejected when their time comes.
     const reservedBytes = delays.bytes + sessions.willBytes;
-    // Halve the total, because `diskAcceptsGrowth` counts its argument at least twice (for the log and the
-    // store). Here that factor covers an entry's delayed messages plus its will messages.
+    // Estimate how many bytes `entries` log entries could publish. `diskAcceptsGrowth` at least doubles its
+    // argument, which here covers each entry's delayed messages plus its will messages. `reservedBytes`
+    // already includes both kinds, so it is halved.
     const pendingBytes = Math.min(entries * DUE_BYTES_PER_ENVELOPE_MAX, reservedBytes / 2);
     return clusterVersion < ADMISSION_SINCE || diskAcceptsGrowth(disk(), pendingBytes);
   }

@@ -35,8 +35,8 @@ interface Waiting extends EmptyTopic {
 }
 
 /**
- * The maximum number of topics that one command removes. It is small enough that applying the command does
- * not delay publishes.
+ * The maximum number of empty topics that one Raft command removes. It is small enough that applying the
+ * command does not delay publishes.
  */
 const ENDED_AT_ONCE_MAX = 1_000;
 

@@ -27,16 +27,16 @@ const request = z.object({ topics: z.array(z.tuple([z.number(), z.number()])) })
 const response = z.object({ isEmpty: z.array(z.boolean()) });
 
 /**
- * Registers the handler for the leader's empty-topic requests, and returns the function that sends them. That
- * function resolves with the given topics that are empty on every member, or with `null` if a member is down
- * or runs release 1.0.0 or older.
+ * Returns a function with which the leader asks all members whether some topics are empty, and registers this
+ * member's handler for that RPC. The function resolves with the topics that are empty everywhere. It resolves
+ * with `null` if a member is down or runs release 1.0.0 or older.
  */
 export function createEmptyTopicsCheck(
   options: EmptyTopicsOptions,
 ): (topics: readonly EmptyTopic[]) => Promise<readonly EmptyTopic[] | null> {
   const { machine, store, hasReliableCounts } = options;
-  // Also compare the newest position, because a lagging member may be about to store the topic's newest
-  // message.
+  // A topic counts as empty only if this member agrees with the leader on which message was its last. A
+  // lagging member may look empty just because it has not stored that message yet.
   const isEmptyHere = ([id, newestPosition]: [number, number]): boolean =>
     hasReliableCounts() &&
     machine().topics.byId(id)?.newestPosition === newestPosition &&

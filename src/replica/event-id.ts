@@ -1,7 +1,7 @@
 /**
- * Event ids are the public form of a stream position: `<position>-<group>-<stream tag>`. The random tag makes
- * ids from another stream detectable. It changes when a stream resumes from an older copy, because positions
- * are then reused.
+ * Formats and parses event ids, by which clients refer to messages: `<position>-<group>-<stream tag>`. These
+ * are the message's sequence number, its Raft group, and a random tag that exposes ids from another cluster.
+ * The tag changes when data is restored from an older copy, because sequence numbers are then reused.
  */
 import { JangadaError } from "../base/errors.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -13,7 +13,10 @@ export class EventIds {
   readonly #group: number;
   readonly #stream: Pick<Machine, "streamTag" | "formerTags">;
   readonly #suffix: string;
-  /** The last position published under a previous stream tag, or -1 if the tag has never changed. */
+  /**
+   * The position of the last message whose event id has an earlier suffix, or -1 if there is no earlier
+   * suffix. The random suffix changes when data is restored from a copy.
+   */
   readonly #formerThrough: number;
 
   /** Creates the event id formatter and parser for a stream. Its tags must be four characters of [a-z0-9]. */
@@ -25,8 +28,8 @@ export class EventIds {
   }
 
   /**
-   * Returns the event id of a position, as printable ASCII without spaces. The id uses the stream tag that
-   * was current when the message was published.
+   * Returns the client-visible id of the message at `position`, as printable ASCII without spaces. A message
+   * keeps its id after a restore, although newer messages get a different suffix.
    */
   format(position: number): string {
     if (position > this.#formerThrough) return position + this.#suffix;
@@ -34,9 +37,9 @@ export class EventIds {
   }
 
   /**
-   * Returns the position of an event id. Throws `invalid_cursor` if the id is malformed, belongs to another
-   * stream or is above `head`. An id with a previous stream tag is clamped to the last position of the copy
-   * from which the stream resumed.
+   * Converts a client's event id to a stream position. Throws `invalid_cursor` if the id is malformed, comes
+   * from another cluster or lies beyond `head`, the newest position. The id of a message that was lost in a
+   * restore gives the last position that was restored.
    */
   parse(eventId: string, head: number): number {
     const [, digits = "", group = "", tag = ""] = PATTERN.exec(eventId) ?? [];
@@ -53,8 +56,9 @@ export class EventIds {
   }
 
   /**
-   * Returns the highest valid position for event ids with this stream tag, or `undefined` if the tag is
-   * unknown.
+   * Returns the highest stream position that an event id ending in `tag` can refer to, or `undefined` for an
+   * unknown tag. For the current tag, that is `head`. For a tag from before a restore, it is the last
+   * position restored.
    */
   #endOf(tag: string, head: number): number | undefined {
     const { streamTag, formerTags } = this.#stream;

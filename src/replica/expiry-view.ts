@@ -1,7 +1,7 @@
 /**
- * A view of the message store for clients and consumers. It moves each message's expiry earlier by any
- * downtime that log time has not counted since the message was stored. Reads for edges bypass this view,
- * because an edge makes the same adjustment itself.
+ * Wraps the message store to correct expiry times on reading. The cluster's replicated clock can miss time
+ * during which the whole cluster was down, so messages stored before then must expire that much earlier.
+ * Reads on behalf of edge servers bypass this wrapper, because they make the same correction themselves.
  */
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore, ReadPage } from "../store/message-store.js";
@@ -45,8 +45,9 @@ export function expiryView(store: ReadStore, replica: Holder): ReadStore {
 }
 
 /**
- * Returns a function to call after each log entry or snapshot. That function calls `onChange` if newly
- * recorded downtime has changed the messages' expiry times.
+ * Detects when the expiry times of stored messages shift, which happens when the cluster records downtime
+ * that its clock had missed. Call the returned function after each log entry or snapshot; it calls `onChange`
+ * after such a shift.
  */
 export function watchExpiries(replica: Holder, onChange: () => void): () => void {
   let seenMs = 0;

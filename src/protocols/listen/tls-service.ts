@@ -179,8 +179,8 @@ export class HandshakeQueue {
   add(protocol: string, begin: () => void): Cancel {
     const queue = this.#queues.get(protocol) ?? new AdaptiveLifo(this.#clock);
     this.#queues.set(protocol, queue);
-    // Start from a promise, so that the scheduler also waits for the next tick, in which Node processes the
-    // ClientHello.
+    // Start the handshake from a promise callback. Node processes the ClientHello one tick after the
+    // handshake starts, and with a promise the scheduler waits for that tick before it runs more work.
     void this.#clock.scheduler.nextTurn(`TLS ${protocol}`).then(() => queue.take()?.());
     return queue.add(begin);
   }
@@ -213,8 +213,9 @@ class SilentConnections {
   }
 
   /**
-   * Returns whether there are more silent connections than `limits.tlsSilentMax`. The result stays true for
-   * one more timeout period, so that the last connections of a burst are closed too.
+   * Returns whether more than `limits.tlsSilentMax` connections have sent nothing since their TLS handshake.
+   * The result then stays true for `limits.tlsHandshakeMs`, so that the last connections of a burst are
+   * closed too.
    */
   #areTooMany(): boolean {
     const nowMs = this.#clock.monotonicMs();

@@ -96,8 +96,9 @@ export function decodeClientPublish(
     if (packet.fault?.code === "properties_too_large") problem = `it has ${packet.fault.detail}`;
   } catch (error) {
     if (!(error instanceof PacketRefused)) throw error;
-    // Decode the packet without its properties and report the problem. If the connection were closed instead,
-    // the broker would redeliver the same message forever.
+    // The PUBLISH could not be decoded, so try again as MQTT 3.1.1, which has no properties, and return the
+    // error in `problem`. Closing the connection instead would make the remote broker redeliver the same
+    // message forever.
     packet = readPublish(4, first, bytes, start, end);
     problem = `its properties are malformed: ${error.message}`;
   }

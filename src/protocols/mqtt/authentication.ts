@@ -109,8 +109,9 @@ interface AuthenticationContext extends ServerContext {
 }
 
 /**
- * Calls `open` once the user's quota usage is known: immediately, or after the node's other processes have
- * reported theirs. `open` must then enforce the quotas by calling `admit`.
+ * Calls `open` once it is known how many connections and subscriptions the connecting user has on this node.
+ * If the node has several processes, the others may have to be asked first. `open` must then enforce the
+ * user's quotas by calling `admit`.
  */
 export function withQuotaUsage(
   context: AuthenticationContext,
@@ -183,7 +184,8 @@ export function admit(
     const account = gate.usage.of(identity.user, permissions.limits);
     assertQuota(account, "connections", 1);
     if (expirySeconds > 0) assertSessionQuota(broker, account, clientId);
-    // The user's only session is admitted even if the limit was lowered below its subscriptions.
+    // Check the resumed session's subscriptions against the quota only if the user already has others. A
+    // user's only session can then still connect after the quota was lowered.
     const resumedCount =
       cleanStart || account.used("subscriptions") === 0 ? 0 : persistentSubscriptionCount(broker, clientId);
     if (resumedCount > 0) assertQuota(account, "subscriptions", resumedCount);

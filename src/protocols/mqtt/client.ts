@@ -63,8 +63,9 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [MqttRefusalCode, str
 };
 
 /**
- * The read pauses that the server causes, during which the keep-alive timeout is suspended. `Pause.Replies`
- * is excluded because the client causes it.
+ * A bit mask of the server's own reasons to stop reading from a client. The keep-alive timeout is suspended
+ * during these pauses. `Pause.Replies` is not included, because the client causes it by not reading its
+ * responses.
  */
 const SERVER_PAUSES =
   Pause.Publishes |
@@ -151,8 +152,9 @@ export class Client
   }
 
   /**
-   * Resumes delivery if `resume` deferred it. Must be called before a SUBSCRIBE is submitted: resuming after
-   * the commit would mistake the new subscriptions for those of an earlier connection.
+   * Starts message delivery for a persistent session that had nothing to deliver when it connected. Call this
+   * before submitting a SUBSCRIBE. If delivery started after the commit, it would mistake the new
+   * subscriptions for those of an earlier connection.
    */
   beforeSubscribe(): void {
     const session = this.context.broker.state.sessions.byNumber(this.session.number);
@@ -372,8 +374,8 @@ export class Client
       this.connection.refuse(...DISPLACED.revoked);
       return;
     }
-    // Release rate-limited packets if the new limits allow it. Reading `access.account` also applies those
-    // limits to the account.
+    // The user's rate limits may have been raised, so resume any throttled publishes that need not wait now.
+    // The getter `access.account` applies the new limits as a side effect.
     if (access.account.waitMs === 0 && this.hasUnhandled) clock.soon(() => this.#pacer?.resume());
     subscriptions.narrow(access.permissions);
     subscriptions.applyChanges();

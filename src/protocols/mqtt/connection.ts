@@ -86,8 +86,8 @@ export interface PacketHandler extends FrameHandler {
   /** Called when another part of a long, incomplete packet has arrived. */
   progressed?(): void;
   /**
-   * Called after `Connection.wake`, so that the handler can acknowledge the packets whose commands have
-   * completed.
+   * Lets the handler acknowledge the client's packets that the cluster has committed or rejected. The handler
+   * requests this call with `Connection.wake`.
    */
   flush?(): void;
   /** Called when the stream's write buffer has drained. */
@@ -141,7 +141,10 @@ export class Connection {
   #replies: Buffer[] | null = null;
   #isReading = false;
   #isFlushAsked = false;
-  /** The number of response bytes that were buffered since the stream last drained. */
+  /**
+   * The bytes of responses, such as PUBACK and PINGRESP, buffered since the socket last drained. Reading
+   * pauses if the client leaves too many unread.
+   */
   #replyBytes = 0;
   /** The number of buffered input bytes that currently count towards the node's buffer limit. */
   #inputBytes = 0;
@@ -164,8 +167,9 @@ export class Connection {
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     this.#output.open();
     if (stream.onGathered !== undefined) stream.onGathered = (chunkBytes) => this.#countInput(chunkBytes);
-    // Treat a reset like a normal end of input; "close" follows it. Use the scheduler, because handling
-    // thousands of disconnects in one event loop turn would delay a Raft leader's heartbeats.
+    // Handle a socket error, such as a TCP reset, like a normal disconnect; a "close" event follows it.
+    // Disconnects go through the scheduler, because thousands in one event loop turn would delay a Raft
+    // leader's heartbeats.
     const end = (): void => context.clock.scheduler.run(() => this.#endInput(), "departures");
     stream.on("error", end).on("end", end).on("close", end);
   }
@@ -341,8 +345,9 @@ export class Connection {
   }
 
   /**
-   * Runs the deferred handling of a packet, and closes the connection if it throws. Then calls the handler's
-   * `afterRead`, because the packet missed the call for its own chunk of input.
+   * Runs `task`, which handles a packet that had to wait after it was read. If `task` throws, the connection
+   * is closed. Otherwise the handler's `afterRead` hook runs, as it does for packets that are handled on
+   * arrival.
    */
   finishPacket(task: () => void): void {
     this.attempt(() => {

@@ -184,7 +184,8 @@ export class Handshake implements PacketHandler {
     // Cancel the CONNECT timeout, because the external authentication service has its own. The CONNECT
     // timeout would be too short when many clients reconnect at once.
     if (context.gate.hasLoginService) this.#deadline.cancel();
-    // Count the whole received chunk, which can stay in memory while authentication is pending.
+    // While an external service authenticates the client, the whole network buffer that held its CONNECT can
+    // stay in memory. Count all of it towards the memory limit for pending connections.
     const heldBytes = context.gate.hasLoginService ? bytes.length : 0;
     const onWait = (check: Promise<unknown>): void => this.#pending.reserveUntil(check, heldBytes);
     authenticateConnect(context, connection, connect, onWait, (identity) =>
@@ -215,8 +216,8 @@ export class Handshake implements PacketHandler {
     const { cleanStart } = connect;
     const will = allowedWill(connect, this.#clientId, access);
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
-    // Omit the identity before cluster version 4. Earlier versions have no users, and only the local
-    // administrator can authenticate.
+    // Leave the client's identity out of the `open-session` command before cluster version 4. Earlier
+    // versions have no users, and only the local administrator can authenticate.
     const proved =
       identity.by === "open" || context.broker.state.clusterVersion < ACCESS_SINCE ? {} : { identity };
     const arrival = context.broker.state.clusterVersion < DEADLINES_SINCE ? {} : { arrivedMs };
@@ -332,7 +333,8 @@ function connackOf(
   if (connect.level !== LEVEL_5) return response;
   const lost = opened.present ? lostMessages(context.broker.messages, session) : 0;
   const userProperties: [string, string][] = lost === 0 ? [] : [[LOST_PROPERTY, String(lost)]];
-  // Confirm support for versions, because a node on an older release silently ignores publish conditions.
+  // Confirm in CONNACK that this node supports compare-and-swap on retained messages. The client needs to
+  // know, because an older release silently ignores the conditions of a publish.
   if (wantsVersions(connect)) userProperties.push(["jangada-applied", "versions"]);
   return {
     expirySeconds: ifChanged(connect.expirySeconds, expirySeconds),

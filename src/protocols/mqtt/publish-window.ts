@@ -29,7 +29,10 @@ export interface PublishWindowOptions {
   readonly level: ProtocolLevel;
   readonly publishesMax: number;
   readonly bytesMax: number;
-  /** Called when a packet's result is known. The owner should call `flush` soon. */
+  /**
+   * Called when one of the client's PUBLISH or PUBREL packets has been committed or rejected. The callback
+   * should schedule `flush`, which produces the acknowledgements.
+   */
   readonly onSettled: () => void;
   /**
    * Called when a packet's command has failed. Returns the acknowledgement to send, or `null` to send none.
@@ -98,7 +101,10 @@ export class PublishWindow {
     return this.#packets >= publishesMax || this.#payloadBytes >= bytesMax;
   }
 
-  /** Whether the window is at most half full, so that reading from the client may resume. */
+  /**
+   * Whether the client's uncommitted publishes are down to half their limits on count and bytes, so that
+   * reading from its socket may resume.
+   */
   get hasCapacity(): boolean {
     const { publishesMax, bytesMax } = this.#options;
     return this.#packets <= publishesMax / 2 && this.#payloadBytes <= bytesMax / 2;
@@ -189,8 +195,8 @@ export class PublishWindow {
   }
 
   /**
-   * Encodes the `count` acknowledgements for the packets from `first` up to the oldest packet that is still
-   * pending.
+   * Encodes `count` PUBACK, PUBREC and PUBCOMP packets into one buffer. It walks the list of received packets
+   * from `first`, and stops at the first one that still awaits its commit.
    */
   #acknowledgements(first: Waiting | null, count: number): Buffer {
     const { level } = this.#options;

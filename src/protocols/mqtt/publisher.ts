@@ -298,7 +298,8 @@ export class MqttPublisher {
     const expiresAtMs = expirySeconds === null ? 0 : context.broker.nowMs() + expirySeconds * 1000;
     const message = messageOf(packet, expiresAtMs);
     context.broker.submit(
-      // A reply needs no QoS 2 deduplication, because the requester accepts only the first copy.
+      // A publish to a reply topic is the response to a request. It needs no QoS 2 deduplication, because the
+      // requester accepts only the first copy.
       isReplyTopic(topic) ? replyCommand(topic, message) : this.#commandOf(packet, topic, message),
       this.#window.open(ackTypeOf(qos), packetId, payload.length, topic),
       access.identity,
@@ -357,8 +358,8 @@ export class MqttPublisher {
   }
 
   /**
-   * Handles a failed command, which may close the connection. Returns the acknowledgement for its packet, or
-   * `null` to send none.
+   * Handles a PUBLISH or PUBREL that the cluster rejected or could not commit. Returns the acknowledgement to
+   * send, or `null` for none. If the client has to resend the packet, its connection is closed.
    */
   #failed(message: ReceivedMessage, fault: MessageFault): PublishAck | null {
     const { type } = message;

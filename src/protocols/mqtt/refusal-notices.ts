@@ -136,8 +136,8 @@ export function logRefused(
 }
 
 /**
- * Returns a function that logs values from this client that were accepted but are probably mistakes. They are
- * logged because client libraries do not show the details of a successful acknowledgement.
+ * Returns a function that logs a warning when this client sends a valid but probably mistaken value. The
+ * warning goes to the log because client libraries do not show the details of a successful acknowledgement.
  */
 export function clientWarningLogger({ context, id: clientId }: RefusedClient): Warn {
   const text = "an MQTT client has sent a value that is probably a mistake";

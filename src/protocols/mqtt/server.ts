@@ -110,8 +110,9 @@ export class MqttServer implements ProtocolServer, SessionListener {
       ...this.#context,
       name: "MQTT",
       admissions: admissionsOf(this.#context),
-      // Delay new connections only while the node is ready. Without a leader, opening a session waits for
-      // seconds, and further clients should be rejected immediately.
+      // Delay new connections while too many sessions are being opened, but only if the node is ready.
+      // Without a leader, each CONNECT waits for seconds, so further clients should be rejected at once
+      // instead of queued.
       isBusy: () => clients.opening >= limits.sessionsOpeningMax && options.broker.readiness().ready,
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },

@@ -20,7 +20,7 @@ const RETRY_MS = 250;
 export class SessionCloser {
   readonly #broker: NodeBroker;
   readonly #clock: Clock;
-  /** Commands to retry, oldest first. */
+  /** The `close-session` commands that failed and will be retried, oldest first. */
   #refused: CloseSessionCommand[] = [];
   #underWay = 0;
   #cancelRetry: Cancel | null = null;
@@ -122,8 +122,9 @@ export class TimedOutOpens {
   }
 
   /**
-   * Submits a `tick` command as a barrier, and then closes the orphaned sessions. A node's commands are
-   * applied in order, so once the tick is applied, every earlier command has been applied or never will be.
+   * Closes the sessions that the cluster opened after their CONNECT had already timed out. It first submits a
+   * `tick` command, only to wait for it. A node's commands are applied in order, so after the tick, every
+   * earlier `open-session` has been applied or never will be.
    */
   #ask(): void {
     this.#isAsking = true;
@@ -136,7 +137,8 @@ export class TimedOutOpens {
         if (result.code !== "shutting_down") clock.after(TICK_RETRY_MS, () => this.#ask());
         return;
       }
-      // Defer the check, so that a session opened in the same event loop turn has its `Client` by then.
+      // Wait a moment before looking for sessions without a client. A session that was opened in this event
+      // loop turn may not have its `Client` yet, and would be closed by mistake.
       clock.soon(() => this.#settle(asked));
     });
   }

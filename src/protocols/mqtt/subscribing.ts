@@ -91,8 +91,8 @@ async function subscribeWithHistory(
 }
 
 /**
- * Returns the filters whose history must be searched. The list is empty if the session already has all of
- * them, as when a fleet of devices reconnects.
+ * Returns the filters of a SUBSCRIBE for which past messages must be looked up. The list is empty if the
+ * session already subscribes to all of them, as when devices repeat their SUBSCRIBE after a reconnect.
  */
 function filtersToSearch(
   { access, context, subscriptions }: SubscribingClient,
@@ -105,8 +105,8 @@ function filtersToSearch(
     const narrowed = access.permissions.narrow(asked);
     filters.push(narrowed);
     bytes += narrowedBytes([narrowed]);
-    // Stop at the client's size limit for filters restricted by permissions. Each further filter could expand
-    // into one filter per grant.
+    // Restricting a wildcard filter to what the client may read can expand it into one filter per permission.
+    // Stop once the expanded filters exceed the size limit for one client.
     if (bytes > limits.narrowedBytesMax) return filters;
   }
   const known = new Set(subscriptions.isIdle ? subscriptions.all().map(fullFilterOf) : []);

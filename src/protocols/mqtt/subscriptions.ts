@@ -67,8 +67,9 @@ export function wantsRetained(
 const CHANGE_MS = 10;
 const COOLDOWN_FACTOR = 4;
 /**
- * The size up to which a client's only pending SUBSCRIBE or UNSUBSCRIBE bypasses the limit on pending
- * filters, so that a device does not wait behind gateways with many filters.
+ * The largest SUBSCRIBE or UNSUBSCRIBE that is handled even when the server has too many filters awaiting a
+ * response. The client must have no other such packet pending. This keeps a simple device from waiting behind
+ * gateways with many filters.
  */
 const SMALL_PACKET_BYTES = 256;
 
@@ -82,8 +83,8 @@ export class Subscriptions {
   #pendingCommands = 0;
   #byFilter: Map<string, SubscriptionOptions> | null = null;
   /**
-   * The subscriptions added since the last `applyChanges` that request retained messages (MQTT 5.0, 3.8.3.1),
-   * keyed by filter.
+   * The new subscriptions that asked for retained messages (MQTT 5.0, 3.8.3.1), keyed by filter.
+   * `applyChanges` starts sending those messages and clears this map.
    */
   #wanted: Map<string, SubscriptionOptions> | null = null;
   #isChanged = false;
@@ -114,8 +115,9 @@ export class Subscriptions {
   }
 
   /**
-   * Adds a local subscription, or replaces the one with the same filter (MQTT-3.8.4-3). If `hasHistory` is
-   * true, its retained messages are sent as part of the history replay.
+   * Adds a subscription that is not replicated and ends with the connection. It replaces any with the same
+   * filter (MQTT-3.8.4-3). Set `hasHistory` if the SUBSCRIBE asked for past messages; its retained messages
+   * are then sent along with those.
    */
   add(options: SubscriptionOptions, hasHistory: boolean): void {
     const { filter } = options;
@@ -128,7 +130,7 @@ export class Subscriptions {
     this.#wanted.set(filter, options);
   }
 
-  /** Removes a local subscription, and returns whether it existed. */
+  /** Removes this connection's non-replicated subscription to `filter`, and returns whether it existed. */
   remove(filter: string): boolean {
     if (this.#byFilter?.delete(filter) !== true) return false;
     this.#isChanged = true;
@@ -136,7 +138,7 @@ export class Subscriptions {
     return true;
   }
 
-  /** Restricts each local subscription to the topics that the client has permission to read. */
+  /** Restricts the client's non-replicated subscriptions to the topics that it has permission to read. */
   narrow(permissions: Permissions): void {
     for (const before of this.local()) {
       const narrowed = permissions.narrow(before);
@@ -146,9 +148,11 @@ export class Subscriptions {
   }
 
   /**
-   * Applies the changed local filters to message delivery. The cost grows with the total number of filters,
-   * so a client that adds thousands one by one would starve other clients. Reading therefore pauses after a
-   * slow change.
+   * Makes changes to the client's non-replicated subscriptions take effect. `history` describes the past
+   * messages that a SUBSCRIBE asked for, if any.
+   *
+   * The cost grows with the client's total number of filters. After a slow change, reading from its socket
+   * pauses, so that a client adding thousands of filters one by one cannot starve others.
    */
   applyChanges(history?: RequestedHistory): void {
     if (!this.#isChanged) return;
@@ -181,8 +185,8 @@ export class Subscriptions {
     this.#cancelWait = context.pendingFilters.wait(() => {
       this.#cancelWait = null;
       connection.release(body);
-      // Unpausing first is safe: reading resumes only on the next tick, and not at all if `handle` pauses the
-      // connection again.
+      // Unpausing the socket before the queued packet is handled cannot reorder packets. Reading resumes only
+      // on the next tick, and not at all if `handle` pauses it again.
       client.unpause(Pause.Capacity);
       connection.finishPacket(() => handle(client, body, 0, body.length));
     });
@@ -226,7 +230,8 @@ export class Subscriptions {
   }
 
   /**
-   * Updates the client's registered `$SYS` filters. Must be called after filters were removed or restricted.
+   * Updates which `$SYS` topics the client receives. Call this after it has unsubscribed or its permissions
+   * have changed.
    */
   refreshSys(): void {
     if (this.#client.isWatchingSys) this.watchSys([]);

@@ -85,8 +85,9 @@ export function masked({ protocol, username, password, host, pathname, search }:
 }
 
 /**
- * Resolves a masked URL to the stored URL `present`, because a client that reads a consumer and writes it
- * back sends the masked form. Throws if they do not match. A URL without a mask is returned as it is.
+ * Returns the webhook URL to store for an update. The API shows URLs with their secrets masked, so a client
+ * may send that form back. A masked `url` stands for the stored URL, `present`, and throws if it does not
+ * match it. Any other URL is returned unchanged.
  */
 function unmasked(url: URL, present: string | undefined): string {
   const isMasked = url.username === MASK || url.pathname.endsWith(`/${MASK}`) || url.search === `?${MASK}`;

@@ -10,8 +10,8 @@ import { masked } from "./destination.js";
 const CHECK_CREDENTIALS =
   "; check the credentials in the address, and the secret that the receiver verifies with";
 /**
- * The HTTP statuses that a proxy or a misconfiguration would return for every message. Each maps to a hint
- * that is appended to the failure reason.
+ * The webhook response statuses that point to a proxy error or a misconfiguration, rather than to one bad
+ * message. Each maps to a hint for the operator, which is appended to the error text.
  */
 const REFUSALS: ReadonlyMap<number, string> = new Map([
   [401, CHECK_CREDENTIALS],

@@ -72,8 +72,8 @@ function payloadHeaders({ message, id, dates }: Push, forms: MessageForms): Head
 }
 
 /**
- * Builds and signs a webhook request. `nowMs` must be wall-clock time, not log time, because the receiver
- * compares the timestamp with its own clock.
+ * Builds and signs a webhook request. `nowMs` must be wall-clock time, not the cluster's replicated clock,
+ * because the receiver compares the timestamp with its own clock.
  */
 export function requestOf(push: Push, forms: MessageForms, nowMs: number): WebhookRequest {
   const destination = readDestination(push.destination);

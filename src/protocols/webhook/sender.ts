@@ -85,7 +85,8 @@ class Call {
       send: (asked) => this.#watch(asked.end(body).on("socket", () => push.onConnected?.())),
       retriesStale: ({ code }) => {
         if (this.#isOver || code?.startsWith("HPE_")) return false;
-        // Close the idle connections, so that the retry uses a new connection and is not retried again.
+        // A reused keep-alive connection has failed. Close the other idle connections to this endpoint, so
+        // that the request is retried only once, on a new connection.
         pool.closeIdle(url);
         return true;
       },
@@ -163,8 +164,8 @@ class Call {
     const wait = (): void => {
       if (!this.#isOver) this.#timers.push(this.#parts.clock.after(BODY_MS_MAX, cutOff));
     };
-    // After a success, start the timeout only once the request is fully sent, because an endpoint may respond
-    // before reading the message.
+    // Start the timeout for reading the response body. After a success status, first wait until the request
+    // is fully sent, because an endpoint may respond before it has read the message.
     if (outcome.kind === "done" && !asked.writableFinished) asked.once("finish", wait);
     else wait();
     let bytes = 0;

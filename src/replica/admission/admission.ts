@@ -43,8 +43,9 @@ export class AdmissionControl {
   }
 
   /**
-   * Runs the admission checks for a client's command, and returns its reservation or the failure. Pass the
-   * reservation to the submitter before checking the next command.
+   * Checks a client's command against the limits on memory, disk and quotas, before it is proposed to Raft.
+   * Returns the resources to reserve for it, or the failure. Submit the command with that reservation before
+   * checking another, so that the next check counts it.
    */
   reserve(command: Command, identity?: Identity): Reservation | Failed {
     const candidate = this.#candidate(command, identity);
@@ -54,7 +55,10 @@ export class AdmissionControl {
     return result;
   }
 
-  /** Runs the admission checks for an internal command, such as a tick. It counts against no user's quota. */
+  /**
+   * Checks whether a command that the node itself issues may be proposed to Raft. Returns the resources to
+   * reserve for it, or the failure. No user's quota applies.
+   */
   reserveInternal(command: Command): Reservation | Failed {
     const reservation = new Reservation(null);
     return this.#run(INTERNAL_CHECKS, {
@@ -82,7 +86,10 @@ export class AdmissionControl {
     );
   }
 
-  /** Returns whether a different user owns most of the pending commands. See `Broker.isFloodedByOther`. */
+  /**
+   * Returns whether a user other than `user` submitted most of the commands that await their commit. See
+   * `NodeBroker.isFloodedByOther`.
+   */
   isFloodedByOther(user: string): boolean {
     return this.#resources.ledger.isFloodedByOther(user);
   }

@@ -68,7 +68,8 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
   const { machine, ledger, topicsMax } = resources;
   const holding = machine().holdings.of(user);
   const demands = newDemands(needs.demands, ledger);
-  // Sum the demands per resource pool, because a transaction may draw on the same pool many times.
+  // Add up what the command needs of each limited resource, such as topics. One transaction may need the same
+  // resource many times.
   const sums: Partial<Record<ResourcePool, number>> = {};
   for (const demand of demands) {
     const { pool, used, more, isWork } = demand;
@@ -86,8 +87,8 @@ export function checkCountQuotas({ needs, reservation }: Candidate, resources: R
 }
 
 /**
- * Returns the demands that increase resource usage. A new topic counts only once, even if several writes or
- * in-flight commands would create it.
+ * Filters a command's resource requirements down to those that add something, such as a new topic or session.
+ * A new topic counts only once, even if several writes or uncommitted commands would create it.
  */
 function newDemands(demands: readonly Demand[], ledger: Ledger): readonly Demand[] {
   const adding = demands.filter(

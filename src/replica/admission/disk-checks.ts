@@ -31,7 +31,8 @@ export function checkDiskQuota(candidate: Candidate, { diskQuotas, ledger }: Res
   if (bytes > freeBytes) return isShared && (diskQuotas.freeSpace?.spareBytes ?? 0) > 0 ? QUOTA_USED : FULL;
   const inFlightBytes = isShared ? (ledger.queueOf(user)?.bytes ?? 0) : ledger.causedBytes;
   if (inFlightBytes <= smallCommandBytes) return null;
-  // Assume that the commands in flight are written to disk as many times as this command.
+  // A command's data is stored on disk several times, for example in the Raft log and the message store.
+  // Assume that the other uncommitted commands need as many copies as this one.
   const copies = COPIES + (isShared ? reservedCopiesOf(needs) : 0);
   return copies * (inFlightBytes + bytes) > COPIES * freeBytes ? BUSY : null;
 }

@@ -1,7 +1,7 @@
 /**
- * Tracks whether this process is rejecting writes for lack of disk space, either because the disk is full or
- * because a user has reached its quota. Logging, the overview, the metrics and silence alarms all rely on
- * this one signal.
+ * Tracks whether this process is rejecting writes because the disk is full or a user has reached its disk
+ * quota. Logs, metrics and the status overview all use this one signal. So do the alarms that fire when a
+ * topic receives no messages.
  */
 
 import type { Cancel, Clock } from "../../base/runtime/clock.js";
@@ -26,11 +26,15 @@ export interface FullSignalOptions extends Pick<Resources, "machine" | "disk" | 
 interface Refusal {
   atMs: number;
   bytes: number;
-  /** Whether the write was rejected because of the user's quota, while other users could still write. */
+  /**
+   * Whether this user's write was rejected because of its own disk quota, rather than because the disk is
+   * full for everyone.
+   */
   isQuota: boolean;
   /**
-   * The users whose silence alarms are affected: the rejected user, and the creators of the monitored topics
-   * that it wrote to. Alarms track a topic's creator, not its publishers.
+   * The users whose "topic has gone silent" alarms must not fire because of this rejected write. They are the
+   * writer and the creators of the topics that it wrote to, since such an alarm is tracked under the topic's
+   * creator.
    */
   readonly owners: Set<string>;
 }
@@ -38,7 +42,10 @@ interface Refusal {
 export class FullSignal {
   readonly #options: FullSignalOptions;
   readonly #refusals = new Map<string, Refusal>();
-  /** The topics of the writes rejected since the last periodic check. */
+  /**
+   * The topics on which a write was recently rejected with `disk_full`. A periodic check looks up their
+   * creators and clears this map.
+   */
   readonly #topics = new Map<string, Refusal>();
   #nextRestartMs = 0;
   #cancelTimer: Cancel | null = null;
@@ -101,8 +108,9 @@ export class FullSignal {
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
     const ended = [...this.#refusals].filter(([user, refusal]) => this.#hasEnded(user, refusal, nowMs));
-    // Also restart the silence alarm timers when a user's rejections end, to give its devices time to send
-    // their next message.
+    // Restart the timers of the alarms that detect silent topics. Do this periodically while writes are
+    // rejected, and once more when a user can write again, to give its devices time to send their next
+    // message.
     if (ended.length > 0 || nowMs >= this.#nextRestartMs) this.#restartSilences(nowMs);
     for (const [user, { isQuota }] of ended) {
       this.#refusals.delete(user);
@@ -112,8 +120,8 @@ export class FullSignal {
   }
 
   /**
-   * Returns whether a user no longer counts as rejected, because its write would now fit or it has stopped
-   * retrying.
+   * Returns whether a user that got a `disk_full` error should no longer be treated as out of disk space.
+   * That is so once its rejected write would fit, or it has stopped retrying.
    */
   #hasEnded(user: string, { atMs, bytes }: Refusal, nowMs: number): boolean {
     const { disk, diskQuotas } = this.#options;
@@ -124,8 +132,8 @@ export class FullSignal {
   }
 
   /**
-   * Restarts the timers of the silence alarms that rejected writes affect. A device whose messages are
-   * rejected is not silent, but only this process knows about the rejections.
+   * Restarts the timers of the alarms that fire when a topic receives no messages, for users whose writes
+   * fail with `disk_full`. Their devices are still sending, but only this process knows that.
    */
   #restartSilences(nowMs: number): void {
     const { alarms, clusterVersion } = this.#options.machine();

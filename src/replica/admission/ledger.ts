@@ -10,8 +10,8 @@ import { THRESHOLDS } from "./thresholds.js";
 const NO_DEMANDS: readonly Demand[] = Object.freeze([]);
 
 /**
- * The resources that one admitted command holds. The admission checks fill it in, and the submitter adds it
- * to the ledger.
+ * The memory, disk space and quota set aside for one command until it is applied. The limit checks fill it
+ * in, and it is added to the totals in `Ledger` when the command is submitted.
  */
 export class Reservation {
   readonly kind = "reserved";
@@ -42,8 +42,8 @@ export class Reservation {
 }
 
 /**
- * One user's usage of the queue of pending commands. `bytes` includes the additional data that the commands
- * will write.
+ * The number and size of one user's commands that await their commit. `bytes` includes data that applying
+ * them will generate, such as the full document that results from a patch.
  */
 interface QueueUse {
   bytes: number;
@@ -85,7 +85,10 @@ export class Ledger {
     return this.#memoryBytes;
   }
 
-  /** Whether the reserved memory calls for backpressure. */
+  /**
+   * Whether uncommitted commands have reserved so much memory that the servers should stop reading from
+   * publishers.
+   */
   get isMemorySaturated(): boolean {
     return this.#resumeAtBytes !== null;
   }
@@ -102,7 +105,10 @@ export class Ledger {
     return this.#newTopics.has(name);
   }
 
-  /** Returns whether a different user owns most of the pending commands. See `Broker.isFloodedByOther`. */
+  /**
+   * Returns whether a user other than `user` submitted most of the commands that await their commit. See
+   * `NodeBroker.isFloodedByOther`.
+   */
   isFloodedByOther(user: string): boolean {
     const total = weightOf({ bytes: this.#bytes + this.#causedBytes, commands: this.#commands });
     const heaviest = weightOf(this.queueOf(this.#heaviestUser));
@@ -130,8 +136,8 @@ export class Ledger {
   }
 
   /**
-   * Releases a command's space in the queue. A command that has timed out keeps that space until its batch is
-   * applied.
+   * Stops counting a command towards the limits on commands that await their commit. A command that has timed
+   * out still counts until the batch in which it was proposed is applied.
    */
   dequeue(reservation: Reservation): void {
     this.#countQueue(reservation, -1);

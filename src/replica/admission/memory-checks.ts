@@ -29,8 +29,9 @@ export function checkStateMemory(
   const { kind, bytes, leavesNothing } = needs.memory;
   if (leavesNothing === true && memory.hasFewClients) return null;
 
-  // For short-lived growth, ignore part of the memory that clients use. Otherwise one member with many
-  // clients would block shared subscriptions and idempotent publishes in the whole cluster.
+  // If the command adds only short-lived state, ignore part of the memory that client connections use.
+  // Otherwise one member with many clients would block shared subscriptions and idempotent publishes in the
+  // whole cluster.
   const uses = memory.uses(kind === "passing" ? allowances.session - allowances.passing : 0);
   const fullest = uses.reduce((one, other) => (usedRatioOf(other) > usedRatioOf(one) ? other : one));
   const isFull = usedRatioOf(fullest) >= allowances[kind];
@@ -45,8 +46,8 @@ export function checkStateMemory(
     );
 
   const quotaBytes = leavesNothing ? Number.POSITIVE_INFINITY : memory.quotaLeft(uses, kind, user);
-  // Divide the user's burst allowance among the members, so that large commands sent to all of them at once
-  // cannot fill the memory together.
+  // Each cluster member may accept only its share of the user's remaining memory quota, plus a margin.
+  // Otherwise large commands sent to all members at once could fill the memory together.
   const burstBytes = (quotaBytes + quotaBurstRatio * fullest.limitBytes) / uses.length;
   if (bytes > Math.min(quotaBytes, burstBytes)) return memoryFull(memory.quotaDetail(user));
 
@@ -54,10 +55,11 @@ export function checkStateMemory(
     quotaBytes + quotaInFlightRatio * fullest.limitBytes,
     ...uses.map((use) => (allowances[kind] + inFlightRatio) * use.limitBytes - use.usedBytes),
   );
-  // Divide the capacity among all members and edges, since each may have as much in flight as this process.
+  // Divide the remaining memory among all processes that accept client commands, since each may have as many
+  // uncommitted commands as this one.
   const capacityBytes = clusterBytes / (uses.length + machine().nodes.edgeCount);
-  // Fail with `overloaded` rather than `memory_full`, because reservations are upper bounds and a retry may
-  // succeed.
+  // Uncommitted commands have reserved too much memory. Fail with `overloaded` rather than `memory_full`,
+  // because they reserve for the worst case, and a retry may succeed once they are applied.
   if (ledger.memoryBytes > capacityBytes || ledger.memoryBytes + bytes > burstBytes)
     return { kind: "failed", code: "overloaded" };
   reservation.memoryBytes = bytes;

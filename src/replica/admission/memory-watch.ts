@@ -76,8 +76,9 @@ export class MemoryWatch {
     const { nodeId, peers } = this.#options;
     const own = this.report();
     const useOf = (node: string, member: MemberMemory): MemoryUse => {
-      // Use the state size with the higher applied index: this node may lag behind recent growth, and an old
-      // report may predate recent deletions.
+      // Take the size of the replicated state from whichever is newer: this node's own figure or the one that
+      // the member sent. This node may not have applied recent growth yet, and the member's figure may
+      // predate recent deletions.
       const { stateBytes } = member.appliedIndex > own.appliedIndex ? member : own;
       const clientBytes = Math.max(0, member.clientBytes - exemptRatio * member.limitBytes);
       return { node, usedBytes: stateBytes + clientBytes, limitBytes: member.limitBytes };
@@ -103,15 +104,18 @@ export class MemoryWatch {
     );
   }
 
-  /** Returns the memory that the fullest member has left for long-lived state. */
+  /**
+   * Returns how many bytes of long-lived data, such as topics, can still be added to the replicated state.
+   * The cluster member with the least free memory decides.
+   */
   spareBytes(): number {
     return Math.min(...this.uses().map((use) => ALLOWANCES.lasting * use.limitBytes - use.usedBytes));
   }
 
   /**
-   * Returns the reason why there is no memory for another event stream or node-local subscription of this
-   * user, or `null` if there is enough. `filters` is the number of topic filters that were accepted but are
-   * not counted yet.
+   * Checks whether this node has memory for another SSE stream or non-replicated subscription of `user`.
+   * Returns `null` if so, and otherwise the error text. `filters` is the number of just-accepted topic
+   * filters to add to the user's measured usage.
    */
   lackFor(user: string, filters = 0): string | null {
     if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;
@@ -152,8 +156,8 @@ export class MemoryWatch {
   }
 
   /**
-   * Returns the user's remaining memory quota in bytes: the minimum over the members in `uses`, whose first
-   * element must be this node.
+   * Returns how many more bytes of memory the user may take, on the cluster member where it has the least
+   * left. `uses` lists each member's memory usage, with this node first. `kind` says what the memory is for.
    */
   quotaLeft(uses: readonly MemoryUse[], kind: keyof typeof ALLOWANCES, user: string): number {
     const { access, holdings, size } = this.#options.machine();

@@ -53,8 +53,9 @@ export function checkQueue({ needs, reservation }: Candidate, resources: Resourc
   const { submitBytesMax, submitCommandsMax } = resources.queueLimits;
   const { user } = reservation;
   reservation.causedBytes = Math.min(needs.causedBytes, THRESHOLDS.queue.causedRatioMax * submitBytesMax);
-  // Without per-user quotas, count the output of pending patches only against further patches, so that they
-  // do not block other commands.
+  // Some commands generate more data than they contain, such as a patch to a large document. Without per-user
+  // quotas, count that extra data only when checking another such command, so that it does not block ordinary
+  // ones.
   const usedBytes = ledger.bytes + (user === null && needs.causedBytes === 0 ? 0 : ledger.causedBytes);
   const fullness = Math.max(usedBytes / submitBytesMax, ledger.commands / submitCommandsMax);
   if (user === null) return fullness < 1 ? null : QUEUE_FULL;

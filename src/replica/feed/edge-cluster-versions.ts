@@ -1,6 +1,7 @@
 /**
- * Finds the edges that do not support the next cluster version, and would be stopped by it. Only an edge's
- * own member knows its release, so the leader asks all members.
+ * Finds the edge servers whose release is too old for the next cluster version, so that raising it would stop
+ * them. Only the Raft member to which an edge server is connected knows its release, so the leader asks all
+ * members.
  */
 import type { Calls } from "../../../cluster/calls.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -16,7 +17,10 @@ export interface EdgeClusterVersionsOptions {
   readonly nodesUp: () => readonly { readonly node: string }[];
   /** Returns whether this member is still starting and does not accept edges yet. */
   readonly isStarting: () => boolean;
-  /** The time within which a running edge reconnects to an available member. */
+  /**
+   * How long edge servers need to reconnect after a Raft member has started. Until then, the member's list of
+   * them counts as incomplete.
+   */
   readonly returnMs: number;
   readonly clock: Clock;
 }
@@ -41,9 +45,9 @@ export class EdgeClusterVersions {
   }
 
   /**
-   * Resolves with the names of the edges that are not known to support the given cluster version, or with
-   * `null` if there are none but more edges may still connect. An edge that is switching members is listed
-   * until it reconnects or is declared down.
+   * Resolves with the names of the edge servers that block an upgrade to `clusterVersion`, because their
+   * release is too old or unknown. The release of one that is reconnecting is unknown, so it is listed until
+   * it is back or declared down. Resolves with `null` if none blocks the upgrade but more may still connect.
    */
   async lacking(clusterVersion: number): Promise<readonly string[] | null> {
     const { peers, nodesUp } = this.#options;
@@ -54,9 +58,9 @@ export class EdgeClusterVersions {
     // Skip workers, because they always run the same release as their node.
     const edges = [...names].filter((name) => isEdge(name) && nodeOfWorker(name) === null);
     const lacking = edges.filter((name) => (known.get(name) ?? 0) < clusterVersion).sort();
-    // Trust an empty list only once every member's edges have had time to reconnect. While a member restarts,
-    // the others declare down the edges that can reach only that member. This cannot happen with a single
-    // node.
+    // Conclude that no edge server is outdated only once every member has run long enough for its edge
+    // servers to reconnect. While a member restarts, the others declare down those that can reach only that
+    // member, which hides them from this check. A single node has no peers to do that.
     const isComplete = ofPeers.length === 0 || responses.every((response) => response.isComplete);
     return lacking.length > 0 || isComplete ? lacking : null;
   }

@@ -1,6 +1,6 @@
 /**
- * Lists the edges of the whole cluster. An edge talks only to its own member, so the leader relies on the
- * members to report which edges are alive.
+ * Lists the cluster's edge servers, which serve clients but do not take part in Raft. Each talks to only one
+ * Raft member, so the leader asks the members which ones are alive.
  */
 import type { Calls } from "../../../cluster/calls.js";
 import type { Clock } from "../../base/runtime/clock.js";
@@ -22,15 +22,15 @@ interface Vouched {
 }
 
 /**
- * The number of heartbeat intervals for which a member's list of its edges stays valid. It is also the
+ * For how many heartbeat intervals a peer's list of its connected edge servers is trusted. It is also the
  * timeout for requesting that list.
  */
 const VALID_BEATS = 3;
 
 export class EdgeList {
   /**
-   * Whether this member is still starting and does not accept edges yet. All edges are then assumed to be
-   * alive, because the whole cluster may have restarted.
+   * Whether this node is still starting, so that edge servers cannot connect to it yet. They are all assumed
+   * to be alive meanwhile, because the whole cluster may have restarted.
    */
   isStarting = false;
   readonly #options: EdgeListOptions;
@@ -57,8 +57,8 @@ export class EdgeList {
   }
 
   /**
-   * Returns whether some member has recently reported the edge as connected. Only calls to this method poll
-   * the members, so a cluster without edges has no overhead.
+   * Returns whether the edge server `name` was recently connected to any Raft member. The members are polled
+   * only when this method is called, so a cluster without edge servers has no overhead.
    */
   isVouchedFor(name: string): boolean {
     const { feeds, peers, clock, beatMs } = this.#options;

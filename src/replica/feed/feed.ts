@@ -1,7 +1,9 @@
 /**
- * A member's side of the connection to one edge. The member keeps no queue for the edge, only its index in
- * the Raft log. An up-to-date edge receives entries as they are applied, a lagging edge receives them from
- * the log, and an edge whose entries have been compacted receives the whole state again.
+ * Streams the Raft log from a member to one edge, a process that serves clients but stores no log. The member
+ * keeps no queue for it, only the index that it has reached.
+ *
+ * An up-to-date edge receives entries as they are applied, and a lagging one receives them from the log. If
+ * the entries that it needs have been compacted, it receives the whole state again.
  */
 import { isCommand } from "../../../cluster/base/types.js";
 import type { LogStore } from "../../../cluster/log/log-store.js";
@@ -56,12 +58,15 @@ export interface FeedSource {
   readonly limits: FeedLimits;
 }
 
-/** The callbacks from one edge's `Feed` to `Feeds`, which manages all of a member's edges. */
+/**
+ * The callbacks through which the connection to one edge server notifies `Feeds`, which manages all such
+ * connections of this node.
+ */
 export interface FeedEvents {
   onWelcomed(feed: Feed): void;
   /**
-   * Returns the frames that hold every topic's floor: the position up to which retention has removed its
-   * messages.
+   * Returns encoded frames that tell an edge server, for every topic, the newest position that retention has
+   * removed.
    */
   floors(): readonly Uint8Array[];
   onProposal(): void;
@@ -72,16 +77,16 @@ export interface FeedEvents {
 const NO_DATA = new Uint8Array(0);
 const LOG_READ_BYTES = 1024 * 1024;
 /**
- * The amount of state that even a slow edge can load in one heartbeat interval. It is used to extend the
- * timeout, because an edge loads the state synchronously and sends no heartbeats meanwhile.
+ * The bytes of a state snapshot that even a slow edge server can load in one heartbeat interval. It sends no
+ * heartbeats while loading, so its heartbeat timeout is extended by one interval per this many bytes.
  */
 const LOADED_BYTES_PER_BEAT = 1024 * 1024;
 
 export class Feed {
   readonly link: Link;
   /**
-   * Whether the edge is one of this node's workers. A worker runs the same build, so its proposals need no
-   * validation.
+   * Whether the other end is one of this node's worker processes, rather than a separate edge server. A
+   * worker runs the same build, so its Raft proposals need no validation.
    */
   readonly isWorker: boolean;
   name = "";
@@ -103,8 +108,8 @@ export class Feed {
    */
   #stateIndex: number | null = null;
   /**
-   * A lower bound on the edge's monotonic clock minus this node's, or `null` if the edge does not send its
-   * time.
+   * The minimum by which the edge server's monotonic clock is ahead of this node's, judging by the timestamps
+   * that it sends. It may be negative, and is `null` if no timestamps are sent.
    */
   #edgeClockOffsetMs: number | null = null;
   #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
@@ -133,8 +138,8 @@ export class Feed {
   }
 
   /**
-   * The number of log entries by which the edge was behind at its last heartbeat. Entries applied since then
-   * count as lag only if heartbeats are overdue.
+   * The number of log entries by which the edge server was behind this node at its last heartbeat. If its
+   * heartbeats are overdue, the entries that this node has applied since then are added.
    */
   get lag(): number {
     const { replica, clock, limits } = this.#source;
@@ -148,8 +153,8 @@ export class Feed {
   }
 
   /**
-   * Sends the edge the entries that are about to be applied, if they are next in order and the connection has
-   * capacity. Otherwise starts catching the edge up from the log.
+   * Forwards newly committed log entries to the edge server. If it still lacks earlier entries or its
+   * connection is congested, it is caught up from the Raft log instead.
    */
   offer(firstIndex: number, lastIndex: number, frame: () => readonly Uint8Array[]): void {
     if (this.#isCatchingUp) return;
@@ -205,8 +210,8 @@ export class Feed {
     const { replica, barrier, clock } = this.#source;
     if (!isEdge(hello.name)) return this.link.close("it gave no valid name");
     this.name = hello.name;
-    // If the edge is ahead, run a read barrier. Afterwards this member has every entry that an edge of the
-    // same cluster can have.
+    // If the connecting edge server has applied more entries than this node, catch up first with a ReadIndex
+    // check. Afterwards this node has every entry that an edge server of the same cluster can have.
     const isCurrent =
       replica.appliedIndex >= hello.index ||
       (await barrier().then(
@@ -339,8 +344,8 @@ export class Feed {
 
   #proposed({ kind, content }: WireFrame): void {
     const { replica, propose } = this.#source;
-    // Validate the proposal first: a log entry that cannot be decoded would stop every member, and again at
-    // each restart.
+    // Check that the edge server's proposal can be decoded before passing it to Raft. An undecodable log
+    // entry would stop every member, and again at each restart.
     if (!this.#isWelcomed || kind !== WireKind.Proposal || !(this.isWorker || replica.canRead(content))) {
       this.link.close("it sent a malformed frame");
       return;
@@ -350,8 +355,9 @@ export class Feed {
   }
 
   /**
-   * Registers the handlers for the edge's RPCs. Each response includes the member's applied index. The edge
-   * waits until it has reached that index, so it knows of every deletion that the response reflects.
+   * Registers the handlers for an edge server's RPCs, such as reads of stored messages. Each response
+   * includes this node's applied log index. The edge server uses the response only once it has applied that
+   * index too, so both agree on what has been deleted.
    */
   #handleCalls(): void {
     const { replica, store, barrier } = this.#source;
@@ -381,8 +387,9 @@ export class Feed {
     });
     handle("past", async (params) => {
       const query = this.#queryOf<HistoryStartQuery>(params);
-      // Restore `Infinity`, which JSON cannot carry. With a finite `last`, the search would read every
-      // message since the start time.
+      // `last`, the number of recent messages wanted, arrives as `MAX_SAFE_INTEGER` if it is unlimited,
+      // because JSON has no `Infinity`. Convert it back, or the search would read every message since the
+      // start time to count them.
       const last = query.last < Number.MAX_SAFE_INTEGER ? query.last : Number.POSITIVE_INFINITY;
       return {
         params: { start: await store.startOfHistory({ ...query, last, isWanted: () => this.link.isOpen }) },

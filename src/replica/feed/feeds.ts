@@ -1,6 +1,7 @@
 /**
- * Manages the edges connected to one member, and broadcasts what they all need: new log entries, the member's
- * status, and each topic's floor (the position up to which retention has removed its messages).
+ * Manages the edges connected to this Raft member. An edge is a process that serves clients but stores no
+ * log. Each is sent the new log entries, this member's status, and how far retention has deleted each topic's
+ * messages.
  */
 import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import type { CallParams } from "../../../cluster/transport/transport.js";
@@ -23,8 +24,8 @@ export interface FeedsOptions extends FeedSource {
 }
 
 /**
- * The maximum count of numbers (topic ids and retention positions) per frame. It keeps frames far below the
- * size limit.
+ * The size limit of one frame that tells edge servers how far retention has trimmed each topic. It counts
+ * numbers, two per topic, and keeps such frames far below the maximum frame size.
  */
 const FLOOR_NUMBERS_MAX = 2 ** 17;
 
@@ -42,7 +43,10 @@ export class Feeds {
    */
   #floors: Map<number, number> | null = null;
   #refuses: MemberStatus["refuses"] = "nothing";
-  /** The highest free disk space seen since a proposal last triggered a status update to the edges. */
+  /**
+   * The baseline for noticing that the disk is filling up: the most free space seen since the edge servers
+   * were last alerted. They are alerted again when free space falls well below it.
+   */
   #spareBytes = 0;
   #isStopped = false;
 
@@ -50,7 +54,7 @@ export class Feeds {
     this.#options = options;
   }
 
-  /** Accepts the connection of an edge, or of one of this node's workers. */
+  /** Starts replicating to a newly connected edge server, or to one of this node's worker processes. */
   attach(socket: FeedSocket, isWorker = false): void {
     if (this.#isStopped) socket.close();
     else this.#all.add(new Feed(this.#options, this.#events, socket, isWorker));
@@ -80,8 +84,8 @@ export class Feeds {
   }
 
   /**
-   * Marks an edge or a worker as down in the replicated state, which disconnects its sessions without waiting
-   * for the leader's timeout.
+   * Tells the cluster that the edge server or worker process `name` is down. Its clients' sessions are then
+   * marked as disconnected, without waiting for the leader to notice.
    */
   end(name: string): void {
     const { replica, submit } = this.#options;
@@ -132,7 +136,10 @@ export class Feeds {
     for (const feed of this.#byName.values()) feed.tellStatus();
   }
 
-  /** Notifies the edges of the topics that a retention run has trimmed, and up to which position. */
+  /**
+   * Called after retention has deleted messages. Tells the connected edge servers the newest deleted position
+   * of each affected topic.
+   */
   retained(): void {
     if (this.#floors === null) return;
     const frames = framesOf(this.#updateFloors(this.#floors));
@@ -195,7 +202,8 @@ export class Feeds {
     let trimmed = 0;
     for (const { id } of replica.machine.topics.all()) {
       one.ids[0] = id;
-      // Exclude gaps caused by corruption, because an edge hides all messages below this position.
+      // Get the newest position that retention has removed from this topic. Messages lost to corruption must
+      // not count, because an edge server hides everything below the position that it is sent.
       const floor = store.trimmedThrough(one, 0, 0);
       if (floor === 0) continue;
       trimmed += 1;

@@ -1,6 +1,7 @@
 /**
- * One end of the connection between an edge and its member. It carries frames and RPCs in the format that
- * Raft peers use, over a byte stream. It closes itself if it receives nothing for too long.
+ * One end of the connection between a Raft member and an edge server that replicates from it. It carries
+ * frames and RPCs in the format that Raft peers use, over a byte stream. It closes itself if it receives
+ * nothing for too long.
  */
 import { Calls } from "../../../cluster/calls.js";
 import {
@@ -54,8 +55,8 @@ export interface FeedLimits {
    */
   readonly edgeSilenceBeats: number;
   /**
-   * The send queue size above which a member stops sending entries to an edge. It later reads the skipped
-   * entries from its log.
+   * The number of unsent bytes at which a node stops forwarding log entries to a slow edge server. The
+   * skipped entries are sent later, from the Raft log.
    */
   readonly queueBytesMax: number;
   /**
@@ -72,7 +73,10 @@ export interface LinkOptions {
   readonly limits: FeedLimits;
   readonly silenceBeats: number;
   readonly onNotice: (notice: Notice) => void;
-  /** Called for each binary frame: a proposal, log entries, state records or retention positions. */
+  /**
+   * Called for each binary frame from the other end. An edge server sends Raft proposals. A member sends log
+   * entries, parts of a state snapshot, and updates on what retention has deleted.
+   */
   readonly onFrame: (frame: WireFrame) => void;
   readonly onBeat: () => void;
   readonly onDrain?: () => void;

@@ -1,4 +1,7 @@
-/** An edge's message store. Recent messages are in memory, and older ones are read from the edge's member. */
+/**
+ * The message store of an edge server, which keeps nothing on disk. Recent messages are in memory, and older
+ * ones are fetched from the Raft member to which it is connected.
+ */
 
 import type { CallParams } from "../../../cluster/transport/transport.js";
 import { FairQueue } from "../../../common/fair-queue.js";
@@ -32,16 +35,16 @@ export interface MirrorStoreOptions {
 interface InMemory {
   readonly recent: RecentMessages;
   /**
-   * Per-topic metadata. The positions trimmed by retention come from the member. The counts cover only
-   * messages received since the state was loaded.
+   * Each topic's message count, and how far retention has deleted its messages on the connected Raft member.
+   * The counts cover only messages received since this edge server last loaded a state snapshot.
    */
   readonly table: TopicTable;
   readonly reader: RecentReader;
 }
 
 /**
- * The maximum number of concurrent reads from the member. It bounds the pages that the member buffers for one
- * edge.
+ * The maximum number of concurrent requests with which an edge server fetches stored messages from a Raft
+ * member. It bounds the responses that the member has to buffer.
  */
 const READS_AT_ONCE_MAX = 16;
 /**
@@ -54,7 +57,10 @@ const UNKNOWN: TopicStats = { messages: 0, bytes: 0, firstPosition: 0 };
 export class MirrorStore {
   readonly #options: MirrorStoreOptions;
   readonly #calls = { read: new FairQueue(READS_AT_ONCE_MAX), past: new FairQueue(SEARCHES_AT_ONCE_MAX) };
-  /** The last failure of each kind of call. */
+  /**
+   * The latest error of each kind of RPC to the Raft member: fetching messages ("read"), and finding where a
+   * replay starts ("past"). Calls that were queued behind the failed one fail with the same error.
+   */
   readonly #failures: Partial<Record<"read" | "past", { readonly error: unknown }>> = {};
   #inMemory: InMemory;
 
@@ -83,8 +89,8 @@ export class MirrorStore {
   }
 
   /**
-   * Applies the member's retention. `floors` alternates topic ids and the positions up to which those topics
-   * were trimmed.
+   * Hides the cached messages that retention has deleted on the connected Raft member. `floors` is a flat
+   * list of pairs: a topic id, then that topic's newest deleted position.
    */
   trim(floors: Float64Array): void {
     this.#inMemory.table.restoreFloors(floors, this.lastPosition);
@@ -100,13 +106,15 @@ export class MirrorStore {
     if (after + 1 >= recent.firstPosition) {
       const page = reader.read(query);
       if (page?.messages.some(({ topic }) => !isCacheable(topic))) return null;
-      // If all messages appear trimmed, ask the member instead. A retention update can arrive before the
-      // newer messages that caused it, and a read from the member waits for those messages.
+      // If retention seems to have deleted every requested message, return `null` so that the Raft member is
+      // asked. News of a deletion can arrive before the newer messages that caused it, and a read from the
+      // member waits for those.
       const isAllTrimmed = page?.messages.length === 0 && page.trimmedThrough > 0;
       return isAllTrimmed && page.next === recent.lastPosition ? null : page;
     }
-    // Return an empty page without asking the member if none of the topics has a newer message. This is the
-    // common case when many devices reconnect with old cursors.
+    // The read starts before the oldest cached message. If none of its topics has had a message since then,
+    // return an empty page without asking the Raft member. This is common when many devices reconnect after a
+    // long time.
     const machine = this.#options.machine();
     if (!("ids" in topics) || topics.ids.some((id) => (machine.topics.byId(id)?.newestPosition ?? 0) > after))
       return null;
@@ -118,8 +126,8 @@ export class MirrorStore {
   }
 
   /**
-   * Reads a page of messages from memory, or else from the member. Rejects with `not_ready` if no member
-   * responds in time.
+   * Reads a page of messages from this edge server's cache, or else from the Raft member to which it is
+   * connected. Rejects with `not_ready` if no member responds in time.
    */
   async read(query: ReadQuery): Promise<ReadPage> {
     const page = this.readRecent(query);
@@ -128,7 +136,8 @@ export class MirrorStore {
       after: query.after,
       messagesMax: finite(query.messagesMax),
       bytesMax: finite(query.bytesMax),
-      // A member running 1.0.0 ignores `isBacklog`, and skips no messages.
+      // `isBacklog` lets the Raft member omit QoS 0 messages, which a session that was offline would discard.
+      // A member on release 1.0.0 ignores the flag and returns them all.
       ...(query.isBacklog && { isBacklog: true }),
     });
     const messages = decodeFeedPage(bytes, this.#resolve);
@@ -185,11 +194,12 @@ export class MirrorStore {
     };
     const before = this.#failures[method];
     return this.#calls[method].run("", async () => {
-      // Fail immediately if another call failed while this one was queued. Calls only fail after a long time
-      // without a member, and each queued call would otherwise wait that long in turn.
+      // Fail immediately if another RPC failed while this one was queued. An RPC fails only after no Raft
+      // member was reachable for a long time, and each queued one would otherwise wait that long in turn.
       const failure = this.#failures[method];
       if (failure !== before) throw failure?.error;
-      // Skip a search that was cancelled while it was queued. Its result is unused, so any position will do.
+      // Skip the RPC if it is a history search that was cancelled while it was queued. Nobody uses the
+      // result, so return an arbitrary start position.
       const isGivenUp = "isWanted" in query && query.isWanted?.() === false;
       return isGivenUp
         ? { params: { start: params.through }, bytes: new Uint8Array() }

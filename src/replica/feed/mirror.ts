@@ -1,6 +1,6 @@
 /**
- * An edge's copy of the replicated state: a state machine without a log or a disk. It is loaded from a
- * member's state records, and then updated with the member's log entries.
+ * An edge server's in-memory copy of the replicated state. It is loaded from a snapshot that a Raft member
+ * sends, and then updated with that member's committed log entries. Nothing is written to disk.
  */
 import type { CommittedEntry } from "../../../cluster/state-machine.js";
 import { assertInvariant, FatalError } from "../../base/errors.js";
@@ -29,8 +29,8 @@ interface Waiter {
 export class Mirror {
   readonly accessEvents = new AccessEvents();
   /**
-   * Always false on an edge. It reads messages that are not in memory from its member, which rejects the read
-   * if it lacks them.
+   * Always false, because an edge server never needs a snapshot to recover stored messages. It fetches them
+   * on demand from a Raft member, which rejects the read if it lacks them.
    */
   readonly needsSnapshot = false;
   readonly #options: MirrorOptions;
@@ -38,8 +38,8 @@ export class Mirror {
   #machine = new Machine();
   #term = 0;
   /**
-   * The bytes that entries have produced beyond their own size (see `addedBytes`) since applying last
-   * yielded.
+   * The bytes of messages that log entries have generated since `apply` last paused for the event loop. Only
+   * bytes beyond the entries' own size count (see `addedBytes`).
    */
   #stepBytes = 0;
 
@@ -81,9 +81,9 @@ export class Mirror {
   }
 
   /**
-   * Applies committed entries. Stops once entries have produced `stepBytesMax` additional bytes (see
-   * `addedBytes`), and returns the remaining entries, possibly none, so that the caller can yield. Returns
-   * `null` if that limit was not reached.
+   * Applies committed log entries, and normally returns `null`. Small entries can generate large messages
+   * (see `addedBytes`), so it stops once that extra data reaches `stepBytesMax`. It then returns the
+   * unapplied entries, possibly none, and the caller should yield to the event loop before continuing.
    */
   apply(entries: readonly CommittedEntry[], stepBytesMax: number): readonly CommittedEntry[] | null {
     const { store, memory, onEffect, onApplied } = this.#options;

@@ -43,21 +43,25 @@ export interface Hello {
   /** The highest cluster version that the edge's build supports. */
   readonly behaviour: number;
   /**
-   * Identifies the state that the edge already has, together with `index` and `term`. They are "" and 0 if it
-   * has none. `term` is also 0 until the edge applies an entry after loading the state.
+   * The random tag that identifies the cluster history from which the edge server has its state, or "" if it
+   * has no state. `index` and `term` identify its last applied log entry, and are 0 without state. `term` is
+   * also 0 if no entry was applied since a snapshot was loaded.
    */
   readonly streamTag: string;
   readonly index: number;
   readonly term: number;
   readonly facts: EdgeFacts;
   /**
-   * The edge's monotonic time when it sent this message, used for `ClockReport.notBeforeMs`. Release 1.0.0
-   * does not send it.
+   * When the edge server sent this message, on its monotonic clock. It is used for clock synchronization (see
+   * `ClockReport.notBeforeMs`). Release 1.0.0 does not send it.
    */
   readonly sentMs?: number;
 }
 
-/** The reasons for rejecting an edge that waiting alone does not resolve. */
+/**
+ * The permanent reasons for which a Raft member rejects an edge server's connection. Retrying alone does not
+ * help.
+ */
 type LastingRefusal = "edge_too_old" | "member_too_old" | "history_differs";
 export type FeedRefusalCode = "member_unfit" | LastingRefusal;
 
@@ -66,8 +70,8 @@ export interface MemberStatus {
   /** Whether the member has paused replication because its disk is full. See `DiskPressure.isPaused`. */
   readonly isPaused: boolean;
   /**
-   * Whether the member may be cut off from the cluster (see `ContactWatch.isInDoubt`). Older members do not
-   * send this.
+   * Whether the node that sends this status has recently failed to reach the cluster, and may be cut off (see
+   * `ContactWatch.isInDoubt`). Older releases do not send this field.
    */
   readonly isInDoubt?: boolean;
   /**
@@ -76,23 +80,25 @@ export interface MemberStatus {
    */
   readonly refuses: "nothing" | "growth" | "all";
   /**
-   * The part of the member's free disk space that one edge may use for commands that are submitted but not
-   * yet applied.
+   * The share of this Raft member's free disk space that one edge server may fill with commands that it has
+   * submitted but that are not yet applied.
    */
   readonly spareBytes: number;
   /**
-   * The member's free disk space, from which users' quotas are computed. Members whose highest cluster
-   * version is 7 do not send it.
+   * The Raft member's free disk space, from which the edge server computes users' disk quotas. A member whose
+   * highest cluster version is 7 does not send it.
    */
   readonly diskRoom?: DiskFreeSpace | undefined;
   /** The member's heartbeat interval, which the edge adopts. */
   readonly beatMs: number;
   readonly memories: readonly (readonly [string, MemberMemory])[];
-  /** The MQTT address of another running node to redirect clients to, or `null`. See `Broker.otherNode`. */
+  /**
+   * The MQTT address of another running node to redirect clients to, or `null`. See `NodeBroker.otherNode`.
+   */
   readonly otherNode: string | null;
   /**
-   * The member's log time, which the edge synchronizes to. Members whose highest cluster version is 6 do not
-   * send it.
+   * The Raft member's reading of the cluster's replicated clock, to which the edge server synchronizes. A
+   * member whose highest cluster version is 6 does not send it.
    */
   readonly clock?: ClockReport | null;
 }
@@ -128,7 +134,10 @@ export function isWellFormed(notice: Notice): boolean {
   );
 }
 
-/** The wire form of a `TopicSelection` between an edge and its member. */
+/**
+ * The topics whose stored messages an edge server requests from a Raft member, given as topic ids or as topic
+ * filters.
+ */
 export type SentTopics = { readonly ids: readonly number[] } | { readonly filters: readonly string[] };
 
 const MALFORMED = "invalid_command";

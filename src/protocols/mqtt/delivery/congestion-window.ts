@@ -14,11 +14,11 @@ import type { ExchangeTable } from "./exchange-table.js";
  */
 interface Probe {
   readonly id: number;
-  /** The number of unacknowledged bytes when the probe message was sent. */
+  /** The total bytes that the client had yet to acknowledge when this timed message was sent. */
   readonly bytes: number;
   /**
-   * The start time of the measurement. It is first the send time, and is then moved to the next
-   * acknowledgement to exclude the round-trip time.
+   * When the timing of this message began. It is the send time at first. If another message is acknowledged
+   * before this one, timing restarts once from that moment, to leave out the network's round-trip time.
    */
   sinceMs: number;
   hasMoved: boolean;
@@ -31,8 +31,8 @@ interface RateSample {
 }
 
 /**
- * The maximum factor by which the window grows in one step. It is limited because a few acknowledgements may
- * arrive together by chance.
+ * The maximum factor by which one speed measurement can raise the limit on a client's unacknowledged bytes. A
+ * measurement can be far too high if a few acknowledgements arrive together by chance.
  */
 const GROWTH_MAX = 8;
 
@@ -43,20 +43,30 @@ export class CongestionWindow {
   #bytesMax = limits.lineBytesStart;
   #probe: Probe | null = null;
   /**
-   * The first of the current series of slow measurements, or `null` if the last measurement was fast enough.
+   * The speed measurement at which the client's acknowledgements became too slow, or `null` if they are fast
+   * enough now. Later measurements are compared with it to tell a slow client from a slow network.
    */
   #slow: RateSample | null = null;
-  /** The client's own processing time, which does not depend on the bytes sent. */
+  /**
+   * The extra time allowed for an acknowledgement, because the client processes each message before
+   * acknowledging it. It is 0 until such a delay is detected.
+   */
   #ownMs = 0;
-  /** Whether the window has been full since the last measurement. */
+  /**
+   * Whether the client's unacknowledged bytes have reached their limit since its speed was last measured. A
+   * fast measurement raises the limit only if so.
+   */
   #wasFull = false;
-  /** Whether an acknowledgement has arrived since the silence timer last fired. */
+  /**
+   * Whether the client has acknowledged a message since the last timed check. If it has not, the next check
+   * doubles its limit on unacknowledged bytes.
+   */
   #hasMoved = false;
   #cancelSilence: Cancel | null = null;
 
   /**
-   * Creates the window. It calls `delivery.pump` when a timeout, rather than an acknowledgement, allows more
-   * messages to be sent.
+   * Creates the limit on one client's unacknowledged bytes. A timer can raise the limit, and then calls
+   * `delivery.pump` to send more messages.
    */
   constructor(clock: Clock, exchanges: ExchangeTable, delivery: Pump) {
     this.#clock = clock;
@@ -65,8 +75,8 @@ export class CongestionWindow {
   }
 
   /**
-   * Whether another message may be sent. That message may exceed the window, so a large message is never
-   * blocked permanently.
+   * Whether the client's unacknowledged bytes are below their limit, so that another message may be sent.
+   * That message's size is ignored, or one larger than the limit could never be sent.
    */
   get isOpen(): boolean {
     return this.#exchanges.unackedBytes < this.#bytesMax;
@@ -82,7 +92,10 @@ export class CongestionWindow {
     this.#awaitSilence();
   }
 
-  /** Records a PUBACK or PUBREC, and resizes the window if this completes a measurement. */
+  /**
+   * Records the PUBACK or PUBREC for the packet identifier `id`. If that message was timed to measure the
+   * client's speed, the limit on unacknowledged bytes is adjusted.
+   */
   acknowledged(id: number): void {
     this.#hasMoved = true;
     const probe = this.#probe;
@@ -101,7 +114,10 @@ export class CongestionWindow {
     this.#cancelSilence?.();
   }
 
-  /** Resizes the window to the bytes that the client acknowledges within the allowed time. */
+  /**
+   * Adjusts the limit on unacknowledged bytes to the client's measured speed. The target is the amount that
+   * the client can acknowledge within `limits.lineWaitMs` plus its own processing time.
+   */
   #resize(sample: RateSample): void {
     const { bytes, ms } = sample;
     const wasFull = this.#wasFull;
@@ -115,15 +131,16 @@ export class CongestionWindow {
     }
     this.#slow ??= sample;
     if (isClientDelay(sample, this.#slow)) {
-      // Allow twice the measured processing time, because the client's jobs vary in duration.
+      // The client is slow because it processes each message before acknowledging it. Allow it twice the
+      // measured time from now on, because some messages take longer than others.
       this.#ownMs = 2 * ms;
       this.#bytesMax = Number.POSITIVE_INFINITY;
     } else this.#bytesMax = Math.min(this.#bytesMax, Math.max(limits.lineBytesMin, inTime));
   }
 
   /**
-   * Starts a timer that doubles a full window if no acknowledgement arrives. The client may acknowledge in
-   * batches and be waiting for more messages.
+   * Starts a timer that doubles the limit on unacknowledged bytes if the client acknowledges nothing for a
+   * while. A client that acknowledges in batches may be waiting for more messages than the limit allows.
    */
   #awaitSilence(): void {
     this.#cancelSilence ??= this.#clock.after(limits.lineSilenceMs, () => {
@@ -137,9 +154,9 @@ export class CongestionWindow {
 }
 
 /**
- * Returns whether the client, rather than the network, causes the delay: a quarter of the bytes took nearly
- * as long as before. Without this test, a client that acknowledges after each job would receive fewer and
- * fewer jobs.
+ * Returns whether acknowledgements are slow because of the client's processing rather than the network. This
+ * is assumed if `sample` took nearly as long as `before`, with at most a quarter of the bytes. Without this
+ * test, a client that acknowledges after each job would receive fewer and fewer jobs.
  */
 function isClientDelay(sample: RateSample, before: RateSample): boolean {
   return 4 * sample.bytes <= before.bytes && 4 * sample.ms >= 3 * before.ms;

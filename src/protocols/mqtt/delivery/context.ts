@@ -97,7 +97,7 @@ export interface DeliveryOptions {
   readonly onFailed: (error: unknown) => void;
 }
 
-/** Lets a component of `Delivery` trigger an attempt to send more messages. */
+/** Lets a component of `MqttDelivery` trigger an attempt to send more messages to the client. */
 export interface Pump {
   pump(): void;
 }

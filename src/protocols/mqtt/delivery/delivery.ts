@@ -42,9 +42,10 @@ const NEVER = Number.POSITIVE_INFINITY;
 const NONE = -1;
 
 /**
- * Chooses the next live, retained or shared-subscription message to send to one client. A session with no
- * subscriptions and no in-flight messages needs no `MqttDelivery` until it subscribes. Unless that session is
- * persistent, it needs no call to `resume` either.
+ * Chooses the next live, retained or shared-subscription message to send to one client.
+ *
+ * If the session has no subscriptions and no in-flight messages, this object need not be created until the
+ * client subscribes. In that case, only a persistent session has to call `resume`.
  */
 export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   /**
@@ -63,20 +64,21 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   #retained: RetainedSource | null = null;
   #shared: SharedSource | null = null;
   /**
-   * The session's subscriptions as last seen by this delivery. The replicated state replaces the array on
-   * each change, so comparing references detects changes.
+   * The session's subscription list as it was last read from the replicated state. The state replaces the
+   * array on each change, so comparing references detects changes.
    */
   #subscriptions: Session["subscriptions"] | null = null;
   #isRunning = true;
   #isPumpAsked = false;
   /**
-   * The position that the live stream must reach before retained or shared-subscription messages can
-   * continue, or `null` if none are waiting.
+   * Retained and shared-subscription messages may have to wait for older messages of the client's ordinary
+   * subscriptions. They are retried once those have been sent up to this stream position. It is `null` if
+   * nothing is waiting.
    */
   #awaitedCursor: number | null = null;
   /**
-   * Whether shared subscriptions are leaving the free send window to live or history messages, which will be
-   * sent in a later event loop turn.
+   * Whether the client's shared subscriptions are waiting for its non-shared ones to send first. Their
+   * messages are still being loaded, and would otherwise find the client's send window used up.
    */
   #awaitsLive = false;
 
@@ -146,8 +148,8 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
     this.#relaxOrder();
     if (this.#keepsOrder) return Math.min(this.#nextPass, this.#nextItem);
     if (this.#retained?.isHistoryNext === true) return this.#nextPass;
-    // Hold back a lagging client's backlog while retained messages are pending, so that they do not wait
-    // behind it.
+    // If the client has both a backlog and retained messages to receive, pause the backlog. The retained
+    // messages would otherwise have to wait for all of it.
     return this.#live.isBehind && this.#nextPass !== NEVER ? NONE : this.#nextPass;
   }
 
@@ -161,9 +163,9 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Returns whether this delivery has seen the session's current subscriptions. The result is false from the
-   * commit of a persistent session's SUBSCRIBE or UNSUBSCRIBE until `subscriptionsChanged` is called. During
-   * that time, the filters may be wrong for the newest messages.
+   * Returns whether this object's copy of the session's subscriptions is current. For a persistent session,
+   * the copy is stale from the commit of a SUBSCRIBE or UNSUBSCRIBE until `subscriptionsChanged` is called. A
+   * stale copy may select the wrong messages.
    */
   knowsSubscriptions(): boolean {
     const options = this.#options;
@@ -171,8 +173,9 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Replaces the filters of a non-persistent session, starting at the newest stream position. The retained
-   * messages that match `wanted`, and the history requested by `history`, are sent first.
+   * Replaces the topic filters of a non-persistent session, for messages published from now on. Before those
+   * messages, the client receives the retained messages that match `wanted`, and the past messages that
+   * `history` asks for.
    */
   setFilters(
     filters: readonly SubscriptionOptions[],
@@ -195,8 +198,9 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
       if (session.memberships.length > 0 || this.#shared !== null) this.#ensureShared().changed(session);
       this.#addPasses(session, false);
       if (session.isPersistent) this.#live.changed(session);
-      // Report progress so that ended subscriptions are freed. The replicated state holds a limited number of
-      // them, and removes each once the session's cursor has passed its end.
+      // Tell the cluster how far the client has received, so that it can delete the session's ended
+      // subscriptions. It keeps each one until delivery has passed the point where it ended, and it can hold
+      // only a limited number.
       if (session.subscriptions.some(({ until }) => until !== NEVER)) this.exchanges.reporter.later();
     }
     this.pump();
@@ -235,8 +239,8 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Stops delivery when the connection closes. The caller must then submit `close-session` with the returned
-   * position.
+   * Stops sending messages to the client when its connection closes. Returns the stream position up to which
+   * messages may have been sent. The caller must submit a `close-session` command with that position.
    */
   close(): { readonly sentThrough: number } {
     if (this.#isRunning) this.exchanges.reporter.close();
@@ -256,26 +260,31 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * The stream position at which the next set of retained messages is due in the send order, or `NEVER` if
-   * none is pending.
+   * The newest stream position at the time of the oldest SUBSCRIBE whose retained messages are still unsent,
+   * or `NEVER` if there is none. Messages published later must wait for those retained messages.
    */
   get #nextPass(): number {
     return this.#retained?.nextAsOf ?? NEVER;
   }
 
   /**
-   * The stream position at which the next shared-subscription message is due in the send order, or `NEVER`.
-   * These messages are ordered by position only while the session has no in-flight table, because the
-   * replicated state does not record the order of assignments made at the same position.
+   * The stream position at which the oldest unsent shared-subscription message was assigned to this client,
+   * or `NEVER` if there is none. Messages published later must wait for it.
+   *
+   * It is always `NEVER` once the session's in-flight messages are replicated. Such a session does not rely
+   * on this order, because the cluster does not record the order of assignments made at the same position.
    */
   get #nextItem(): number {
     return this.exchanges.hasInflightTable ? NEVER : (this.#shared?.nextAsOf ?? NEVER);
   }
 
   /**
-   * Whether messages must be sent in canonical order, the order that any node resuming the session would
-   * reproduce. A persistent session requires it until every message that an earlier connection may have sent
-   * has its packet identifier again, and for as long as the session has no in-flight table.
+   * Whether messages must be sent in a fixed order, which any other node would reproduce if the client
+   * reconnected there. A persistent session needs this order in two cases:
+   *
+   * - It has just reconnected, and some possible retransmissions do not have their packet identifiers back
+   *   yet.
+   * - The cluster does not store its list of in-flight messages.
    */
   get #keepsOrder(): boolean {
     return (
@@ -284,21 +293,23 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Lifts the strict send order of a resumed session once all retransmissions are done. From then on, the
-   * session uses a replicated in-flight table, if the cluster version supports it.
+   * Checks whether a reconnected session has finished its retransmissions. If so, and the cluster version
+   * allows it, the cluster starts storing the session's in-flight messages. Messages then no longer need to
+   * be sent in an order that other nodes can reproduce.
    */
   #relaxOrder(): void {
     if (!this.#keepsOrder) return;
     const { exchanges } = this;
-    // End the retransmission phase on reaching an unfinished history replay. Shared subscriptions would
-    // otherwise wait for the whole replay.
+    // A reconnected session has nothing more to retransmit once it reaches an unfinished replay of past
+    // messages. Record that now, or its shared subscriptions would wait for the whole replay.
     if (this.#retained?.isInUncommittedReplay === true) exchanges.isResuming = false;
     exchanges.isResuming &&=
       this.#live.resendsThrough > this.#live.cursor ||
       this.#retained?.isResuming === true ||
       (!exchanges.hasInflightTable && this.#shared?.isResuming === true);
     if (!exchanges.isResuming) exchanges.startInflightTable();
-    // Retry retained and shared-subscription messages, which the strict send order may have blocked.
+    // If messages no longer need a fixed order, retry the retained and shared-subscription messages that were
+    // waiting for their turn.
     if (!this.#keepsOrder && (this.#retained ?? this.#shared) !== null) this.#pumpSoon();
   }
 
@@ -310,8 +321,9 @@ export class MqttDelivery implements OutboxOwner, LiveOwner, RetainedOwner {
   }
 
   /**
-   * Sends messages in canonical order, which any node can reproduce. At each stream position, the live
-   * message is first, then shared-subscription messages, then retained messages.
+   * Sends retained and shared-subscription messages in a fixed order, which another node can reproduce if the
+   * client reconnects there. Each is sent after the ordinary messages that were published before it was
+   * requested or assigned. On a tie, shared-subscription messages go before retained ones.
    */
   #pumpInOrder(): void {
     const { cursor, resendsThrough } = this.#live;

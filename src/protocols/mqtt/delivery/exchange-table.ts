@@ -7,8 +7,8 @@
 import type { OpenExchange } from "../../../state-machine/command.js";
 
 /**
- * The source number that identifies the live stream. A session's retained-message deliveries and shared
- * subscriptions have other numbers.
+ * Marks a delivery as coming from the session's ordinary subscriptions. Each shared subscription has its own
+ * number for this purpose, as does each SUBSCRIBE's set of retained messages.
  */
 export const LIVE = 0;
 
@@ -47,8 +47,8 @@ const BYTES = 3;
 const FIELDS = 4;
 
 /**
- * The base of the slot numbers for the overflow map `#overflow`, in which an entry has the number
- * `OVERFLOW + id`.
+ * Slot numbers from this value up refer to the map of colliding entries, not to the table's array. Such an
+ * entry's slot number is `OVERFLOW` plus its packet identifier.
  */
 const OVERFLOW = 0x1_0000;
 
@@ -74,10 +74,13 @@ export class ExchangeTable {
   #details = NO_DETAILS;
   #size = 0;
   #inWindow = 0;
-  /** The number of exchanges at the stage `Done`. */
+  /**
+   * The number of deliveries that the client has fully acknowledged, but whose packet identifiers stay
+   * reserved until the acknowledgement is committed.
+   */
   #done = 0;
   #unackedBytes = 0;
-  /** The largest size since the table was last empty. */
+  /** The most packet identifiers that were in use at once since this table was last empty. */
   #sizePeak = 0;
 
   /**
@@ -153,7 +156,11 @@ export class ExchangeTable {
     else overflow.bytes = bytes;
   }
 
-  /** Returns the exchanges that the client has not completed, grouped by the source of their message. */
+  /**
+   * Returns the QoS 1 and 2 deliveries that the client has not fully acknowledged. They are grouped by where
+   * the message came from: ordinary subscriptions, one shared subscription, or one SUBSCRIBE's retained
+   * messages.
+   */
   openBySource(): ReadonlyMap<number, readonly OpenExchange[]> {
     if (this.#size === this.#done) return NONE_OPEN;
     const bySource = new Map<number, OpenExchange[]>();

@@ -20,8 +20,8 @@ const FAILURE_MIN = 0x80;
 export class Exchanges {
   readonly reporter: Reporter;
   /**
-   * Whether the session is still being resumed. If so, the client may hold packet identifiers from an earlier
-   * connection that are not in the table yet.
+   * Whether the client has reconnected and retransmissions are still pending. If so, the client may hold
+   * packet identifiers from an earlier connection that this node has not reserved again yet.
    */
   isResuming = false;
   readonly #options: DeliveryOptions;
@@ -61,8 +61,9 @@ export class Exchanges {
       this.#outbox.acknowledged(packetId);
     } else if (stage === Stage.AwaitsPubcomp) this.#outbox.release(packetId);
     else if (stage === Stage.AwaitsPuback) throw outOfTurn(packetId);
-    // Do not release an unknown identifier while the session is resuming. After the PUBREL, the client would
-    // treat the message that is about to be retransmitted as a new one.
+    // Respond to a PUBREC for an unknown packet identifier with PUBREL, unless retransmissions are still
+    // pending after a reconnect. The identifier may belong to one of them, and after PUBREL the client would
+    // treat that retransmission as a new message.
     else if (stage === Stage.Done && reason < FAILURE_MIN && !this.isResuming)
       this.#outbox.releaseUnknown(packetId);
   }
@@ -94,17 +95,17 @@ export class Exchanges {
   }
 
   /**
-   * Whether the session records in-flight messages in the replicated state. It is false while a node on an
-   * older release may resume the session, or served it last. Such a node can only derive packet identifiers
-   * and send order from message positions.
+   * Whether the cluster stores this session's in-flight messages with their packet identifiers. Older
+   * releases cannot use that list: they compute identifiers and send order from each message's stream
+   * position. So it is false if such a release served the session last, or may serve it next.
    */
   get hasInflightTable(): boolean {
     return this.reporter.hasInflightTable;
   }
 
   /**
-   * Enables the session's replicated in-flight table and records all open exchanges in it, if the cluster
-   * version supports that.
+   * Starts storing this session's in-flight QoS 1 and 2 messages in the replicated state, beginning with
+   * those in flight now. Does nothing if the cluster version is too old for that.
    */
   startInflightTable(): void {
     if (
@@ -118,8 +119,9 @@ export class Exchanges {
   }
 
   /**
-   * Records a message source's open exchanges in the replicated in-flight table, and holds later packets
-   * until that is committed. Returns false if the session has no in-flight table.
+   * Saves the in-flight messages that `progress` tracks to the replicated state, so that another node could
+   * retransmit them. New packets to the client wait for that commit. Returns false if saving in-flight
+   * messages is not enabled for this session.
    */
   persist(progress: SourceProgress): boolean {
     if (this.reporter.hasInflightTable) {
@@ -130,8 +132,9 @@ export class Exchanges {
   }
 
   /**
-   * Returns whether there is capacity to track another QoS 1 or 2 message. A possible retransmission
-   * (`again`) needs no additional capacity in the replicated state.
+   * Returns whether another QoS 1 or 2 message may be sent without exceeding `limits.unsettledMax`. The limit
+   * applies to the packet identifiers in use, and to the out-of-order acknowledgements that the cluster
+   * stores. A possible retransmission (`again`) is exempt from the second check.
    */
   canTrack(progress: SourceProgress | null, again: boolean): boolean {
     return this.#orReport(this.#table.size < limits.unsettledMax && (again || progress?.isFull !== true));
@@ -141,7 +144,10 @@ export class Exchanges {
     return this.#orReport(this.#table.size + count <= this.#options.context.packetIds);
   }
 
-  /** Returns whether the packet identifier derived from `position` is in use (MQTT-2.2.1-4). */
+  /**
+   * A message's default packet identifier is computed from its stream `position`. Returns whether that
+   * identifier is already in use for this client (MQTT-2.2.1-4).
+   */
   isTaken(position: number): boolean {
     return this.#table.find(packetIdOf(position, this.#options.context.packetIds)) >= 0;
   }
@@ -169,9 +175,12 @@ export class Exchanges {
   }
 
   /**
-   * Records that a QoS 1 or 2 message is skipped. Later packets wait until this is committed, because a node
-   * that resumes the session might otherwise send the message with a packet identifier that was reused here.
-   * `mayBeHeld` is true if the client may have received the message at QoS 2 on an earlier connection.
+   * Records that the QoS 1 or 2 message at `position` will not be sent, for example because it expired. Later
+   * packets wait until this is committed. After a reconnect, another node might otherwise send the message
+   * with a packet identifier that has been reused.
+   *
+   * Set `mayBeHeld` if the client may have received the message at QoS 2 on an earlier connection. PUBREL is
+   * then sent to free its identifier.
    */
   skip(progress: SourceProgress, position: number, mayBeHeld: boolean): void {
     if (mayBeHeld && !this.isTaken(position)) {
@@ -200,16 +209,19 @@ export class Exchanges {
   }
 
   /**
-   * Returns `hasCapacity`, and schedules a progress report if it is false. A report may free capacity,
-   * because the cursor may have passed positions recorded in the replicated state, or exchanges from an
-   * earlier connection.
+   * Returns `hasCapacity`, which says whether another message may be put in flight. If not, it also schedules
+   * a commit of the client's delivery progress. That commit can make room, by clearing old acknowledgements
+   * and deliveries left over from an earlier connection.
    */
   #orReport(hasCapacity: boolean): boolean {
     if (!hasCapacity) this.reporter.later();
     return hasCapacity;
   }
 
-  /** Builds a QoS 2 exchange whose packet identifier is derived from the message's position. */
+  /**
+   * Builds the record of an in-flight QoS 2 delivery. Its packet identifier is computed from the message's
+   * stream position, so every node arrives at the same one.
+   */
   #canonical(source: number, position: number, received: boolean): OpenExchange {
     const packetId = packetIdOf(position, this.#options.context.packetIds);
     return { source, position, packetId, qos: 2, subscriptionId: null, received };

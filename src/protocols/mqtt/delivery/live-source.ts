@@ -27,7 +27,10 @@ import {
   type SubscriptionRange,
 } from "./subscription-ranges.js";
 
-/** The part of `Delivery` that the live source calls. */
+/**
+ * The callbacks that `LiveSource`, which sends the messages of a client's non-shared subscriptions, makes to
+ * `MqttDelivery`. They keep those messages in order with retained and shared-subscription messages.
+ */
 export interface LiveOwner {
   liveCeiling(): number;
   liveMoved(cursor: number): void;
@@ -39,8 +42,8 @@ const NONE_ADDED: ReadonlyMap<string, number> = new Map();
 
 export class LiveSource implements SubscriberSink {
   /**
-   * The number of batches from which this source has sent messages. Shared subscriptions use it to take
-   * turns.
+   * Counts the batches of messages sent for the client's non-shared subscriptions. Its shared subscriptions
+   * watch this count, so that the two kinds take turns.
    */
   turns = 0;
   backlogThrough = 0;
@@ -51,9 +54,15 @@ export class LiveSource implements SubscriberSink {
   #progress: SourceProgress | null = null;
   #filters = NO_FILTERS;
   #running: Subscription | null = null;
-  /** The stream position from which to continue. It serves as the cursor while no subscription is running. */
+  /**
+   * The stream position at which reading messages for this client stopped, for example because its topic was
+   * deleted. Reading restarts from there.
+   */
   #stoppedAt = 0;
-  /** Whether the subscription ended because its topic was deleted, and is about to be restarted. */
+  /**
+   * Whether reading messages for this client has stopped because the subscribed topic was deleted. Reading is
+   * restarted shortly, in case the topic is created again.
+   */
   #isEnded = false;
   /**
    * The position of the message at which delivery is blocked, or 0 if it is not blocked. `#awaitsWindow` is
@@ -61,19 +70,26 @@ export class LiveSource implements SubscriberSink {
    */
   #blockedAt = 0;
   #awaitsWindow = false;
-  /** Whether the subscription was resumed after being blocked, and has not delivered its next message yet. */
+  /**
+   * Whether sending to the client has just been unblocked, and the message that had to wait is still being
+   * loaded.
+   */
   #isResumed = false;
   /**
-   * The position up to which undelivered messages were skipped, for example after UNSUBSCRIBE. Until progress
-   * is committed that far, another node could not distinguish them from sent messages, and would send them.
+   * The end of the newest range of stream positions whose messages were skipped for this client, for example
+   * after UNSUBSCRIBE. Until the client's progress is committed that far, another node would send those
+   * messages after a reconnect.
    */
   #skippedThrough = 0;
   /**
-   * The start position of each filter that was added while the client was behind. Only non-persistent
-   * sessions use it.
+   * For each topic filter added while the client had a backlog, the stream position at which it was added.
+   * The filter must not match older messages in the backlog. Only non-persistent sessions use this map.
    */
   #addedAt = NONE_ADDED;
-  /** The stream position of the last known change of filters. Only persistent sessions use it. */
+  /**
+   * The stream position at which the client last subscribed or unsubscribed, as far as this object has seen.
+   * Only persistent sessions use it.
+   */
   #changedAt = 0;
 
   constructor(options: DeliveryOptions, sender: Sender, owner: LiveOwner) {
@@ -82,14 +98,17 @@ export class LiveSource implements SubscriberSink {
     this.#owner = owner;
   }
 
-  /** The filters that apply at the newest stream position. */
+  /**
+   * The client's current non-shared topic filters. Older messages in its backlog may still be matched against
+   * earlier filters.
+   */
   get filters(): FilterSet {
     return this.#filters;
   }
 
   /**
-   * The position up to which all matching messages were handled. Without a subscription, it is the newest
-   * stream position.
+   * The stream position up to which every message for the client's non-shared subscriptions has been sent or
+   * skipped. If the client has no such subscription, it is the newest position.
    */
   get cursor(): number {
     return this.#running?.cursor ?? (this.#isEnded ? this.#stoppedAt : this.#options.context.broker.head);
@@ -108,16 +127,17 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Whether a previously blocked message is being read from memory or the store. If so, `moved` or `failed`
-   * will be called.
+   * Whether sending to a lagging client has been unblocked, and its next message is being loaded from memory
+   * or disk. The load ends with a call to `moved` or `failed`.
    */
   get isAboutToSend(): boolean {
     return this.#isResumed && this.isBehind;
   }
 
   /**
-   * Returns whether live delivery has reached the position `asOf`, and a node that resumed the session now
-   * would send the same messages up to that position.
+   * Returns whether the client's non-shared subscriptions have been served up to the stream position `asOf`.
+   * Any skipping of messages in that range must also be committed, because another node would otherwise send
+   * them after a reconnect.
    */
   hasPassed(asOf: number): boolean {
     return this.cursor >= asOf && (this.#progress?.committed ?? 0) >= Math.min(asOf, this.#skippedThrough);
@@ -137,8 +157,8 @@ export class LiveSource implements SubscriberSink {
     this.#isResumed = false;
     if (taken > 0) this.turns += 1;
     if (this.#progress !== null && taken > 0) this.#progress.sentThrough = messages[taken - 1]?.position ?? 0;
-    // Record whether the send window caused the wait, because QoS 0 messages may still be sent while it is
-    // full (MQTT 5.0, 4.9).
+    // Note whether the next message is blocked because the client has too many unacknowledged ones. Being at
+    // that limit does not always block delivery, since QoS 0 messages are exempt (MQTT 5.0, 4.9).
     this.#awaitsWindow =
       next !== undefined && next.position <= ceiling && outbox.isWritable && outbox.capacity <= 0;
     outbox.flush();
@@ -167,7 +187,8 @@ export class LiveSource implements SubscriberSink {
 
   gap(after: number, resumedAt: number): void {
     reportGap(this.#options, after, resumedAt);
-    // Mark the missing messages as skipped, because another node may still store them and would send them.
+    // Retention removed these messages on this node, so record them as skipped. Another node may still store
+    // them, and would send them if the client reconnected there.
     if (this.#sender.exchanges.hasInflightTable)
       this.#skippedThrough = Math.max(this.#skippedThrough, resumedAt);
   }
@@ -191,7 +212,10 @@ export class LiveSource implements SubscriberSink {
     this.#options.onFailed(error);
   }
 
-  /** Resumes a blocked subscription if its next message may be sent now. */
+  /**
+   * Continues sending the messages of the client's non-shared subscriptions after one had to wait. Does
+   * nothing if flow control or the send order still blocks that message.
+   */
   pump(): void {
     const { outbox } = this.#sender;
     if (this.#blockedAt === 0 || !outbox.isWritable || (this.#awaitsWindow && outbox.capacity <= 0)) return;
@@ -200,7 +224,10 @@ export class LiveSource implements SubscriberSink {
     this.#unblock();
   }
 
-  /** Resumes live delivery for a persistent session from its committed state. */
+  /**
+   * Restarts the non-shared subscriptions of a reconnected persistent session, from its last committed
+   * acknowledgement. Returns the object that tracks their further acknowledgements.
+   */
   resume({ subscriptions, live: state, sentThrough, openedAt, closedAt }: Session): SourceProgress {
     this.backlogThrough = openedAt;
     const sent = Math.max(state.through, sentThrough);
@@ -220,7 +247,8 @@ export class LiveSource implements SubscriberSink {
     this.#stoppedAt = Math.max(state.through, this.#skippedThrough);
     this.#noteChanges(subscriptions);
     const way = this.#filterSequenceFrom(state.through);
-    // Share one `FilterSet` object with the topic broker if the filters do not change within the backlog.
+    // If the client's filters are the same throughout its backlog, keep the `FilterSet` that is used to
+    // subscribe below instead of an equal copy.
     if (way.after >= this.#changedAt) this.#filters = way.filters;
     if (way.filters.asked.length > 0) this.#subscribe(way);
     return this.#progress;
@@ -286,8 +314,9 @@ export class LiveSource implements SubscriberSink {
     const committed = this.#progress?.committed ?? 0;
     if (committed >= this.#skippedThrough) return "canonical";
     if (this.#sender.exchanges.hasInflightTable) return "noncanonical";
-    // Without an in-flight table, a range with skipped messages can only be committed by advancing through
-    // it. Allow that as far as no packet identifier is used twice.
+    // Some messages were skipped, and this is not committed yet. This session cannot save its in-flight
+    // messages, so the only way to commit past the skipped ones is to keep sending. That is safe until the
+    // packet identifiers wrap around.
     return position <= Math.min(this.#skippedThrough, committed + this.#options.context.packetIds)
       ? "canonical"
       : "noncanonical";
@@ -344,8 +373,9 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Updates the filters from the replicated subscriptions. Returns the lowest position above which they
-   * differ from the previous filters, which may equal `#changedAt`, or `undefined` if nothing changed.
+   * Updates the client's topic filters from the `subscriptions` of its persistent session. Returns the stream
+   * position of the earliest change not seen before, or `undefined` if nothing changed. That position may
+   * equal the one of the previous change, `#changedAt`.
    */
   #noteChanges(subscriptions: Session["subscriptions"]): number | undefined {
     const above = (position: number): FilterSet =>

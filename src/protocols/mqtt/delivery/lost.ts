@@ -6,14 +6,16 @@ import type { DeliveryOptions } from "./context.js";
 
 /** Counts and logs the messages that retention removed before a connected client received them. */
 export function reportGap({ context, clientId }: DeliveryOptions, after: number, resumedAt: number): void {
-  // This count is an upper bound, because positions also cover topics to which the client does not subscribe.
+  // This overestimates the messages that the client missed. Stream positions number the messages of all
+  // topics, including those to which it does not subscribe.
   context.metrics.dropped("trimmed", resumedAt - after);
   context.logger.warn({ clientId, after, resumedAt }, "a subscriber missed messages that retention dropped");
 }
 
 /**
- * Returns the number of QoS 1 and 2 messages that the session lost to retention, or 0 for none. This is an
- * upper bound, because positions cover all topics. Must be called before the session is resumed.
+ * Returns an upper bound on the QoS 1 and 2 messages that retention removed before the session received them,
+ * or 0 if it lost none. The count includes other topics' messages in the lost range. Call this before the
+ * session is resumed.
  */
 export function lostMessages(
   messages: Pick<NodeBroker["messages"], "trimmedThrough">,
@@ -31,8 +33,8 @@ export function lostMessages(
 }
 
 /**
- * Yields each history replay that the client has started to receive: the position above which its messages
- * are undelivered, and its subscriptions.
+ * Yields the replays of past messages that the session requested and has partly received. Each item holds the
+ * stream position that the replay has reached, and the subscriptions being replayed.
  */
 function* startedReplays({ passes }: Session): Iterable<[above: number, subscriptions: readonly Filter[]]> {
   for (const { historyAfter, through, inflightThrough, subscriptions } of passes) {
@@ -42,8 +44,8 @@ function* startedReplays({ passes }: Session): Iterable<[above: number, subscrip
 }
 
 /**
- * Returns the session's non-shared QoS 1 and 2 subscriptions, grouped by the position above which their
- * messages are undelivered.
+ * Groups the session's non-shared QoS 1 and 2 subscriptions by the stream position from which their delivery
+ * will continue.
  */
 function byStart({ subscriptions, live }: Session): ReadonlyMap<number, readonly Filter[]> {
   const groups = new Map<number, Filter[]>();

@@ -1,7 +1,9 @@
 /**
- * Writes packets to one client's socket, in the order in which they were added. A packet is queued here only
- * while it waits for a commit, or if it is an additional copy of a message and the send window or socket is
- * full. All other messages wait in their source.
+ * Writes outgoing packets to one MQTT client's socket, in order. Messages normally reach this file only when
+ * they can be sent. A packet is queued here in two cases:
+ *
+ * - It must wait for a Raft commit.
+ * - It is an extra copy of a message for another matching subscription, and flow control blocks it.
  */
 import { limits } from "../../../base/limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
@@ -32,7 +34,10 @@ export interface Packet {
   readonly head: Buffer;
   readonly payload: Uint8Array;
   readonly length: number;
-  /** The message's expiry time if the packet has to be queued, and otherwise 0. */
+  /**
+   * When the message expires, so that the packet can be dropped if it waits too long. It is 0 if the message
+   * never expires or the packet does not have to be queued.
+   */
   readonly expiresAtMs: number;
 }
 
@@ -40,7 +45,10 @@ interface Queued {
   readonly packet: Packet;
   /** The packet identifier, or 0 at QoS 0. */
   readonly packetId: number;
-  /** The sequence number of the progress report that must be committed before this packet is sent. */
+  /**
+   * The commit that this packet must wait for. A connection numbers the delivery progress reports that it
+   * submits to the cluster, and this is one of those numbers.
+   */
   readonly report: number;
   /**
    * Whether the payload counts towards the node's buffer limit, because the packet could not be sent
@@ -154,8 +162,8 @@ export class Outbox {
   }
 
   /**
-   * Holds all packets added from now on until the progress report with the sequence number `report` is
-   * committed.
+   * Makes all packets added from now on wait until the cluster has committed this client's delivery progress.
+   * `report` is the sequence number of the progress report to wait for.
    */
   holdFor(report: number): void {
     this.#awaitedReport = report;
@@ -261,9 +269,9 @@ export class Outbox {
   }
 
   /**
-   * Reserves the packet identifiers of a batch's QoS 1 and 2 packets, starting at `ids[first]` and stopping
-   * before the message at index `end`. Returns the index in `ids` of the first identifier that was not
-   * reserved.
+   * Marks the QoS 1 and 2 packets of a pre-encoded batch as in flight for this client, starting at
+   * `ids[first]`. It stops at the message with index `end`, at a flow control limit, or at a packet
+   * identifier in use. Returns the index in `ids` at which it stopped.
    */
   #openShared({ ends, indexes, ids, positions, qos }: EncodedPublishes, first: number, end: number): number {
     if (first === indexes.length) return first;

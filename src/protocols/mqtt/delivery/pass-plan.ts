@@ -8,11 +8,15 @@ import type { FilterSet } from "../../../topics/filter-set.js";
  */
 export class PassPlan {
   readonly #filters: FilterSet;
-  /** The topic of each message, or `null` for a message that was deleted before the list was built. */
+  /**
+   * The topic of each retained message to send. An entry is `null` for a QoS 2 message that had already been
+   * deleted when this list was built.
+   */
   readonly #topics: (string | null)[] = [];
   readonly #positions: Float64Array;
   /**
-   * A flag for each message: 1 if it was published at QoS 2, unless No Local prevents delivery at that QoS.
+   * For each retained message in the list, 1 if it might be delivered at QoS 2. That means that it was
+   * published at QoS 2, and the subscription's No Local option does not rule this out.
    */
   readonly #mayBeQos2: Uint8Array;
 

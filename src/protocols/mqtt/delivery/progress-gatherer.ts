@@ -17,7 +17,10 @@ export interface ProgressReporter {
    * empty, `progressApplied` is not called.
    */
   takeProgress(): readonly SessionProgress[];
-  /** Called when the last progress report has been committed and applied on this node. */
+  /**
+   * Called when the acknowledgements that `takeProgress` last returned have been committed, and applied on
+   * this node.
+   */
   progressApplied(): void;
 }
 
@@ -36,31 +39,37 @@ const RETRY_MS = 200;
 const UNDER_WAY_MAX = 4;
 
 /**
- * The soft limits on the entries and positions in one `progress` command, which is applied without yielding.
- * A single client's report may exceed them.
+ * Size limits for one `progress` command, which commits many clients' acknowledgements and blocks the event
+ * loop while it is applied. They count its per-session entries and the message positions in them. One
+ * client's acknowledgements are never split, so they may exceed the limits.
  */
 const ENTRIES_MAX = 1_024;
 const POSITIONS_MAX = 16_384;
 
 /**
- * The number of idle sessions that report their cursor in each step, which covers 20,000 sessions in about a
- * minute. The rate is limited because each step costs a commit, and each report adds a record to a
- * checkpoint.
+ * How many idle sessions have their stream position committed every `SWEEP_STEP_MS`. This covers 20,000
+ * sessions in about a minute. The rate is limited because each batch costs a commit, and each updated session
+ * must be written to the next checkpoint.
  */
 const SWEEP_STEP = 64;
 const SWEEP_STEP_MS = 200;
 
 export class ProgressGatherer {
   readonly #options: ProgressGathererOptions;
-  /** Reporters whose cursor is reported periodically. */
+  /**
+   * The client connections whose position in the message stream is committed periodically, even while they
+   * receive nothing.
+   */
   readonly #members = new Set<ProgressReporter>();
   /**
-   * The reporters with uncommitted progress. `#urgent` is the subset whose client is blocked until the
-   * commit.
+   * The client connections that have delivery progress to submit to the cluster. `#urgent` holds those that
+   * cannot continue until it is committed, for example to send PUBREL.
    */
   #waiting = new Set<ProgressReporter>();
   #urgent = new Set<ProgressReporter>();
-  /** Reporters with a report in flight. */
+  /**
+   * The client connections whose delivery progress has been submitted to the cluster and awaits its commit.
+   */
   #reporting = new Set<ProgressReporter>();
   #commands = 0;
   #cancelSoon: Cancel | null = null;
@@ -72,13 +81,19 @@ export class ProgressGatherer {
     this.#options = options;
   }
 
-  /** Registers a reporter, so that its cursor is reported periodically even if its session is idle. */
+  /**
+   * Registers a client connection, so that its position in the message stream is committed periodically, even
+   * while it receives nothing.
+   */
   join(reporter: ProgressReporter): void {
     this.#members.add(reporter);
     this.#cancelSweep ??= this.#options.clock.after(limits.cursorPeriodMs, () => this.#sweep());
   }
 
-  /** Submits the last progress of a closed connection at once. The reporter is not called again. */
+  /**
+   * Unregisters a client connection that has closed, and submits its uncommitted acknowledgements to the
+   * cluster at once. `reporter` is not called again.
+   */
   leave(reporter: ProgressReporter): void {
     const entries = reporter.takeProgress();
     this.#members.delete(reporter);
@@ -93,8 +108,8 @@ export class ProgressGatherer {
   }
 
   /**
-   * Schedules a progress report for the end of the event loop turn. Used when the client is blocked until the
-   * commit.
+   * Submits a client's delivery progress to the cluster at the end of this event loop turn. Use it when the
+   * client cannot continue until the commit, as between PUBREC and PUBREL.
    */
   soon(reporter: ProgressReporter): void {
     this.#waiting.add(reporter);
@@ -146,7 +161,8 @@ export class ProgressGatherer {
     if (this.#reporting.size === 0) this.#reporting = new Set();
     for (const reporter of waiting) {
       if (this.#reporting.has(reporter) || this.#commands === UNDER_WAY_MAX) {
-        // Keep the reporter queued until one of the commands in flight completes.
+        // This client's previous `progress` command is still uncommitted, or too many such commands are. Keep
+        // the client queued until one of them completes.
         this.#waiting.add(reporter);
         continue;
       }
@@ -175,7 +191,9 @@ export class ProgressGatherer {
   }
 }
 
-/** Accumulates the entries of one `progress` command. */
+/**
+ * Collects the acknowledgements of many clients, so that they are committed in a single `progress` command.
+ */
 class Gathered {
   reporters: ProgressReporter[] = [];
   entries: SessionProgress[] = [];

@@ -1,11 +1,13 @@
 /**
- * Records a client's acknowledgements in the replicated state. A `Reporter` serves one connection. A
- * `SourceProgress` tracks one message source of the session: what earlier connections completed, and what
- * remains to be reported. It uses three positions:
+ * Records a client's acknowledgements in the replicated state, so that any node can resume its session. Each
+ * connection has one `Reporter`, which submits them.
  *
- * - `cursor`: the source has offered every message up to this position for sending.
- * - `sentThrough`: messages up to this position may have been sent to the client.
- * - `committed`: the replicated state records every message up to this position as completed or in flight.
+ * Acknowledgements are tracked separately for the ordinary subscriptions, for each shared subscription, and
+ * for each SUBSCRIBE's retained messages. Each of these has a `SourceProgress` with three stream positions:
+ *
+ * - `cursor`: every message up to here has been handed over for sending.
+ * - `sentThrough`: messages up to here may have been sent to the client.
+ * - `committed`: the replicated state records every message up to here as acknowledged or in flight.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -18,20 +20,27 @@ import type { ProgressReporter } from "./progress-gatherer.js";
 import { SharedSubscriptionWindows } from "./shared-subscription-windows.js";
 
 /**
- * Describes a message source that is read in position order: the live stream, or the retained messages for
- * one SUBSCRIBE. Shared subscriptions are not read in this way.
+ * Describes a sequence of messages that a client receives in publish order. It is either the messages of its
+ * ordinary subscriptions, or the retained messages for one SUBSCRIBE. Shared subscriptions have no such
+ * order.
  */
 export interface OrderedSource {
-  /** The delivery progress that was committed when the connection started. */
+  /**
+   * Which messages the client had already acknowledged when it connected, according to the replicated state.
+   */
   readonly state: DeliveryState;
   readonly cursor: () => number;
-  /** The last position that this source covers. It is Infinity for the live stream. */
+  /**
+   * The highest stream position to deliver. For retained messages, it is the newest position at the time of
+   * the SUBSCRIBE. For ordinary subscriptions, it is Infinity.
+   */
   readonly end: number;
   /** The position up to which earlier connections may have sent messages. */
   readonly resendsThrough: number;
   /**
-   * The position up to which QoS 0 messages are skipped. Skipped messages above `offlineAbove` were not sent
-   * on an earlier connection either, so they count as dropped.
+   * QoS 0 messages up to this stream position are not sent, because they predate the client's current
+   * connection. Those after `offlineAbove` were not sent on an earlier connection either, so the metrics
+   * count them as dropped.
    */
   readonly quietThrough: number;
   readonly offlineAbove: number;
@@ -40,9 +49,9 @@ export interface OrderedSource {
 type Connection = { readonly number: number; readonly epoch: number };
 
 /**
- * The fraction of `limits.unsettledMax` that may be completed out of order, after a message that is still
- * unacknowledged. Beyond it, the replicated state stores the in-flight messages instead of listing the
- * completed ones.
+ * Limits the out-of-order acknowledgements that the cluster stores for a session, as a fraction of
+ * `limits.unsettledMax`. They pile up while one old message stays unacknowledged. Above the limit, the
+ * cluster stores the unacknowledged messages instead.
  */
 const DONE_ABOVE_RATIO = 1 / 16;
 
@@ -52,19 +61,24 @@ const DONE_ABOVE_RATIO = 1 / 16;
  * committed.
  */
 export class Reporter implements ProgressReporter {
-  /** Whether progress reports may include the table of in-flight messages. */
+  /**
+   * Whether this session may save its in-flight messages and their packet identifiers to the replicated
+   * state. Older releases do not support that.
+   */
   hasInflightTable = false;
   readonly #options: DeliveryOptions;
   readonly #outbox: Outbox;
   readonly #delivery: Pump;
   /**
-   * The delivery progress of each message source, keyed by source number. The map is created on first use.
+   * The client's acknowledgement trackers: one for its ordinary subscriptions, one per shared subscription,
+   * and one per SUBSCRIBE with retained messages. The key is the tracker's `source`. The map is created on
+   * first use.
    */
   #progress: Map<number, SourceProgress> | null = null;
   #sharedWindows: SharedSubscriptionWindows | null = null;
   /**
-   * The packet identifiers whose acknowledgement is not committed yet, in order of acknowledgement. The last
-   * report covers the first `#reportedIds` of them.
+   * The packet identifiers whose acknowledgement is not committed yet, in order of acknowledgement. The first
+   * `#reportedIds` of them have already been submitted to the cluster.
    */
   readonly #uncommitted: number[] = [];
   #reportedIds = 0;
@@ -103,8 +117,8 @@ export class Reporter implements ProgressReporter {
     const { table } = this.#outbox;
     const { session } = this.#options;
     const source = table.sourceAt(slot);
-    // Skip the report for a non-persistent session's live messages. The replicated state tracks only the
-    // shared subscriptions of such a session.
+    // Commit the acknowledgement only for a persistent session or a shared subscription. The cluster does not
+    // track other deliveries.
     if (session.isPersistent || source !== LIVE) {
       if (this.progressOf(source).done(table.positionAt(slot))) this.soon();
       else if (this.#uncommitted.length === 0) this.later();
@@ -132,29 +146,43 @@ export class Reporter implements ProgressReporter {
   }
 
   /**
-   * Returns the delivery progress of a message source. For a shared subscription, it is created on demand.
+   * Returns the acknowledgement tracker for `source`, a number that identifies the client's ordinary
+   * subscriptions, one shared subscription, or one SUBSCRIBE's retained messages. A shared subscription's
+   * tracker is created on demand.
    */
   progressOf(source: number): SourceProgress {
     return this.#progress?.get(source) ?? this.track(new SourceProgress(source, null, this.sharedWindows));
   }
 
-  /** Schedules an urgent progress report, because the client is blocked until it is committed. */
+  /**
+   * Submits this client's delivery progress to the cluster at the end of the event loop turn. Use it when the
+   * client cannot continue until the commit.
+   */
   soon(): void {
     this.#options.context.progress.soon(this);
   }
 
-  /** Schedules a progress report that is not urgent, and can be batched with others. */
+  /**
+   * Submits this client's delivery progress to the cluster after a short delay, in one batch with that of
+   * other clients.
+   */
   later(): void {
     this.#options.context.progress.later(this);
   }
 
-  /** Holds new outgoing packets until the next progress report is committed. */
+  /**
+   * Submits this client's delivery progress to the cluster, and makes new outgoing packets wait until it is
+   * committed.
+   */
   holdUntilCommit(): void {
     this.#outbox.holdFor(this.#reports + 1);
     this.soon();
   }
 
-  /** Submits the remaining progress immediately, because the connection is closing. */
+  /**
+   * Submits the client's uncommitted acknowledgements to the cluster immediately, because its connection is
+   * closing.
+   */
   close(): void {
     this.#sharedWindows?.close();
     this.#options.context.progress.leave(this);
@@ -179,8 +207,8 @@ export class Reporter implements ProgressReporter {
   }
 
   progressApplied(): void {
-    // Stop if this connection no longer owns the session, because the state machine has then ignored its
-    // report.
+    // Stop if the session has ended or another connection has taken it over. The state machine has then
+    // ignored the acknowledgements that this connection submitted.
     if (currentSession(this.#options) === undefined) return;
     const { table } = this.#outbox;
     for (const progress of this.#progress?.values() ?? []) progress.commit();
@@ -203,44 +231,54 @@ export class Reporter implements ProgressReporter {
 
 export class SourceProgress {
   readonly source: number;
-  /** The position of the last message that this connection sent. It is set only for the live stream. */
+  /**
+   * The stream position of the last message sent on this connection. It stays 0 if this object tracks
+   * retained messages or a shared subscription.
+   */
   sentThrough = 0;
-  /** The cursor and bounds of the message source, or `null` for a shared subscription. */
+  /**
+   * The range of stream positions to deliver, and how far sending has got. It is `null` for a shared
+   * subscription, whose messages are assigned to the client one by one.
+   */
   readonly #ordered: OrderedSource | null;
-  /** The client's shared-subscription windows, or `null` if this source is not a shared subscription. */
+  /**
+   * The limits on how many messages each shared subscription may assign to this client. It is `null` unless
+   * this object tracks a shared subscription.
+   */
   readonly #windows: SharedSubscriptionWindows | null;
   /**
-   * The position up to which earlier connections completed all messages, except those in `#toResend`.
-   * `#doneAbove` lists the completed positions above it.
+   * Messages up to this stream position were acknowledged on earlier connections, and are not sent again
+   * unless they are in `#toResend`. `#doneAbove` holds the positions of later messages that were acknowledged
+   * out of order.
    */
   readonly #doneThrough: number;
   readonly #doneAbove: ReadonlySet<number> | null;
   readonly #newAbove: number;
   #toResend: Map<number, OpenExchange[]> | null = null;
   /**
-   * The number of messages that may still be retransmissions, given how many an earlier connection can have
-   * had in flight. `sentThrough` alone is no useful bound, because a node failure sets it to the newest
-   * position.
+   * How many more messages to treat as possible retransmissions after a reconnect. It counts down from the
+   * most that a connection can have in flight. The session's last sent position is not enough to tell,
+   * because a node failure sets it to the newest message.
    */
   #resendsLeft = limits.unsettledMax;
   /**
-   * The positions to report as received (PUBREC) and as completed. Each stays in its list until its report is
-   * committed.
+   * The stream positions of the messages whose PUBREC is not committed yet. `#done` does the same for PUBACK,
+   * PUBCOMP and skipped messages.
    */
   readonly #received: number[] = [];
   readonly #done: number[] = [];
   #persistsAsked = 0;
   /**
-   * The position up to which all messages are completed. This field and the next three mirror the replicated
-   * state.
+   * The stream position up to which the client has acknowledged every message. This field and the next three
+   * are local copies of what the cluster has committed.
    */
   #through: number;
   #inflightThrough: number;
   #hasPersisted = false;
   #doneInState: readonly number[];
   /**
-   * The last progress report while it is uncommitted, with the number of pending items of each kind that it
-   * covers.
+   * The delivery progress that was submitted to the cluster and awaits its commit, or `null`. The counts say
+   * how much of `#received`, `#done` and `#persistsAsked` to clear after the commit.
    */
   #reported: { entry: SessionProgress; received: number; done: number; persists: number } | null = null;
 
@@ -266,7 +304,8 @@ export class SourceProgress {
   }
 
   /**
-   * The position up to which messages may be retransmissions from an earlier connection, or 0 if none remain.
+   * Messages up to this stream position may have been sent on the client's previous connection, so they count
+   * as retransmissions. It is 0 once no retransmission can remain.
    */
   get resendsThrough(): number {
     return this.#resendsLeft > 0 ? (this.#ordered?.resendsThrough ?? 0) : 0;
@@ -277,16 +316,17 @@ export class SourceProgress {
   }
 
   /**
-   * Whether the number of individually recorded completed positions has reached its limit. The condition can
-   * persist only for a session without an in-flight table.
+   * Whether the cluster cannot store any more out-of-order acknowledgements for this client, so that new QoS
+   * 1 and 2 messages must wait. This is only temporary for a session that can store its in-flight messages
+   * instead.
    */
   get isFull(): boolean {
     return this.#doneInState.length + this.#done.length >= limits.unsettledMax;
   }
 
   /**
-   * Returns whether all QoS 1 and 2 messages above `position` are new, so that no earlier connection sent or
-   * completed any of them.
+   * Returns true if no QoS 1 or 2 message after the stream position `position` was sent or acknowledged on
+   * one of the client's earlier connections.
    */
   isNewAbove(position: number): boolean {
     return position >= this.#newAbove;
@@ -304,14 +344,17 @@ export class SourceProgress {
     return position <= (this.#ordered?.quietThrough ?? 0);
   }
 
-  /** Counts the sending of a message that an earlier connection may already have had in flight. */
+  /**
+   * Records that one possible retransmission was sent after a reconnect. Once as many were sent as a
+   * connection can have in flight, all further messages count as new.
+   */
   sentAgain(): void {
     this.#resendsLeft -= 1;
   }
 
   /**
-   * Restores an exchange that an earlier connection recorded in the in-flight table. Its PUBLISH will be
-   * retransmitted unless PUBREC was received.
+   * Takes over a QoS 1 or 2 delivery that was in flight when the client's previous connection closed. Its
+   * PUBLISH will be retransmitted unless PUBREC was received.
    */
   inherit(exchange: OpenExchange): void {
     this.#hasPersisted = true;
@@ -321,8 +364,9 @@ export class SourceProgress {
   }
 
   /**
-   * Returns the exchanges from an earlier connection for which the message at `position` must still be
-   * retransmitted.
+   * Returns the unacknowledged deliveries of the message at `position` that are left from an earlier
+   * connection and still need retransmitting. There can be several if the message matched several
+   * subscriptions.
    */
   persistedAt(position: number): readonly OpenExchange[] | undefined {
     return this.#toResend?.get(position);
@@ -333,8 +377,8 @@ export class SourceProgress {
   }
 
   /**
-   * Removes and returns the exchanges from an earlier connection that the cursor passed without a
-   * retransmission, which means that their messages no longer exist.
+   * Removes and returns the pending retransmissions whose messages no longer exist. A message is known to be
+   * gone once sending has moved past its stream position without finding it.
    */
   takeOrphans(): readonly OpenExchange[] {
     if (this.#toResend === null || this.#ordered === null) return [];
@@ -350,8 +394,8 @@ export class SourceProgress {
   }
 
   /**
-   * Records that the message at `position` was completed or will never be sent. Returns true if enough
-   * completions have accumulated to report them immediately.
+   * Records that the message at `position` was fully acknowledged or will never be sent. Returns true if so
+   * many such messages have accumulated that they should be submitted to the cluster now.
    */
   done(position: number): boolean {
     const count = this.#done.push(position);
@@ -359,16 +403,16 @@ export class SourceProgress {
   }
 
   /**
-   * Makes the next progress report record the open exchanges up to the cursor in the replicated in-flight
-   * table.
+   * Requests that the client's in-flight messages and their packet identifiers be saved to the replicated
+   * state, the next time its acknowledgements are submitted.
    */
   persist(): void {
     this.#persistsAsked += 1;
   }
 
   /**
-   * Returns a report of all uncommitted progress, or `null` if there is none. `open` lists this source's open
-   * exchanges.
+   * Builds the update that tells the cluster which messages the client has acknowledged since the last
+   * commit. Returns `null` if there is nothing new. `open` lists the deliveries that are still in flight.
    */
   report(
     { number, epoch }: Connection,
@@ -386,7 +430,7 @@ export class SourceProgress {
     const done = this.#done.filter(isAbove);
     let entry: SessionProgress = { session: number, epoch, source, through, sentThrough, received, done };
     if (this.#persistsAsked > 0 || (this.#hasPersisted && this.#touchesInflight(inflightThrough))) {
-      // Record only the QoS 2 exchanges of a shared subscription, because its QoS 1 messages are reassigned
+      // For a shared subscription, save only the in-flight QoS 2 messages. Its QoS 1 messages are reassigned
       // when the connection closes.
       const exchanges = open.filter(({ position, qos }) =>
         this.#ordered === null ? qos === 2 : position <= inflightThrough,
@@ -405,7 +449,10 @@ export class SourceProgress {
     return entry;
   }
 
-  /** Updates the local state after the last progress report was committed. */
+  /**
+   * Called when the cluster has committed the acknowledgements that `report` last returned. Removes them from
+   * the pending lists, and advances the committed positions.
+   */
   commit(): void {
     if (this.#reported === null) return;
     const { entry, received, done, persists } = this.#reported;
@@ -423,7 +470,8 @@ export class SourceProgress {
   }
 
   /**
-   * Whether this source has nothing left to report, provided that none of its messages is still in flight.
+   * Whether all acknowledgements tracked here are committed and no further message is expected. This tracker
+   * can then be discarded, unless one of its messages is still in flight.
    */
   get isOver(): boolean {
     return !this.#hasUnreported && this.#through >= (this.#ordered?.end ?? 0);

@@ -30,8 +30,9 @@ export interface EncodedPublishes {
   readonly ids: readonly number[];
   readonly qos: readonly number[];
   /**
-   * Whether a message must be sent once for each matching Subscription Identifier. If so, this encoding
-   * cannot be used.
+   * Whether some message in the batch needs several PUBLISH packets, one per matching Subscription
+   * Identifier. These bytes hold only one packet per message, so the batch must then be sent message by
+   * message.
    */
   readonly hasCopies: boolean;
   /**

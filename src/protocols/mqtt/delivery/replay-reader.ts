@@ -1,6 +1,6 @@
 /**
- * Reads the stored messages for a SUBSCRIBE that requested history. The reader is an ordinary lagging
- * subscriber, so live traffic has priority, and a slow client costs only a cursor.
+ * Reads past messages from the store for a SUBSCRIBE that asked for them. It subscribes like any client that
+ * has fallen behind. New messages therefore have priority, and nothing is buffered for a slow client.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
@@ -11,17 +11,22 @@ import type { Outbox } from "./outbox.js";
 
 export interface ReplayRange {
   readonly filters: FilterSet;
-  /** The position after which reading starts. It must be less than `through`. */
+  /**
+   * The replay starts with the first message after this stream position. It must be less than `through`, the
+   * position at which the replay ends.
+   */
   readonly after: number;
   readonly through: number;
   /**
-   * Whether the client has already received part of this history. Messages that retention removed before the
-   * replay started are not reported as lost.
+   * Whether the client has already received part of this replay of past messages. If not, messages that
+   * retention has removed from the start of the range are not reported as lost.
    */
   readonly isBegun: boolean;
   /** Tries to send a message to the client. Returns false if the message has to wait. */
   readonly offer: (message: StoredMessage) => boolean;
-  /** Called after each read step, when the reader's cursor may have advanced. */
+  /**
+   * Called each time the replay has read more past messages, so that its owner can check how far it has got.
+   */
   readonly moved: () => void;
 }
 
@@ -50,7 +55,10 @@ export class ReplayReader implements SubscriberSink {
     this.#running = options.context.broker.subscribe({ after, filters, changes, sink: this });
   }
 
-  /** The position up to which all stored messages were accepted for sending. */
+  /**
+   * The stream position that the replay has reached. Every matching message up to it has been sent, queued or
+   * skipped.
+   */
   get cursor(): number {
     return this.#running.cursor;
   }
@@ -90,8 +98,8 @@ export class ReplayReader implements SubscriberSink {
   }
 
   /**
-   * Does nothing, and is never called. If the topic is deleted, the subscription instead applies its
-   * scheduled change to an empty filter set, which ends the replay.
+   * Required by `SubscriberSink`, but never called for a replay. A replay's subscription is scheduled to
+   * switch to an empty filter set at its end, and deleting the topic just triggers that switch.
    */
   topicDeleted(): void {}
 

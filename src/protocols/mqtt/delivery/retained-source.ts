@@ -35,7 +35,10 @@ export interface RequestedHistory {
   readonly subscriptions: readonly SubscriptionOptions[];
 }
 
-/** The part of `Delivery` that the retained source calls. */
+/**
+ * The callbacks with which the sender of a client's retained messages tells `MqttDelivery` that more messages
+ * may be ready to send.
+ */
 export interface RetainedOwner extends Pump {
   sourceMoved(): void;
 }
@@ -50,7 +53,7 @@ interface Pass {
   readonly progress: SourceProgress | null;
   /** The list of retained messages to send, or `null` until sending starts. */
   plan: PassPlan | null;
-  /** The index in `plan` of the next message to send. */
+  /** The index of the next message to send in `plan`, the list of retained messages for this SUBSCRIBE. */
   next: number;
   cursor: number;
 }
@@ -67,13 +70,16 @@ const STEPS_MIN = limits.inflightMax;
  */
 const PASSES_MAX = 64;
 /**
- * The memory that a client's pending requests for retained messages may use when the node is out of memory.
- * Above this size, another request fails.
+ * The memory that one client may always use for SUBSCRIBE packets whose retained messages are still unsent.
+ * Above it, a further request for retained messages fails if the node is out of memory.
  */
 const FEW_PASS_BYTES = 64 * 1024;
 
 export class RetainedSource {
-  /** The number of messages that this source has sent or skipped. */
+  /**
+   * Counts the retained and replayed messages that were sent or skipped for this client. Its shared
+   * subscriptions watch this count to take turns with them.
+   */
   turns = 0;
   readonly #options: DeliveryOptions;
   readonly #sender: Sender;
@@ -83,7 +89,7 @@ export class RetainedSource {
    * The number that identifies this client as the publisher of a retained message, for the No Local option.
    */
   readonly #clientNumber: number;
-  /** The pending passes over retained messages, one per SUBSCRIBE, oldest first. */
+  /** One entry for each SUBSCRIBE whose retained or past messages are not all sent yet, oldest first. */
   #passes: Pass[] = [];
   #passBytes = 0;
   #isClosed = false;
@@ -112,16 +118,18 @@ export class RetainedSource {
   }
 
   /**
-   * Whether the oldest pending SUBSCRIBE requested history. Its replay waits for the backlog of earlier
-   * subscriptions, which would otherwise deliver old messages after newer ones.
+   * Whether the next SUBSCRIBE to be served asked for a replay of past messages. The replay waits until the
+   * client has received the backlog of its earlier subscriptions. That backlog would otherwise deliver old
+   * messages after newer ones.
    */
   get isHistoryNext(): boolean {
     return (this.#passes[0]?.history ?? null) !== null;
   }
 
   /**
-   * Whether a persistent session has reached a history replay whose end is not committed. If so, no earlier
-   * connection can have sent any message that follows the replay.
+   * Whether a persistent session is in a replay of past messages that the cluster has not recorded as
+   * finished. Later messages always wait for that record, so none of them can have been sent on an earlier
+   * connection.
    */
   get isInUncommittedReplay(): boolean {
     const pass = this.#passes[0];
@@ -130,7 +138,8 @@ export class RetainedSource {
   }
 
   /**
-   * Whether history messages are being read from memory or the store. If so, `sourceMoved` will be called.
+   * Whether past messages that the client asked for are being loaded from memory or disk. If so,
+   * `RetainedOwner.sourceMoved` is called when the load has advanced.
    */
   get isAboutToSend(): boolean {
     return this.#reader?.isBlocked === false;
@@ -179,8 +188,8 @@ export class RetainedSource {
         pass,
         pass.history?.subscriptions.filter(({ filter }) => names.has(filter)),
       );
-      // Keep the first pass even if it has no subscriptions left, because building its message list may be
-      // scheduled already. `pump` removes it later.
+      // Drop the queued replays that have no subscriptions left, except the first in the queue. Work on that
+      // one may already be scheduled, so `pump` removes it later.
       const stays = index === 0 || pass.history?.subscriptions.length !== 0;
       if (!stays) this.#count(-bytesOf(pass));
       return stays;
@@ -188,8 +197,9 @@ export class RetainedSource {
   }
 
   /**
-   * Updates the queue from a persistent session's replicated passes over retained messages. If `isResumed` is
-   * true, an earlier connection may have sent any message of a pass, unless that pass replays history.
+   * Queues the retained messages that a persistent session still has to receive. `passes` comes from the
+   * replicated state, and has one entry per unfinished SUBSCRIBE. Set `isResumed` after a reconnect: the
+   * messages then count as possible retransmissions, unless their SUBSCRIBE also asked for history.
    */
   add(passes: readonly RetainedPass[], isResumed: boolean): void {
     for (const pass of this.#passes) {
@@ -224,8 +234,8 @@ export class RetainedSource {
   }
 
   /**
-   * Sends retained messages until one has to wait. For a SUBSCRIBE made after the position `asOfMax`, only
-   * messages that are already in the in-flight table are sent.
+   * Sends retained messages to the client until one has to wait. A SUBSCRIBE made after the stream position
+   * `asOfMax` is not served yet, except to retransmit messages that the cluster has saved as in flight.
    */
   pump(asOfMax: number): void {
     const { scheduler } = this.#options.context.clock;
@@ -267,7 +277,10 @@ export class RetainedSource {
     };
   }
 
-  /** Restricts a history replay to the remaining `subscriptions`. The replay continues from its cursor. */
+  /**
+   * Narrows a replay of past messages to `subscriptions`, after the client has unsubscribed from the others.
+   * The replay continues where it was.
+   */
   #limitHistory(pass: Pass, subscriptions: readonly SubscriptionOptions[] = []): void {
     if (pass.history === null || subscriptions.length === pass.history.subscriptions.length) return;
     if (pass.plan !== null) this.#releasePlan();
@@ -277,8 +290,8 @@ export class RetainedSource {
   }
 
   /**
-   * Advances a pass over retained messages by one message, or finishes it. Returns false if the pass has to
-   * wait.
+   * Sends the next retained or past message for one SUBSCRIBE (`pass`), or removes the SUBSCRIBE from the
+   * queue if none is left. Returns false if sending has to wait.
    */
   #step(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
     if (pass.history !== null && this.#isStoredNext(pass, plan)) {
@@ -291,7 +304,10 @@ export class RetainedSource {
     return true;
   }
 
-  /** Returns the position up to which the pass has no history messages left to send. */
+  /**
+   * Returns the stream position that a SUBSCRIBE's replay of past messages has reached. If there is nothing
+   * to replay, it returns the end position, `asOf`.
+   */
   #storedThrough({ history, cursor, asOf }: Pass): number {
     if (history === null || history.subscriptions.length === 0) return asOf;
     return this.#reader?.cursor ?? Math.max(history.after, cursor);
@@ -319,10 +335,11 @@ export class RetainedSource {
   #offerStored(pass: Pass, plan: PassPlan, message: StoredMessage, filters: FilterSet): boolean {
     const { position, topic, publisher } = message;
     const planned = pass.next < plan.size ? plan.positionAt(pass.next) : Number.POSITIVE_INFINITY;
-    // Wait until `pump` has sent an older retained message that is no longer in the stored history.
+    // An older retained message must be sent before this replayed one. It is no longer in the topic's stored
+    // history, so the replay waits for `pump` to send it.
     if (planned < position) return false;
-    // Advance the cursor before sending. This ends an earlier connection's exchanges for deleted messages,
-    // whose packet identifiers this message may be waiting for.
+    // Mark all earlier positions as handled before trying to send. This cancels pending retransmissions of
+    // deleted messages, which frees packet identifiers that this message may need.
     pass.cursor = position - 1;
     const isRetained = planned === position;
     const match = filters.knownMatchOf(topic.name, publisher);
@@ -369,8 +386,9 @@ export class RetainedSource {
   #next({ next, filters }: Pass, plan: PassPlan): Pick<DeliveryOffer, "message" | "match"> {
     const topic = plan.topicAt(next);
     const message = topic === null ? undefined : this.#lookUp(topic);
-    // Skip a retained message that was deleted or replaced; a replacement is delivered live. At most a PUBREL
-    // is still pending for the old message.
+    // Skip a retained message that was deleted or replaced since the SUBSCRIBE. A replacement reaches the
+    // client as a normal publish. The old message's QoS is still returned, because at QoS 2 the client may be
+    // waiting for its PUBREL.
     if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasQos2(next) ? 2 : 0);
     const match = filters.knownMatchOf(message.topic.name, message.publisher);
     if (match === null) return nothingAt(0);
@@ -387,8 +405,9 @@ export class RetainedSource {
     this.#passes = this.#passes.slice(1);
     if (pass.progress === null) return;
     const { exchanges } = this.#sender;
-    // Commit the end of the replay before sending later messages. Another node may store more history, and
-    // would send it with the packet identifiers that those later messages get here.
+    // Commit that the replay of past messages has ended, before sending anything newer. After a reconnect, a
+    // node that stores more history would otherwise continue the replay, with packet identifiers that the
+    // newer messages already use.
     if (pass.history !== null && pass.progress.committed < pass.asOf) exchanges.persist(pass.progress);
     else exchanges.reporter.later();
   }
@@ -406,7 +425,8 @@ export class RetainedSource {
       const plan = this.#planOf(pass);
       this.#release = this.#options.context.broker.memory.reserveList(plan.size);
       if (this.#release === null) {
-        // Prevent `pump` from building the message list again while the connection closes.
+        // There is no memory for the list of retained messages, so the connection will close. Set this flag
+        // so that `pump` does not build the list again in the meantime.
         this.#isScheduled = true;
         this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
         return;
@@ -415,15 +435,16 @@ export class RetainedSource {
       if (!isAtOnce) this.#delivery.pump();
     };
     const { scheduler } = this.#options.context.clock;
-    // Yield first if there are many filters, because handling their SUBSCRIBE has already taken a long time.
+    // If the SUBSCRIBE had many filters, look up its retained messages in a later event loop turn. Handling
+    // the packet has already taken a long time.
     if (pass.filters.asked.length > STEPS_MIN) scheduler.later(make, this.#options.access.identity);
     else scheduler.run(make, this.#options.access.identity);
     isAtOnce = false;
   }
 
   /**
-   * Returns the list of retained messages that the pass still has to send. Exact filters are looked up
-   * directly, and all retained messages are searched only if a filter has a wildcard.
+   * Returns the retained messages that are still to be sent for one SUBSCRIBE, oldest first. Exact filters
+   * are looked up directly. All retained messages are searched only if a filter has a wildcard.
    */
   #planOf({ progress, filters, asOf, cursor }: Pass): PassPlan {
     const names = filters.filters.map(({ filter }) => filter);

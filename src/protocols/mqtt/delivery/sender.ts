@@ -17,12 +17,15 @@ import { deliveryQosOf } from "./publish-packet.js";
 
 /** A live, retained or shared-subscription message that its source offers to the `Sender` for delivery. */
 export interface DeliveryOffer {
-  /** The delivery progress of the message's source, or `null` if the replicated state does not track it. */
+  /**
+   * The tracker that commits this message's acknowledgement to the cluster, or `null` if the acknowledgement
+   * is not replicated.
+   */
   readonly progress: SourceProgress | null;
   readonly position: number;
   /**
-   * The message, or `null` if it was deleted or is no longer wanted. In that case, `match` has the QoS at
-   * which it would have been sent.
+   * The message to send, or `null` if it was deleted or the client no longer subscribes to it. For `null`,
+   * `match.qos` is the QoS at which it would have been sent.
    */
   readonly message: StoredMessage | null;
   readonly match: Match;
@@ -31,16 +34,19 @@ export interface DeliveryOffer {
   /** Whether an earlier connection may already have sent the message. */
   readonly again: boolean;
   /**
-   * How the message fits into the session's send order:
+   * Whether another node would send this message at the same point, if the client reconnected there:
    *
-   * - "canonical": a node that resumes the session would send it at the same point.
-   * - "noncanonical": such a node might send it at a different point.
-   * - "later": another source has to send first.
+   * - "canonical": it would.
+   * - "noncanonical": it might not, so a persistent session must commit the delivery before sending it.
+   * - "later": the message may not be sent yet, because others have to go first.
    */
   readonly order: "canonical" | "noncanonical" | "later";
 }
 
-/** The largest batch for which encoding each message per client costs less than copying a large payload. */
+/**
+ * A batch of up to this many messages is sent one by one if it contains a large payload. Encoding so few
+ * messages for each client is cheaper than copying that payload into a buffer for the whole batch.
+ */
 const FEW_MESSAGES = 16;
 
 export class Sender {
@@ -60,8 +66,9 @@ export class Sender {
   }
 
   /**
-   * Sends or skips a message. Returns false if the message has to wait, which also blocks its source. The
-   * packets are written by the outbox's next `flush`.
+   * Sends one message to the client, or skips it if it is expired, forbidden or already acknowledged. Returns
+   * false if the message has to wait; the caller must then hold back the messages after it too. The packets
+   * reach the socket at the next `Outbox.flush`.
    */
   offer(offer: DeliveryOffer): boolean {
     const { progress, position, message, match } = offer;
@@ -84,9 +91,9 @@ export class Sender {
   }
 
   /**
-   * Sends live messages on the fast path, using the packets that were encoded once for all subscribers. All
-   * messages must be in canonical order (see delivery.ts). Returns the number of messages sent; the caller
-   * passes the rest to `offer` one by one.
+   * Sends a batch on the fast path, using PUBLISH packets that were encoded once for all subscribers. Returns
+   * the number of messages sent; the caller passes the rest to `offer` one by one. Use it only for messages
+   * that any other node would send in the same order (see delivery.ts).
    */
   sendBatch(batch: DeliveryBatch, progress: SourceProgress | null): number {
     const { outbox } = this;
@@ -107,9 +114,9 @@ export class Sender {
     const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
-    // Retransmit only one copy if the matching subscriptions have the same Subscription Identifier, because
-    // an older release sent only one. An additional copy could use a packet identifier that the client still
-    // holds.
+    // If several subscriptions with the same Subscription Identifier match, retransmit the message only once.
+    // The original may have been sent by an older release, which sent only one copy. A second copy could take
+    // a packet identifier that the client still holds.
     const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
     const copies =
       mayBeSingle || (session.isPersistent && !exchanges.hasInflightTable) ? undefined : match.copies;
@@ -175,9 +182,9 @@ export class Sender {
   }
 
   /**
-   * Returns whether the client may read everything that `filters` match. This is false only for a backlog
-   * from before a permission was revoked, because subscriptions are restricted only from the revocation
-   * onwards.
+   * Returns whether the client has permission to read every topic that `filters` match. It can be false only
+   * after a permission was revoked, because the client's backlog is still read with the filters from before
+   * the revocation.
    */
   #mayRead(filters: FilterSet): boolean {
     const { permissions } = this.#options.access;
@@ -201,9 +208,9 @@ export class Sender {
 }
 
 /**
- * Returns whether a batch should be sent message by message. Encoding it as a batch would copy a large
- * payload once per filter set, and each device in a fleet usually has a filter of its own in addition to the
- * common one.
+ * Returns whether a batch is short and contains a large payload, so that it is better sent message by
+ * message. Batch encoding copies the payload once for each distinct set of subscriber filters. In a fleet,
+ * that is usually once per device, because each also subscribes to a topic of its own.
  */
 function isMostlyLarge(messages: readonly StoredMessage[]): boolean {
   return (

@@ -25,8 +25,8 @@ interface SharedSubscriptionState {
   terms: Terms;
   waiting: SharedItem[];
   /**
-   * The number of turns that the client's non-shared subscriptions had taken when this shared subscription
-   * moved to the end of the round-robin queue.
+   * How many times the client's non-shared subscriptions had sent messages when this shared subscription
+   * began to wait. Once that count has grown, it is this subscription's turn.
    */
   ownTurns: number;
   /** The next message to send, if it had to be read from disk. */
@@ -73,9 +73,9 @@ export class SharedSource {
   }
 
   /**
-   * Restores the session's assigned messages from the replicated state. Messages in the in-flight table are
-   * queued first, because they already have packet identifiers. Messages from an earlier `add` that the state
-   * does not record (QoS 0) are kept.
+   * Queues the shared-subscription messages that the replicated state lists for a reconnected session. Those
+   * saved as in flight go first, because they already have packet identifiers. QoS 0 messages that were
+   * queued before this call are kept, although the state does not list them.
    */
   resume(session: Session): void {
     const { shared } = session;
@@ -91,8 +91,9 @@ export class SharedSource {
   }
 
   /**
-   * Applies a change in the session's shared subscriptions. After UNSUBSCRIBE, waiting QoS 0 messages are
-   * dropped, and the others are returned for reassignment.
+   * Updates the client's shared subscriptions after SUBSCRIBE or UNSUBSCRIBE. If the client left one, its
+   * unsent QoS 0 messages are dropped. Its other unsent messages are handed back to the cluster for another
+   * subscriber.
    */
   changed(session: Session): void {
     const { reporter } = this.#sender.exchanges;
@@ -103,7 +104,8 @@ export class SharedSource {
     for (const source of this.#subscriptions.keys())
       if (!sources.has(source)) this.#subscriptions.delete(source);
     this.#windows.keepOnly(sources);
-    // Report the window size promptly, because a new subscriber is assigned only one message until then.
+    // Tell the cluster promptly how many shared-subscription messages this client can take. Until then, a new
+    // subscriber is assigned only one.
     if (this.#windows.areInForce && session.memberships.length > 0) reporter.soon();
   }
 
@@ -125,8 +127,9 @@ export class SharedSource {
   }
 
   /**
-   * Sends messages from the shared subscriptions that have been waiting since before the client's non-shared
-   * subscriptions last had a turn.
+   * Sends the messages of the shared subscriptions whose turn has come. A shared subscription's turn comes
+   * once the client's non-shared subscriptions have sent something while it waited. `ownTurns` counts how
+   * often those have sent.
    */
   pumpBefore(ownTurns: number): void {
     this.#takeTurns(ownTurns - 1, ownTurns, ANY);
@@ -136,14 +139,18 @@ export class SharedSource {
     this.#takeTurns(ownTurns, ownTurns, ANY);
   }
 
-  /** Sends only the messages that are already recorded in the session's in-flight table. */
+  /**
+   * Retransmits the shared-subscription messages that an earlier connection saved as in flight. Sends no new
+   * messages.
+   */
   pumpPersisted(): void {
     this.#takeTurns(ANY, 0, NONE);
   }
 
   /**
-   * Sends the messages of all shared subscriptions, ordered by the stream position at which they were
-   * assigned, up to `asOfMax`. Used for sessions without an in-flight table.
+   * Sends the client's shared-subscription messages in the order in which the cluster assigned them. Those
+   * assigned after the stream position `asOfMax` wait. This fixed order is for sessions whose in-flight
+   * messages are not replicated.
    */
   pumpAsGiven(asOfMax: number): void {
     for (let share = this.#oldest; share !== undefined; share = this.#oldest) {
@@ -153,8 +160,8 @@ export class SharedSource {
   }
 
   /**
-   * The shared subscription whose next message was assigned first. Ties are broken by source number, which is
-   * the order in which the state machine assigns messages.
+   * The shared subscription whose next unsent message was assigned to this client earliest. On a tie, the
+   * lower `source` id wins, because the state machine assigns messages in that order.
    */
   get #oldest(): SharedSubscriptionState | undefined {
     const asOf = ({ waiting }: SharedSubscriptionState): number => waiting[0]?.asOf ?? ANY;
@@ -189,7 +196,8 @@ export class SharedSource {
 
   /**
    * Tries to send a shared subscription's next message. Returns false if there is none or it has to wait. A
-   * message assigned after the position `asOfMax` is sent only if it is in the in-flight table.
+   * message assigned to the client after the stream position `asOfMax` waits, unless an earlier connection
+   * saved it as in flight.
    */
   #offerNext(share: SharedSubscriptionState, asOfMax: number): boolean {
     const { outbox, exchanges } = this.#sender;
@@ -212,9 +220,11 @@ export class SharedSource {
   }
 
   /**
-   * Returns how a shared-subscription message fits into the send order. In a session with an in-flight table,
-   * another node would not reproduce the order of these messages. That matters only at QoS 2, where the
-   * client remembers packet identifiers.
+   * Returns whether a shared-subscription message must wait ("later"), needs a commit before it is sent
+   * ("noncanonical"), or can go at once ("canonical").
+   *
+   * If the session's in-flight messages are replicated, another node may resend these messages in a different
+   * order. Only QoS 2 then needs the commit, because only there does the client remember packet identifiers.
    */
   #orderOf({ asOf, qos }: SharedItem, asOfMax: number): DeliveryOffer["order"] {
     if (asOf > asOfMax) return "later";
@@ -223,9 +233,9 @@ export class SharedSource {
   }
 
   /**
-   * Returns the waiting messages for reassignment after the client has left a shared subscription. Messages
-   * that an earlier connection may have sent are still delivered (MQTT-3.10.4-3), as are any that stay
-   * assigned to the client.
+   * Hands a shared subscription's unsent messages back to the cluster after the client has unsubscribed. The
+   * client still receives those that an earlier connection may have sent (MQTT-3.10.4-3), and any that the
+   * cluster does not take back.
    */
   #leave(share: SharedSubscriptionState): void {
     this.#keep(
@@ -239,9 +249,9 @@ export class SharedSource {
   }
 
   /**
-   * Removes the waiting messages that are no longer assigned to the client, once their return is committed.
-   * Also removes duplicates, because a client that resubscribed in the meantime may have been assigned a
-   * message twice.
+   * Called when the cluster has taken back the unsent messages of a shared subscription that the client left.
+   * Removes them from the client's queue. Also removes duplicates, because a client that resubscribed in the
+   * meantime may have been assigned a message twice.
    */
   #returned(share: SharedSubscriptionState): void {
     const { source, waiting } = share;

@@ -1,11 +1,12 @@
 /**
- * Implements flow control for shared subscriptions. Each is told how many messages it may assign to this
- * client: the "window". The window starts at the client's Receive Maximum, so that a slow client does not
- * withhold messages from the others. Each further assignment needs a commit, so a fast client's window also
- * covers what it completes in `limits.sharedAheadMs`.
+ * Flow control for shared subscriptions. Each connection tells the cluster how many unacknowledged messages a
+ * shared subscription may assign to it: its "window".
  *
- * When a client leaves a shared subscription, the deliveries that have started are reported, and its other
- * messages are reassigned.
+ * The window starts at the client's Receive Maximum, so that a slow client does not withhold messages from
+ * the others. Refilling it takes a Raft commit, so a fast client's window grows by the number of messages
+ * that it handles in `limits.sharedAheadMs`.
+ *
+ * When a client leaves a shared subscription, the messages that were not yet sent to it are reassigned.
  */
 
 import { limits } from "../../../base/limits/limits.js";
@@ -18,12 +19,16 @@ import { currentSession, type DeliveryOptions } from "./context.js";
 const SIZE_MAX = limits.sharedOutstandingMax;
 
 /**
- * The maximum factor by which the window grows in one step. It is limited because a few messages may be
- * processed quickly by chance.
+ * The maximum factor by which one speed measurement can raise a client's limit on assigned
+ * shared-subscription messages. A measurement can be far too high if a few messages are processed quickly by
+ * chance.
  */
 const GROWTH_MAX = 4;
 
-/** The fraction of the window that must be completed to trigger a progress report. */
+/**
+ * A shared subscriber's acknowledgements are submitted without delay once they reach this fraction of its
+ * limit on assigned messages. The cluster can then assign it more.
+ */
 const REPORTED_PART = 1 / 4;
 
 const NONE: readonly number[] = Object.freeze([]);
@@ -34,14 +39,15 @@ export class SharedSubscriptionWindow {
   readonly #clock: Clock;
   readonly #sizeMin: number;
   /**
-   * The number of assigned messages that the client has not completed. `#unreported` counts completed
-   * messages that are not reported yet.
+   * The number of messages that this shared subscription has assigned to the client and that await
+   * acknowledgement. `#unreported` counts the acknowledgements not yet submitted to the cluster.
    */
   #open = 0;
   #unreported = 0;
   /**
-   * The number of messages completed in the current rate measurement. Its duration, `#busyMs`, excludes the
-   * client's idle time, because waiting for commits would otherwise keep the window small.
+   * The number of messages that the client has acknowledged during `#busyMs`, which gives its processing
+   * rate. Time without assigned messages is not counted, or waiting for commits would make the client look
+   * slow.
    */
   #completed = 0;
   #busyMs = 0;
@@ -63,8 +69,9 @@ export class SharedSubscriptionWindow {
   }
 
   /**
-   * Records a completed message, and returns whether to report progress immediately. A client whose small
-   * window is full receives its next message only after that report.
+   * Records that the client has acknowledged a shared-subscription message. Returns true if the cluster
+   * should be told at once. A client at its limit of assigned messages gets no new one until the cluster
+   * knows.
    */
   done(): boolean {
     const wasFull = this.size < SIZE_MAX && this.#open + this.#unreported >= this.size;
@@ -75,8 +82,9 @@ export class SharedSubscriptionWindow {
   }
 
   /**
-   * Resizes the window according to the client's processing rate. A short measurement is used only if it
-   * covers more than one window of messages, because several slow jobs may finish together.
+   * Recomputes how many messages the shared subscription may assign to this client, from its processing rate.
+   * A short measurement counts only if it covers more messages than the current limit, because several slow
+   * jobs may finish together.
    */
   beforeReport(): void {
     this.#unreported = 0;
@@ -103,15 +111,15 @@ export class SharedSubscriptionWindow {
 }
 
 /**
- * Holds one connection's flow control windows for shared subscriptions, and adds them to its progress
- * reports.
+ * Tracks how many unacknowledged messages each shared subscription may assign to one client. Changes to these
+ * limits are submitted to the cluster along with the client's acknowledgements.
  */
 export class SharedSubscriptionWindows {
   readonly #options: DeliveryOptions;
   readonly #bySource = new Map<number, SharedSubscriptionWindow>();
   /**
-   * The shared subscriptions to which unsent messages are being returned, each with a callback to run after
-   * the commit. `#reported` lists those included in the last progress report.
+   * The shared subscriptions that the client has left, and whose unsent messages are being handed back to the
+   * cluster. Each has a callback to run after the commit. `#reported` lists those already submitted.
    */
   readonly #returning = new Map<number, () => void>();
   #reported = NONE;
@@ -140,32 +148,34 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Removes the windows of all shared subscriptions that are not in `sources`, because the client has left
-   * them.
+   * Discards the flow control state of the shared subscriptions that the client has left. `sources` holds the
+   * ids of those to keep.
    */
   keepOnly(sources: ReadonlySet<number>): void {
     for (const source of this.#bySource.keys()) if (!sources.has(source)) this.#bySource.delete(source);
   }
 
   /**
-   * Makes the next progress report return a shared subscription's unsent messages for reassignment. None of
-   * its messages may be sent until `then` is called, because the report may be retried.
+   * Hands the client's unsent messages of the shared subscription `source` back to the cluster, with its next
+   * batch of acknowledgements. `then` is called after the commit. Send none of these messages before that,
+   * because the request may be retried.
    */
   releaseAll(source: number, then: () => void): void {
     this.#returning.set(source, then);
   }
 
   /**
-   * Marks the next progress report as the last, so that it returns the unsent messages of all shared
-   * subscriptions for reassignment.
+   * Records that the connection is closing. Its final update to the cluster then hands back all unsent
+   * shared-subscription messages, so that other subscribers get them.
    */
   close(): void {
     this.#isClosed = true;
   }
 
   /**
-   * Appends changed window sizes and returned messages to a progress report, after its acknowledgements.
-   * `open` holds the in-flight messages by source number.
+   * Appends shared-subscription updates to `entries`, the client's acknowledgements that are about to be
+   * submitted. An update either changes how many messages the client may be assigned, or hands its unsent
+   * messages back. `open` lists the messages already in flight for each subscription.
    */
   report(entries: SessionProgress[], open: ReadonlyMap<number, readonly OpenExchange[]>): void {
     const memberships = currentSession(this.#options)?.memberships ?? [];
@@ -187,8 +197,9 @@ export class SharedSubscriptionWindows {
   }
 
   /**
-   * Handles the commit of the last progress report. Returns whether that report set a window to 0. If so,
-   * another report is needed to reopen the window, in case the client has subscribed again.
+   * Called when the cluster has committed this client's shared-subscription updates. Returns true if they
+   * handed messages back, which also set the client's limit on assigned messages to 0. The caller must then
+   * submit another update, to restore the limit if the client has subscribed again.
    */
   commit(): boolean {
     const reported = this.#reported;

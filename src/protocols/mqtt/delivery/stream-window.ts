@@ -19,7 +19,9 @@ export class StreamWindow {
     this.#clock = clock;
   }
 
-  /** The number of queued bytes at which no further write may start. */
+  /**
+   * The current limit on the bytes buffered in the client's socket. No new write starts once it is reached.
+   */
   get bytesMax(): number {
     return this.#bytesMax;
   }
@@ -49,9 +51,9 @@ export class StreamWindow {
   }
 
   /**
-   * Returns the new limit after the queue drained quickly. With TLS, the limit grows only to twice the
-   * drained size: every TLS write stays queued until the end of the event loop turn, even if the operating
-   * system accepted it immediately, so a quick drain says little about larger writes.
+   * Returns a higher limit on the socket's buffered bytes, after the buffer drained quickly. With TLS, the
+   * limit grows only to twice the amount that drained. Every TLS write looks buffered until the end of the
+   * event loop turn, so a quick drain says little about larger writes.
    */
   #grown(): number {
     const proved = this.#isEncrypted

@@ -1,6 +1,6 @@
 /**
- * Converts a persistent session's subscriptions, each valid for a range of positions, into a sequence of
- * filter sets.
+ * Works out which topic filters apply to each part of a persistent session's backlog. A subscription covers
+ * only the messages published between its SUBSCRIBE and its UNSUBSCRIBE.
  */
 import type { SessionSubscription } from "../../../state-machine/sessions/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
@@ -10,16 +10,21 @@ import type { FilterChange, FilterTimeline } from "../../../topics/subscriber.js
 export type SubscriptionRange = Filter & Pick<SessionSubscription, "share" | "since" | "until">;
 
 /**
- * Returns the subscriptions whose messages must still be delivered. A removed subscription is cut off at
- * `sentThrough`, because deliveries that may have started must be completed (MQTT-3.10.4-3). A replaced
- * subscription keeps its whole range (MQTT-3.8.4-4).
+ * Returns a session's subscriptions, each limited to the messages that must still be delivered. `sentThrough`
+ * is the stream position of the last message that may have been sent.
+ *
+ * - After UNSUBSCRIBE, only deliveries up to `sentThrough` are completed (MQTT-3.10.4-3).
+ * - A subscription that a new SUBSCRIBE replaced keeps all its messages (MQTT-3.8.4-4).
  */
 export function pendingRanges(
   subscriptions: readonly SubscriptionRange[],
   sentThrough: number,
 ): readonly SubscriptionRange[] {
   if (subscriptions.every(({ until }) => until === Number.POSITIVE_INFINITY)) return subscriptions;
-  /** Maps each current filter to the position since which it has been subscribed without interruption. */
+  /**
+   * For each topic filter that the client still has, the stream position at which it subscribed. Repeating
+   * the SUBSCRIBE does not reset this position.
+   */
   const goesOnAt = new Map<string, number>();
   const newestFirst = [...subscriptions].sort((a, b) => b.since - a.since);
   return newestFirst.flatMap((it) => {
@@ -34,7 +39,8 @@ export function pendingRanges(
 }
 
 /**
- * Returns the highest position above `sentThrough` that a removed subscription covers, or 0 if there is none.
+ * Returns the stream position of the session's latest UNSUBSCRIBE that may have left messages unsent, or 0 if
+ * there is none. `sentThrough` is the position of the last message that may have been sent.
  */
 export function removedThrough(subscriptions: readonly SubscriptionRange[], sentThrough: number): number {
   const pending = new Set(pendingRanges(subscriptions, 0));
@@ -43,7 +49,8 @@ export function removedThrough(subscriptions: readonly SubscriptionRange[], sent
 }
 
 /**
- * Returns the positions above `after` at which a non-shared subscription starts or ends, in ascending order.
+ * Returns the stream positions at which the session subscribed or unsubscribed, in ascending order. Shared
+ * subscriptions and positions up to `after` are left out.
  */
 export function boundaries(subscriptions: readonly SubscriptionRange[], after: number): number[] {
   const places = new Set<number>();
@@ -55,7 +62,10 @@ export function boundaries(subscriptions: readonly SubscriptionRange[], after: n
   return [...places].sort((a, b) => a - b);
 }
 
-/** Returns the non-shared filters that apply to the message directly after `position`. */
+/**
+ * Returns the topic filters that the session had when the message at `position + 1` was published. Shared
+ * subscriptions are left out.
+ */
 export function filtersAbove(
   subscriptions: readonly SubscriptionRange[],
   position: number,
@@ -72,9 +82,9 @@ function isInForce({ share, since, until }: SubscriptionRange, position: number)
 }
 
 /**
- * Returns the sequence of filter sets that apply to a session from the position `after` onwards, skipping an
- * initial range without filters. Each later set is built on demand by calling `subscriptions` again, because
- * all sets together may hold millions of filters.
+ * Returns the topic filters with which to read a session's backlog from the stream position `after`, and each
+ * later change to them. If the session had no filters at `after`, reading starts at its next SUBSCRIBE. The
+ * later filter sets are built on demand, because together they may hold millions of filters.
  */
 export function filterSequenceOf(
   subscriptions: () => readonly SubscriptionRange[],
@@ -92,7 +102,10 @@ export function filterSequenceOf(
   };
 }
 
-/** A change of filters at a stream position, whose filter set is built on demand. */
+/**
+ * A point in a session's backlog at which the client subscribed or unsubscribed. The topic filters that apply
+ * from there are computed only when they are needed.
+ */
 class LaterChange implements FilterChange {
   readonly at: number;
   readonly #make: () => FilterSet;

@@ -83,14 +83,18 @@ export class SysBoard {
     this.#cancel = null;
   }
 
-  /** Replaces the watcher's filters, and sends it the messages that match `wanted` at once. */
+  /**
+   * Sets the `$SYS` topic filters of one subscriber, `watcher`. The current values of the topics that match
+   * `wanted` are sent to it as retained messages.
+   */
   watch(
     watcher: SysWatcher,
     filters: readonly SubscriptionOptions[],
     wanted: readonly SubscriptionOptions[],
   ): void {
     if (this.#options.intervalMs === 0) return;
-    // Reload the values for the first subscriber, because they are not updated while there is none.
+    // Reload the `$SYS` values for the first subscriber, because they are not updated while nobody
+    // subscribes.
     if (this.#watchers.size === 0 && this.#filling === null) this.#fill();
     if (filters.length === 0) this.#watchers.delete(watcher);
     else this.#watchers.set(watcher, new FilterSet(filters));

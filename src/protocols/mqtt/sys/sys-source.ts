@@ -1,7 +1,7 @@
 /**
- * Supplies a process with its `$SYS` values. A node computes them for all its worker processes, so a client
- * sees the same values on each. An edge computes its own, but fetches the storage statistics from the member
- * to which it is connected.
+ * Supplies the values of the `$SYS` topics. A node computes them once for all its worker processes, so a
+ * client sees the same values on each. An edge server, which stores no data, computes its own but fetches the
+ * storage statistics from a cluster member.
  */
 
 import type { NodeBroker } from "../../../replica/broker.js";

@@ -1,4 +1,7 @@
-/** Connects an edge to a member and authenticates both sides. proof.ts describes the handshake. */
+/**
+ * Opens an edge server's connection to a Raft member, and authenticates both sides. proof.ts describes the
+ * handshake.
+ */
 import { once } from "node:events";
 import { request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest } from "node:https";

@@ -1,6 +1,7 @@
 /**
- * Authenticates the edges that connect to a member (see proof.ts). An edge receives the whole state and may
- * propose any command, so it must be trusted as much as a member.
+ * Authenticates the edge servers that connect to this Raft member (see proof.ts). An edge server handles
+ * clients without taking part in Raft. It receives the whole replicated state and may propose any command, so
+ * it must be trusted as much as a member.
  */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
@@ -26,13 +27,15 @@ import { UnauthenticatedSockets } from "./unauthenticated-sockets.js";
 export interface MemberEdgeGateOptions {
   readonly secret: Uint8Array | null;
   /**
-   * Returns whether clients have full access without credentials. Only then may a local program connect as an
-   * edge without the cluster secret, since it gains nothing by that.
+   * Returns whether clients have full access without credentials. Only then may a program on this machine
+   * connect as an edge server without the cluster secret, because that gives it no access that it lacks as a
+   * client.
    */
   readonly isOpen: () => boolean;
   /**
-   * Returns whether the replicated state contains the key that signs cookies. An edge would receive that key,
-   * and could use it to impersonate any user created later.
+   * Returns whether the replicated state contains the key that signs cookies. If so, an edge server needs the
+   * cluster secret to connect. It receives the whole state, and could use that key to impersonate any user
+   * created later.
    */
   readonly hasKey: () => boolean;
   /**
@@ -49,8 +52,9 @@ const MAKE_SECRET =
   "make one (openssl rand -hex 32), and start every member and edge with it in --cluster-secret-file";
 const UNPROVED = { socketsMax: 64, waitMsMax: 5_000 };
 /**
- * The grace period for requests forwarded by edges that have just lost access. The response to the request
- * that adds the first user contains that user's password, and must still be delivered.
+ * How long a request forwarded by an unauthenticated edge server may still take after access control is
+ * turned on. That request may be the one that adds the first user, and its response contains the user's
+ * password.
  */
 const LAST_RESPONSE_MS = 5_000;
 const PROXY_HEADERS = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
@@ -104,8 +108,8 @@ export class MemberEdgeGate {
   }
 
   /**
-   * Disconnects edges without a cluster secret once the cluster has its first access rule or ticket. Call
-   * this whenever the access rules change.
+   * Disconnects the edge servers that connected without a cluster secret, once the replicated state has an
+   * access rule or a signing key to protect. Call this whenever the access rules change.
    */
   recheckAccess(): void {
     const { secret, isOpen, hasKey, clock } = this.#options;

@@ -1,4 +1,4 @@
-/** Adapts a network socket to the `FeedSocket` interface. */
+/** Adapts a network socket to `FeedSocket`, the byte stream between a Raft member and an edge server. */
 import type { Duplex } from "node:stream";
 import type { FeedSocket } from "../link.js";
 
@@ -9,9 +9,11 @@ import type { FeedSocket } from "../link.js";
 const LINGER_MS = 1_000;
 
 /**
- * Wraps a socket as a `FeedSocket`. With `isHeldBack`, writes are delayed until the next tick. A member
- * writes entries just before it applies them, so this keeps an edge from receiving the entry that revokes its
- * access.
+ * Wraps the socket between a Raft member and an edge server as a `FeedSocket`.
+ *
+ * With `isHeldBack`, writes are delayed until the next tick. A member forwards each log entry just before
+ * applying it. If the entry revokes the edge server's access, the delay lets the member close the socket
+ * before the entry is sent.
  */
 export function feedSocketOf(socket: Duplex, isHeldBack = false): FeedSocket {
   let reason = "the connection was closed";

@@ -22,15 +22,15 @@ export const SECRET_HEADER = "jangada-has-secret";
 export const DIRECT_HEADER = "keep-alive";
 
 /**
- * What an edge's connection to a member carries: the replication stream ("feed"), or one forwarded management
- * request ("request").
+ * Why an edge server connects to a Raft member: to receive the replicated state and log ("feed"), or to
+ * forward one management request ("request").
  */
 export type Purpose = "feed" | "request";
 
 export const PROOF_BYTES = 32;
 /**
- * The timeout of the whole handshake, from the first packet to the last proof. It leaves an edge time to try
- * a second member before the leader declares it down.
+ * The time allowed for an edge server to connect to a Raft member and for both to authenticate. It is short
+ * enough that the edge server can try a second member before the leader declares it down.
  */
 export const GREETING_MS = 2_000;
 
