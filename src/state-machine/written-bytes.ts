@@ -1,7 +1,8 @@
 /**
- * Tracks how many message bytes each user has recently stored, as seen by this process since it loaded the
- * state. Like `Holdings`, the totals only determine which user a node rejects first, and never affect the
- * result of applying a command.
+ * Tracks how many message bytes each user has recently stored, for the per-user disk quotas.
+ *
+ * Each process counts only from when it loaded the state. The totals therefore decide only whose requests a
+ * node rejects first, and never affect the result of applying a command.
  */
 
 /** The total at which all users' byte counts are halved, so that old writes count less as new ones arrive. */
@@ -24,8 +25,8 @@ export class WrittenBytes {
   }
 
   /**
-   * Returns the portion of `ofBytes` that is attributed to a user, in proportion to its recent writes. It
-   * never exceeds what the user has written.
+   * Estimates a user's share of the disk usage `ofBytes`. A user who wrote a tenth of all recent bytes gets a
+   * tenth of it, but never more than that user has written.
    */
   partOf(user: string, ofBytes: number): number {
     return ((this.#byUser.get(user) ?? 0) * ofBytes) / Math.max(this.#total, ofBytes, 1);

@@ -41,7 +41,10 @@ const DIED = Symbol();
 
 export class MaintenanceThread {
   readonly #options: MaintenanceThreadOptions;
-  /** The callbacks that wait for each task's next report, by task id. They get `null` if the thread exits. */
+  /**
+   * The callbacks that wait for the worker thread's next message about a task (its progress, result or
+   * error), by task id. They get `null` if the thread exits.
+   */
   readonly #listeners = new Map<number, (report: MaintenanceReport | null) => void>();
   #worker: Worker | null = null;
   #idle: NodeJS.Timeout | undefined;

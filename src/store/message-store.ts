@@ -11,8 +11,8 @@ import type { Repairs } from "./repairs.js";
 import type { AggregatedPage, ScanPlan } from "./series/scan.js";
 
 /**
- * A point in the message store up to which all appended messages are durable. After a restart, the store is
- * truncated to the mark that it is opened with.
+ * The end of the durable data in the message store. Each checkpoint saves one, and after a restart the store
+ * is truncated to that point.
  */
 export interface StoreMark {
   /** Number of the segment that was written last, from 1; 0 in an empty store. */
@@ -29,8 +29,8 @@ export type TopicSelection =
   | {
       readonly accepts: (topicId: number) => boolean;
       /**
-       * The topic filters that `accepts` tests. An edge sends them to its member, which builds the same
-       * predicate.
+       * The topic filters that the predicate `accepts` tests. A process without a message store sends them to
+       * the cluster member that reads for it, which rebuilds the predicate.
        */
       readonly filters?: readonly string[];
     };
@@ -64,13 +64,14 @@ export interface ReadPage {
   /** The messages that were read, in position order. */
   readonly messages: readonly StoredMessage[];
   /**
-   * The `after` of the next page. Every matching message up to this position is in this page or precedes it.
+   * The cursor to pass as `after` to read the next page. No matching message up to this position remains to
+   * be read.
    */
   readonly next: number;
   /**
-   * The highest position above `after` at which a matching message was trimmed or lost to damage, or 0 if
-   * there is none. The reader must be notified of this gap. Older messages that other topics still store are
-   * returned as usual.
+   * The highest position of a message that the reader missed because of retention or disk damage, or 0 if it
+   * missed none. The reader must be notified of this gap. The page may still contain older messages of other
+   * topics.
    */
   readonly trimmedThrough: number;
   /** The estimated number of QoS 0 messages that were omitted because the query set `isBacklog`. */
@@ -87,9 +88,14 @@ export interface HistoryStartQuery {
   /** The number of most recent messages to find. May be Infinity. */
   readonly last: number;
   readonly sinceMs: number;
-  /** Messages that have expired by this time do not count. */
+  /**
+   * The current time. Messages that have expired by then do not count towards the `last` messages requested.
+   */
   readonly nowMs: number;
-  /** Returns false to cancel the search, whose result is then arbitrary. */
+  /**
+   * Returns whether the caller still wants the result of this history query. Once it returns false, the query
+   * stops early and its result must be ignored.
+   */
   readonly isWanted?: () => boolean;
 }
 
@@ -101,9 +107,10 @@ export interface TopicStats {
 }
 
 /**
- * Returns the position above which a session, shared subscription or consumer still needs a topic's messages
- * of the given QoS, or Infinity if none does. A `qos` of 1 also covers QoS 2. A reader that needs the QoS 0
- * messages needs the others too.
+ * Tells retention which of a topic's messages a session, shared subscription or consumer still needs.
+ * Messages of the given QoS are needed above the returned position, and Infinity means that none are.
+ *
+ * A `qos` of 1 also covers QoS 2. A subscriber that needs the QoS 0 messages needs the others too.
  */
 export type HoldAbove = (topicId: number, qos: 0 | 1) => number;
 
@@ -113,7 +120,10 @@ export type HoldAbove = (topicId: number, qos: 0 | 1) => number;
  */
 export interface HeldTable {
   readonly topicIds: readonly number[];
-  /** The last position of each span (table column), in ascending order. */
+  /**
+   * The stream position at which each column of the table ends, in ascending order. A column covers a range
+   * of positions.
+   */
   readonly ends: readonly number[];
   /** The byte counts in row-major order, with one row per topic and one column per span of positions. */
   readonly bytes: Float64Array;
@@ -154,8 +164,8 @@ export interface RetentionRuleStats {
   diskBytes: number;
   oldestMs: number;
   /**
-   * Whether the rule's disk budget or the node's byte limit evicts messages of this rule in this retention
-   * round.
+   * Whether this retention run removes messages under the retention rule early, because the rule's disk
+   * budget or the node's byte limit is exceeded.
    */
   isCut: boolean;
 }
@@ -181,13 +191,13 @@ export interface RetentionLimits {
   /** Returns the retention limits of a topic, or `null` if the topic no longer exists. */
   readonly topic: (topicId: number) => TopicLimits | null;
   /**
-   * The topics that a retention dry run is about. If this is set in the first limits passed to `survey`, the
-   * dry run may ignore all other topics and `bytesMax`.
+   * Restricts a retention dry run (`MessageStore.survey`) to these topics, so that it may ignore all other
+   * topics and `bytesMax`. If the dry run compares several sets of limits, set this in the first.
    */
   readonly topicIds?: readonly number[] | undefined;
   /**
-   * The number of bytes beyond `bytesMax` that may be kept for sessions, shared subscriptions and consumers.
-   * Defaults to 0.
+   * The extra disk space for messages that retention would remove, but that sessions, shared subscriptions or
+   * consumers still need. It is in addition to `bytesMax`, and defaults to 0.
    */
   readonly heldBytesMax?: number;
   /**
@@ -196,11 +206,12 @@ export interface RetentionLimits {
    */
   readonly mayCompress?: boolean;
   /**
-   * Ranks the messages kept for sessions and consumers when they exceed their byte limit. Called after
-   * `holds`.
+   * Chooses which messages to drop first when the backlogs of sessions and consumers exceed their byte limit.
+   * Called after `holds`.
    *
-   * Returns an integer rank for each cell of the table; ranks must not increase along a row. The highest rank
-   * is dropped first, and the oldest cell among equal ranks. By default all ranks are equal.
+   * `table` has a row for each topic and a column for each range of positions. The result is an integer rank
+   * for each cell, and ranks must not increase along a row. The highest rank is dropped first, and the oldest
+   * cell among equal ranks. By default all ranks are equal.
    */
   readonly rankHeld?: (table: HeldTable) => Promise<Float64Array>;
 }
@@ -208,8 +219,9 @@ export interface RetentionLimits {
 /** The limits and callbacks for one round of retention. */
 export interface RetentionPolicy extends RetentionLimits {
   /**
-   * Whether all members support cluster version 5. If so, files written until the next round may use its
-   * formats: ranges of dropped segments, and very sparse message groups.
+   * Whether all members can read the file formats of cluster version 5, so that the store may write them
+   * until retention next runs. Those formats list deleted segments as ranges, and allow very large gaps
+   * between the positions of stored messages.
    */
   readonly isSparseKnown?: boolean;
   /**
@@ -218,8 +230,8 @@ export interface RetentionPolicy extends RetentionLimits {
    */
   readonly isByTopicOnly?: boolean;
   /**
-   * Returns a topic's current retention rule. Called at the end of a round, so that a topic whose rule
-   * changed during the round is not trimmed.
+   * Returns the retention rule that covers a topic right now. Retention calls it just before it removes
+   * messages, and skips a topic whose rule has changed since the removal was planned.
    */
   readonly ruleNow?: (topicId: number) => RetentionRule | undefined;
   /**
@@ -228,41 +240,48 @@ export interface RetentionPolicy extends RetentionLimits {
    */
   readonly onMeasured?: (rules: RetentionSurvey["rules"]) => void;
   /**
-   * Receives the counts of messages that `bytesMax` or a rule's disk budget evicted although they were within
-   * their topics' own limits. Called at most once per round.
+   * Called with the counts of messages that were removed early to free disk space, although their topics' own
+   * limits would have kept them. Called at most once per retention run.
    */
   readonly onEarly?: (removals: readonly EarlyRemoval[]) => void;
   /**
-   * Finds out which of the messages about to be trimmed are still needed by sessions or consumers. Called at
-   * most once per round, with the position up to which each topic id would be trimmed. The round never trims
-   * beyond those positions.
+   * Asks which of the messages that retention plans to remove are still needed by sessions or consumers.
+   * `proposedFloors` maps each topic id to the last position to remove, and retention never goes beyond it.
+   * Called at most once per retention run.
    */
   readonly holds?: (proposedFloors: ReadonlyMap<number, number>) => Promise<HoldAbove>;
 }
 
 /** The messages that a retention round had to drop although sessions or consumers still needed them. */
 export interface RetentionOutcome {
-  /** An upper bound on the number of messages that were dropped while still needed. */
+  /**
+   * An upper bound on the number of messages that retention removed although a session or consumer still
+   * needed them.
+   */
   readonly lostMessages: number;
-  /** The highest position that was dropped while still needed, by topic id. */
+  /**
+   * The position of the newest message that retention removed although a session or consumer still needed it,
+   * by topic id.
+   */
   readonly lost: ReadonlyMap<number, number>;
 }
 
 /** The limits and callbacks for one round of rewriting segments, which compacts and compresses them. */
 export interface RewritePolicy {
   /**
-   * The free disk space that the round may use, as an approximate limit on the bytes written. Replaced files
-   * free no space while a snapshot has hard links to them.
+   * The free disk space available for rewriting segments. It approximately limits the total bytes written,
+   * because replaced files free no space while a snapshot has hard links to them.
    */
   readonly freeSpaceBytes: number;
   /**
-   * While the files exceed this size, a segment is rewritten even if that frees less space than is normally
-   * required. It is usually the node's byte limit, or 0 to free space urgently.
+   * The total size of the message files above which segments are compacted even for a small gain. It is
+   * usually the node's byte limit, or 0 to free space urgently.
    */
   readonly bytesMax: number;
   /**
-   * Takes a checkpoint that commits the mark of a new `sync`, then runs `work` with that mark. Neither `hold`
-   * nor `open` may be called during `work`.
+   * Syncs the message store and checkpoints the state machine, then runs `work`. `mark` is the end of the
+   * messages that the checkpoint covers. `MessageStore.hold` and `MessageStore.open` must not be called
+   * during `work`.
    */
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
   /**
@@ -285,8 +304,8 @@ export interface RewriteOutcome {
 }
 
 /**
- * A request to erase data from the files that cover a range of positions: the messages of all deleted topics,
- * and the content of dead letters that came from the topics in `deleted`.
+ * A request to physically erase the messages of all deleted topics from the files that cover a range of
+ * positions. For the topics in `deleted`, the copies of their messages in dead letters are erased too.
  */
 export interface Erasure {
   readonly after: number;
@@ -302,7 +321,8 @@ export interface ErasureStep {
 }
 
 /**
- * The bytes of the message files as of the last round, broken down by the reason why they are still on disk.
+ * The disk usage of the message files, broken down by why the bytes are still kept. The figures date from the
+ * last time that the store's periodic cleanup ran.
  */
 export interface HeldBytes {
   /** The bytes kept by the node's default retention. */
@@ -335,9 +355,11 @@ export interface DamageListener {
 
 export interface MessageStore {
   /**
-   * Opens the store and truncates it to `mark`; the log replays later messages. `resolve` returns `undefined`
-   * for a deleted topic, whose messages are then skipped. Throws `FatalError` `store_corrupt` when data up to
-   * the mark is missing or damaged.
+   * Opens the store and truncates it to `mark`, the point that the last checkpoint saved. Later messages are
+   * replayed from the Raft log. `resolve` looks up a topic by id, and returns `undefined` for a deleted
+   * topic, whose messages are skipped.
+   *
+   * Throws `FatalError` `store_corrupt` if data before that point is missing or damaged.
    */
   open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void>;
 
@@ -348,8 +370,8 @@ export interface MessageStore {
   append(messages: readonly StoredMessage[]): void;
 
   /**
-   * Resolves when everything appended before the call is durable, with its mark. Rejects with `disk_full` or
-   * `disk_failed`.
+   * Makes all messages appended before the call durable, and resolves with the point in the store at which
+   * they end. Rejects with `disk_full` or `disk_failed`.
    */
   sync(): Promise<StoreMark>;
 
@@ -371,20 +393,26 @@ export interface MessageStore {
   scan?(query: ScanQuery, plan: ScanPlan): Promise<readonly AggregatedPage[]>;
 
   /**
-   * Returns the position at which the requested history starts, at most `through`. Reading from there returns
-   * exactly the requested messages, plus any expired messages among them.
+   * Converts a query such as "the last 10 messages" into the position after which to start reading, at most
+   * `query.through`. Reading from there returns exactly the requested messages, plus any expired messages
+   * among them.
    */
   startOfHistory(query: HistoryStartQuery): Promise<number>;
 
-  /** Estimates, without reading, the most bytes that `read` would return, apart from one message. */
+  /**
+   * Estimates an upper bound on the bytes that `read(query)` would return, without reading anything. The
+   * actual page may be larger by one message.
+   */
   pageBytes(query: ReadQuery): number;
 
   stats(topicId: number): TopicStats;
 
   /**
-   * Returns the highest position above `after` (default 0) that was trimmed from any of these topics, or 0 if
-   * there is none. A range of messages lost to damage counts too, unless it lies entirely above `through`.
-   * See `ReadQuery` for `isBacklog`.
+   * Checks whether a reader at the position `after` (default 0) has missed messages of these topics because
+   * retention removed them. Returns the highest missed position, or 0 if there is none.
+   *
+   * A range of messages lost to disk damage counts too, unless it lies entirely above `through`. With
+   * `isBacklog`, removed QoS 0 messages need not count.
    */
   trimmedThrough(topics: TopicSelection, after?: number, through?: number, isBacklog?: boolean): number;
 
@@ -412,9 +440,10 @@ export interface MessageStore {
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
 
   /**
-   * Does a retention dry run for each set of limits on the same messages, and removes nothing. The limits
-   * currently in force must come last. Without `holds`, no message counts as needed by a session. Returns an
-   * empty array if the dry run cannot be completed.
+   * Previews what retention would remove under each set of limits, without removing anything. The limits
+   * currently in force must come last. Returns an empty array if the preview cannot be completed.
+   *
+   * The callback `holds` tells which messages sessions still need. Without it, none count as needed.
    */
   survey(
     limits: readonly RetentionLimits[],
@@ -445,7 +474,10 @@ export interface MessageStore {
    */
   readonly wantsRound: boolean;
 
-  /** The disk usage by the reason why the bytes are kept, as of the last `rewrite`. */
+  /**
+   * The disk usage of the message files, broken down by why the bytes are kept, such as for a retention rule
+   * or for sessions. Updated by `rewrite`.
+   */
   readonly held: HeldBytes;
 
   /** Notifies the store that a topic was deleted, so that reads no longer return its messages. */
@@ -464,8 +496,9 @@ export interface MessageStore {
   files(mark: StoreMark): readonly { readonly name: string; readonly path: string; readonly bytes: number }[];
 
   /**
-   * Verifies a range of a file from `files` before it enters a snapshot. Rejects with `store_corrupt`, or as
-   * `tolerateDamage` says.
+   * Verifies the checksums of a store file, from offset `from` to offset `bytes`, before a snapshot includes
+   * it. Rejects with `store_corrupt` if it is damaged, or with `not_ready` if `tolerateDamage` has enabled
+   * repairs.
    */
   check(file: {
     readonly name: string;
@@ -481,8 +514,9 @@ export interface MessageStore {
   hold(): () => void;
 
   /**
-   * Stages a snapshot's files, which replace all messages at the next `open` with the snapshot's mark. `link`
-   * tries a hard link; where it returns false, `read` supplies the bytes.
+   * Copies a snapshot's files to a staging directory. They replace all messages when `open` is next called
+   * with the snapshot's `StoreMark`. `link` tries to hard-link each file; if it returns false, `read`
+   * supplies the bytes.
    */
   replace(
     files: readonly { readonly name: string; readonly bytes: number }[],
@@ -533,8 +567,8 @@ export class PageBuilder {
   }
 
   /**
-   * Returns the finished page. `gap` is the highest trimmed position, which is reported only if it is above
-   * the query's `after`.
+   * Returns the finished page of messages, with `next` as the cursor for the next page. `gap` is the highest
+   * position that retention has removed. The page reports it only if the read started below it.
    */
   finish(next: number, gap: number): ReadPage {
     return { messages: this.#messages, next, trimmedThrough: gap > this.#query.after ? gap : 0 };

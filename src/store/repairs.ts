@@ -63,8 +63,8 @@ export type Shortfall = "unanswered" | "damaged" | "removed";
 
 export interface RepairPolicy {
   /**
-   * Whether a lost segment may be rebuilt in compressed form. `RewritePolicy` describes this field,
-   * `freeSpaceBytes` and `atCheckpoint`.
+   * Whether a repair may rebuild a lost segment in compressed form, which all members must be able to read.
+   * This field and the next two work as in `RewritePolicy`.
    */
   readonly mayCompress?: boolean;
   readonly freeSpaceBytes: number;

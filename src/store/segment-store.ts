@@ -89,13 +89,14 @@ const SEGMENT_BYTES_MAX = 2 ** 31;
 const GROUPS_IN_CACHE = 4;
 
 /**
- * The minimum size of data that is indexed, verified or decompressed in the maintenance thread. Smaller tasks
- * take no longer than starting the thread.
+ * Indexing, verification and decompression move to a worker thread only for at least this many bytes. Smaller
+ * tasks take no longer than starting the thread.
  */
 const THREAD_TASK_BYTES_MIN = 1024 * 1024;
 
 /**
- * The minimum size of a time series scan that runs in the maintenance thread, as a multiple of `pieceBytes`.
+ * A time series query moves to a worker thread only if it has enough messages to read. This is the minimum,
+ * in multiples of the size of one compressed chunk (`pieceBytes`).
  */
 const SCAN_PIECES_MIN = 16;
 
@@ -231,8 +232,8 @@ export class SegmentStore implements MessageStore {
   /** Stops all file operations of the store that is open. */
   async #closeOpened(): Promise<void> {
     await this.#opened?.writer.close();
-    // Clear the pending deletions before waiting. Otherwise a snapshot that releases its hold could delete
-    // new files with the same names.
+    // Cancel the deferred file deletions before the next `await`. They would run when a snapshot stops using
+    // the files, and by then new files may have the same names.
     this.#removals = [];
     await this.#removing;
     await this.#opened?.catalog.close();
@@ -350,8 +351,8 @@ export class SegmentStore implements MessageStore {
     if (state === undefined) return 0;
     const above = Math.max(after, state.firstPosition - 1);
     if (state.qos0Above <= above) return Number.POSITIVE_INFINITY;
-    // Count only above the last gap, because the tracked QoS 0 runs still include messages that a rewrite has
-    // removed.
+    // Count only the messages after the topic's last removed position. The in-memory QoS 0 counts still
+    // include messages that compaction has removed.
     return table.qos0.countAbove(state, Math.max(above, this.trimmedThrough({ ids: [topicId] }, above)));
   }
 
@@ -482,8 +483,8 @@ export class SegmentStore implements MessageStore {
     const parsed = parseStoreFileName(file.name);
     const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
     try {
-      // Reject the placeholder of a lost file. Its checksums are valid, so a snapshot would replace a peer's
-      // messages with it.
+      // Reject the empty file that recovery creates in place of a lost segment. It would pass the checksum
+      // test, and a snapshot would then overwrite a peer's messages with it.
       this.#opened?.catalog.suspects.assertWhole(number);
       const { disk, runMaintenance } = this.#options;
       await (file.bytes - file.from < THREAD_TASK_BYTES_MIN
@@ -539,7 +540,10 @@ export class SegmentStore implements MessageStore {
     return this.#opened;
   }
 
-  /** Counts all appended messages into the topic table, and returns the open store's components. */
+  /**
+   * Returns the open store's components, after bringing the per-topic message counts up to date with all
+   * appended messages.
+   */
   #counted(): Opened {
     const opened = this.#state;
     opened.table.countThrough(opened.recent, opened.recent.lastPosition);

@@ -13,8 +13,10 @@ import type { PresentTopics } from "./topic-selection.js";
 /** A subscriber that is behind the live stream and has to catch up. */
 export interface LaggingSubscriber {
   /**
-   * Delivers a few batches. Returns "more" if it needs another turn, "full" if it must wait for a free read
-   * slot, or "done" if it will call `wake` itself when it has more to do.
+   * Delivers the next few batches of messages to a subscriber that is catching up. Returns:
+   * - "more" if it should be called again.
+   * - "full" if it must wait because too many store reads are in flight.
+   * - "done" if it need not be called until the subscriber asks with `SubscriberCatchUp.wake`.
    */
   pump(): "more" | "full" | "done";
 }
@@ -26,8 +28,9 @@ export interface LaggingSubscriber {
 const PAGES_RATIO = 1 / 4;
 
 /**
- * Limits on the concurrent store reads of all topic brokers, by memory (in full pages) and by count. The
- * store combines small reads.
+ * Limits on the concurrent store reads for all subscribers that are catching up. The first limits their
+ * memory, in pages of the maximum size. The second limits their number, and is higher because the store
+ * combines small reads.
  */
 const FULL_PAGES_IN_FLIGHT_MAX = 16;
 const READS_IN_FLIGHT_MAX = 128;
@@ -98,9 +101,11 @@ export class SubscriberCatchUp implements PageSource {
   }
 
   /**
-   * Returns the cached batch that continues after `cursor`, or `null`. A batch with messages of a deleted
-   * topic is evicted. A session backlog page may lack QoS 0 messages, so a reader that needs all messages
-   * evicts it too, and can cache its own page instead.
+   * Returns the cached batch with the next messages for a subscriber at the position `cursor`, or `null`.
+   * `isBacklog` means that the subscriber is a reconnected session that skips QoS 0 messages.
+   *
+   * An unusable batch is evicted, so that a new read can take its place. A batch is unusable if it has
+   * messages of a deleted topic, or may lack QoS 0 messages that this subscriber needs.
    */
   cachedAfter(broker: TopicBroker, cursor: number, isBacklog: boolean): CatchUpPage | null {
     const cached = broker.cache.find(cursor);
@@ -125,7 +130,10 @@ export class SubscriberCatchUp implements PageSource {
     this.#bytesInFlight += bytes;
   }
 
-  /** Releases the capacity of a finished read, and unblocks the subscriber that has waited longest. */
+  /**
+   * Records that a store read, for which `bytes` of memory were reserved, has finished. Wakes the subscriber
+   * that has waited longest to start a read of its own.
+   */
   readEnded(bytes: number): void {
     this.#readsInFlight -= 1;
     this.#bytesInFlight -= bytes;
@@ -137,7 +145,10 @@ export class SubscriberCatchUp implements PageSource {
     this.timer.request();
   }
 
-  /** Serves subscribers round-robin until the turn's time is up. */
+  /**
+   * Delivers messages round-robin to the subscribers that are catching up, until it is time to yield to the
+   * event loop. Schedules itself again if work remains.
+   */
   turn(): void {
     const isOver = (): boolean => this.#clock.scheduler.isDue();
     const wanting: LaggingSubscriber[] = [];

@@ -1,6 +1,6 @@
 /**
- * Represents a subscriber's topic filters as a value. Subscribers with the same filters and options have
- * equal keys, so they share one topic broker and its encoded messages.
+ * Represents a subscriber's topic filters and their options as an immutable set. Equal sets have the same
+ * `key`, which lets their subscribers share one message queue and the same encoded bytes.
  */
 
 import { firstIndex } from "../../common/search.js";
@@ -19,8 +19,8 @@ export interface Filter {
   /** The Subscription Identifier, which is 0 or absent if there is none (MQTT 5.0, 3.8.2.1.2). */
   readonly subscriptionId?: number;
   /**
-   * The narrower filters that match in place of `filter`, if the subscriber has permission to read only some
-   * of its topics.
+   * The parts of `filter` that the subscriber has permission to read, if it may not read all of it. For
+   * example, `#` may be narrowed to `["a/#", "b/#"]`. Topics are then matched against these filters instead.
    */
   readonly within?: readonly string[] | undefined;
 }
@@ -38,9 +38,9 @@ export interface Match {
    */
   readonly subscriptionIds: readonly number[];
   /**
-   * The options for sending separate copies of the message (MQTT-3.3.4-5). Set if several matching filters
-   * have a Subscription Identifier, even the same one. There is one copy for each of them, and one for all
-   * filters without an identifier.
+   * The delivery options of each copy, for sending the message once per matching subscription (MQTT-3.3.4-5).
+   * Set if several matching filters have a Subscription Identifier, even the same one. Each of those filters
+   * gets a copy, and all filters without an identifier share one.
    */
   readonly copies?: readonly Match[];
 }
@@ -54,7 +54,10 @@ const SEARCHED_MIN = 16;
 /** Digits of a 28-bit subscription identifier (MQTT 5.0, 3.8.2.1.2) in base 36. */
 const ID_DIGITS = 6;
 
-/** Preallocated matches without options, indexed by QoS. Most filter sets share them. */
+/**
+ * Preallocated delivery options for the common case without Retain As Published or Subscription Identifiers,
+ * indexed by QoS.
+ */
 const PLAIN_MATCHES = ([0, 1, 2] as const).map(
   (qos): Match => ({ qos, retainAsPublished: false, subscriptionIds: [] }),
 );
@@ -63,11 +66,14 @@ export class FilterSet {
   /** The filters as the client subscribed to them, sorted and without duplicates. */
   readonly asked: readonly Filter[];
   /**
-   * The filters used for routing. A filter that permissions restrict is replaced by its readable parts, so
-   * there may be duplicates.
+   * The filters against which messages are matched. If the subscriber may read only part of a subscribed
+   * filter, that filter is replaced by narrower ones, such as `a/#` for `#`. This can produce duplicates.
    */
   readonly filters: readonly Filter[];
-  /** The `publisher` that No Local filters exclude; 0 when no filter has that option. */
+  /**
+   * The number that marks a message as published by this subscriber itself, so that No Local filters can skip
+   * it. It is 0 if no filter has that option.
+   */
   readonly excluding: number;
   /**
    * A string that is equal for two filter sets exactly if the sets are equal. Its separator is NUL, which no
@@ -85,8 +91,9 @@ export class FilterSet {
    */
   #byTopic: Map<string, Match | null> | null = null;
   /**
-   * A trie of the filters that have wildcards or `within`, and so cannot be looked up by topic name. Its
-   * values are indexes into `asked`. It is created lazily.
+   * A trie for finding the filters that match a topic, built on first use. It holds only the filters that
+   * have wildcards or are narrowed by permissions, since the rest can be looked up by name. Its values are
+   * indexes into the array `asked`.
    */
   #wide: TopicTrie<number> | null = null;
 
@@ -103,8 +110,9 @@ export class FilterSet {
     this.excluding = this.filters.some(({ noLocal }) => noLocal === true) ? excluding : 0;
     const names = this.asked.map((it) => optionsKey(it) + (it.within?.join("\0\0") ?? it.filter)).join("\0");
     const key = this.excluding === 0 ? names : `!${this.excluding}\0${names}`;
-    // Give sets that permissions restrict a distinct key. A wildcard restricted to one topic stays subscribed
-    // when that topic is deleted, so it cannot share the broker of that topic's exact subscribers.
+    // Subscribers with equal keys share a queue, so give a different key to filters that permissions have
+    // narrowed. Deleting topic `a` closes subscriptions to exactly `a`, but must not close a `#` that was
+    // narrowed to `a`.
     this.key = isNarrowed ? `~${key}` : key;
     const [only, second] = this.filters;
     const isExact = !isNarrowed && only !== undefined && second === undefined && !isWildcard(only.filter);
@@ -160,7 +168,8 @@ export class FilterSet {
   }
 
   /**
-   * `matchFor` for a topic that is known to match. Skips the matching when all filters have the same options.
+   * Returns the delivery options for a message whose topic is already known to match a filter, or `null` if
+   * No Local excludes it. Unlike `matchFor`, it skips the matching when all filters have the same options.
    */
   knownMatchOf(topic: string, publisher: number): Match | null {
     if (this.#uniform === null) return this.matchFor(topic, publisher);
@@ -202,8 +211,9 @@ function combined(filters: readonly Filter[]): Match | null {
   const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
   const copies = [...ids].flatMap((id) => {
     const alike = filters.filter(({ subscriptionId = 0 }) => subscriptionId === id);
-    // Give all copies with the same identifier the same RETAIN flag, because a stored in-flight delivery does
-    // not record which of them it is.
+    // A message is sent once for each matching filter that has a Subscription Identifier. Filters with the
+    // same identifier must use the same RETAIN flag, because the record of an unacknowledged delivery cannot
+    // tell them apart.
     const copy = joined(alike);
     return id === 0 || identified > limits.copiesMax ? [copy] : alike.map(({ qos }) => ({ ...copy, qos }));
   });

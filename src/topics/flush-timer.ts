@@ -5,8 +5,8 @@ import type { Cancel, Clock } from "../base/runtime/clock.js";
 const SOON_BELOW_MS = 0.25;
 
 /**
- * The maximum time attributed to each write that Node defers until after a flush. Unrelated work may run in
- * between, and must not count as flush time without limit.
+ * The maximum time that one deferred socket write, as with HTTP/2, adds to the measured cost of delivering
+ * messages. The cap is needed because unrelated work may run before Node.js performs the write.
  */
 const LATER_WRITE_MS_MAX = 0.1;
 
@@ -14,8 +14,8 @@ export interface FlushTimerOptions {
   readonly clock: Clock;
   readonly delayMsMax: number;
   /**
-   * The pause after a turn, as a multiple of the turn's duration. With 7, turns use at most an eighth of the
-   * time.
+   * How long to pause after each run of the delivery callback `turn`, as a multiple of the time that it took.
+   * With 7, delivery uses at most an eighth of the time.
    */
   readonly restFactor: number;
   readonly turn: () => void;
@@ -32,7 +32,10 @@ export class FlushTimer {
   #cancelTurn: Cancel | null = null;
   #cancelUrgent: Cancel | null = null;
   #notBeforeMs = 0;
-  /** Whether a message was published since the last turn began, which means that publishers need CPU time. */
+  /**
+   * Whether a message was published since the last scheduled delivery began. If so, the next delivery is
+   * followed by a pause that leaves CPU time for publishers.
+   */
   #publishersBusy = false;
   #isStopped = false;
   #laterWrites = 0;
@@ -46,8 +49,9 @@ export class FlushTimer {
   }
 
   /**
-   * Records a write that Node will send only after the current turn, so that its time counts towards the next
-   * pause.
+   * Records a write to a subscriber that Node.js performs only after the delivery callback returns, as with
+   * HTTP/2. Its time is then included in the cost of the delivery, which determines the pause before the next
+   * one.
    */
   wroteLater(): void {
     this.#laterWrites += 1;
@@ -67,7 +71,10 @@ export class FlushTimer {
     this.#cancelTurn = waitMs < SOON_BELOW_MS ? clock.soon(run) : clock.after(Math.ceil(waitMs), run);
   }
 
-  /** Schedules the `urgentTurn` callback without the usual pause, regardless of the load. */
+  /**
+   * Schedules the delivery callback `urgentTurn` as soon as possible, without the pause that normally
+   * separates deliveries under load.
+   */
   requestUrgent(): void {
     if (this.#isStopped) return;
     this.#cancelUrgent ??= this.#options.clock.soon(() => {
@@ -76,7 +83,10 @@ export class FlushTimer {
     });
   }
 
-  /** Runs unscheduled delivery work immediately, and counts its duration towards the next pause. */
+  /**
+   * Runs the delivery work `task` immediately. The next scheduled delivery is delayed in proportion to the
+   * time that it takes.
+   */
   measured(task: () => void): void {
     this.#measure(task, true);
   }
@@ -97,7 +107,8 @@ export class FlushTimer {
     this.#restFor(endMs - startMs);
     const laterMsMax = this.#laterWrites * LATER_WRITE_MS_MAX;
     if (laterMsMax === 0) return;
-    // Do not postpone a turn that is already scheduled, or urgent turns could delay it forever.
+    // Deferred socket writes lengthen the pause before the next delivery. Do not postpone a delivery that is
+    // already scheduled, though, or a series of urgent deliveries could delay it forever.
     const mayPutOff = this.#cancelTurn === null;
     clock.soon(() => {
       this.#restFor(Math.min(laterMsMax, clock.monotonicMs() - endMs));

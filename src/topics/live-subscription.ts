@@ -36,7 +36,10 @@ export interface Fanout {
   readonly slices: Slices;
   /** The extra memory used by long or complex filters: the sum of `extraBytesOf` over all subscriptions. */
   filterBytes: number;
-  /** Returns the topic broker for a filter set, creating it if necessary. */
+  /**
+   * Returns the `TopicBroker` that queues messages for all subscribers with exactly these filters, creating
+   * it if necessary.
+   */
   brokerFor(filters: FilterSet): TopicBroker;
   /** Called when the last subscriber of a topic broker has left. */
   emptied(broker: TopicBroker): void;
@@ -48,14 +51,20 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   readonly #sink: SubscriberSink;
   #broker: TopicBroker;
   #cursor: number;
-  /** Gaps up to this position were reported to the sink. */
+  /**
+   * The subscriber has already been told about the messages that it missed up to this position, so they are
+   * not reported again.
+   */
   #gapReportedThrough = 0;
   #state: "live" | "behind" | "closed" = "behind";
   /** Whether delivery is paused by backpressure until the sink calls `resume`. */
   #isStalled = false;
   /** Counts the calls of `resume`, to detect one from within `deliver`. */
   #resumes = 0;
-  /** The reader whose store read this subscription is waiting for, or `null` if it is not waiting. */
+  /**
+   * The reader that is fetching this subscription's next messages from disk, or `null` if the subscription is
+   * not waiting for a read.
+   */
   #waitingFor: PageReader | null = null;
   /** The page from a completed store read, kept until the next catch-up step uses it. */
   #landed: CatchUpPage | null = null;
@@ -68,8 +77,10 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #filterBytes = 0;
 
   /**
-   * Starts a subscription at `cursor`. `changes` must be in ascending order, above the cursor, and not above
-   * the newest position.
+   * Starts a subscription that delivers the messages after the position `cursor` to `sink`.
+   *
+   * `changes` lists later positions at which other filters take over from `filters`. They must be ascending,
+   * and not beyond the newest message.
    */
   constructor(
     fanout: Fanout,
@@ -109,8 +120,8 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     const { flusher } = this.#fanout;
     const head = flusher.presentHead();
     if (this.#state === "live" && !flusher.isActive) flusher.now(() => this.#broker.flush());
-    // `presentHead` and the flush may have called the sink, which may have closed the subscription, stalled
-    // or changed its filters again.
+    // The calls above may have run the subscriber's callbacks, which can close or pause the subscription, or
+    // change its filters again. A newer filter change supersedes this one.
     if (asked !== this.#changesAsked) return;
     if (this.#state === "live" && !flusher.isActive) this.#switchTo(filters, head);
     else if (this.#isOpen()) this.#switchLater({ at: head, filters });
@@ -137,7 +148,8 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   /** Delivers a batch that the topic broker has flushed to this live subscriber. */
   take(batch: DeliveryBatch): void {
     if (this.#cursor >= batch.through) return;
-    // A subscriber that joined between a publish and its flush gets only the tail.
+    // Skip the batch's messages up to this subscriber's cursor. It may have subscribed after they were
+    // published, while they were still queued.
     const part = this.#fanout.slices.of(batch, this.#cursor, batch.through);
     if (part.messages.length > 0 && !this.#handOver(part)) this.fallBehind();
     if (this.#isOpen()) this.#sink.moved?.(this.behind ? this.#cursor : batch.through);
@@ -176,7 +188,10 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     this.#guard(() => this.#sink.topicDeleted());
   }
 
-  /** Delivers a few batches to catch up, and reports the new cursor to the sink. */
+  /**
+   * Delivers the next few batches of messages to a subscriber that is behind, and tells it the new cursor.
+   * See `LaggingSubscriber.pump` for the result.
+   */
   pump(): "more" | "full" | "done" {
     const outcome = this.#step();
     if (this.#isOpen()) this.#sink.moved?.(this.cursor);
@@ -186,8 +201,8 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #step(): "more" | "full" | "done" {
     for (let step = 0; step < STEPS_PER_TURN; step += 1) {
       if (!this.#canStep() || this.#join()) return "done";
-      // Wait, because the next filter change is at a position that the store has not reached. `skipped` wakes
-      // the subscription.
+      // There is nothing to read yet: the subscription's next filter change is at a position that the store
+      // has not reached. Delivery resumes in `skipped()` once a snapshot has supplied the messages.
       if (this.#cursor >= this.#broker.flushedThrough) return "done";
       const page = this.#nextPage();
       if (page === "full") return "full";
@@ -229,8 +244,9 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   }
 
   /**
-   * Applies the filter changes that the cursor has reached, and switches to live delivery once the cursor
-   * reaches the broker's last flush. Returns true if catching up is over.
+   * Tries to switch a subscriber from catching up to live delivery, which is possible once it has received as
+   * much as the live subscribers. First applies the pending filter changes that its cursor has reached.
+   * Returns true if the subscription is now live or closed.
    */
   #join(): boolean {
     for (let change = this.#changes[0]; change !== undefined; change = this.#changes[0]) {
@@ -253,25 +269,26 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
     if (this.#cursor < position && this.#isAheadOfStore(position)) return false;
     if (this.#cursor < position && this.#cursor >= broker.flushedThrough) {
       broker.flush();
-      // If the flush had nothing queued, no matching message lies between the cursor and `position`, so skip
-      // ahead.
+      // If the subscriber is still up to date after the queue was flushed, the queue was empty. No matching
+      // message then lies between its cursor and `position`, so skip ahead.
       if (this.#isOpen() && this.#cursor >= broker.flushedThrough) this.#cursor = position;
     }
     return this.#isOpen() && this.#cursor >= position;
   }
 
   /**
-   * Returns whether `position` is beyond the messages published so far. This happens because a snapshot's
-   * state is installed before its messages. An empty queue then does not prove that nothing matches up to
-   * `position`.
+   * Returns whether the message at `position` has not reached this node's delivery queues yet. That can
+   * happen because a snapshot's state is installed before its messages. An empty queue then does not prove
+   * that a subscriber has received everything up to `position`.
    */
   #isAheadOfStore(position: number): boolean {
     return position > this.#fanout.flusher.publishedThrough;
   }
 
   /**
-   * Returns the next page to catch up with, from the cache or the store. Returns `null` if a read is in
-   * flight or has failed, and "full" if no read can start yet.
+   * Returns the next page of messages for a subscriber that is behind, from the cache or the store. Returns
+   * `null` if the page is still being read or the read has failed. Returns "full" if no read can start yet,
+   * for example because too many are in flight.
    */
   #nextPage(): CatchUpPage | "full" | null {
     const broker = this.#broker;
@@ -303,8 +320,8 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
       this.#gapReportedThrough = trimmedThrough;
       this.#guard(() => this.#sink.gap(after, trimmedThrough));
     }
-    // Use a backlog page only up to the end of this session's backlog. It may have been read for another
-    // session, and may lack QoS 0 messages.
+    // A batch that was read for a reconnected session may lack QoS 0 messages. It may also have been read for
+    // a different session, so use it only up to the end of this session's own offline backlog.
     const usableThrough = batch.skipped === null ? batch.through : (this.#sink.backlogThrough ?? 0);
     const through = Math.min(batch.through, usableThrough, this.#changes[0]?.at ?? batch.through);
     if (!this.#isOpen() || this.#cursor >= through) return;
@@ -344,8 +361,11 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   }
 
   /**
-   * Merges the two closest pending filter changes, so that the later filters apply from the earlier position.
-   * No message after a change is missed, and as few as possible match too early.
+   * Shortens the list of filter changes that a lagging subscriber has yet to reach, by merging the two that
+   * are closest together.
+   *
+   * The later filters then apply from the earlier position. They miss no message, and match as few as
+   * possible too early.
    */
   #joinNearest(): void {
     const changes = this.#changes;
@@ -358,7 +378,10 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
       changes.splice(nearest, 2, { at: earlier.at, filters: later.filters });
   }
 
-  /** Moves the subscription to the topic broker of `filters`, for the positions above `at`. */
+  /**
+   * Switches the subscription to `filters` for the messages after the position `at`. It moves to the queue
+   * that all subscribers with those filters share.
+   */
   #switchTo(filters: FilterSet, at: number): void {
     const broker = this.#fanout.brokerFor(filters);
     broker.members.add(this);
@@ -377,8 +400,8 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
   #enter(): void {
     this.#state = "behind";
     this.#broker.members.add(this);
-    // Go live only if the cursor is beyond the broker's queued messages. They are meant only for earlier
-    // subscribers, because their topic may have been deleted since.
+    // Start with live delivery only if the shared queue has no message after this subscriber's cursor. Queued
+    // messages are meant only for earlier subscribers, because their topic may have been deleted since.
     const isUpToDate = this.#cursor >= this.#broker.queuedThrough;
     if (isUpToDate && !this.#isStalled && this.#changes.length === 0) this.#goLive();
     else if (!this.#isStalled) this.#fanout.catchUp.wake(this);
@@ -422,8 +445,8 @@ export class LiveSubscription implements Subscription, BrokerMember, LaggingSubs
 }
 
 /**
- * Caches partial batches, so that subscribers with the same cursor inside a batch share the remainder and its
- * encoded bytes. Cleared after each delivery turn.
+ * Caches the tails of message batches. Subscribers that resume at the same position inside a batch then share
+ * one tail, which is encoded only once. The cache is cleared each time that a run of delivery work ends.
  */
 export class Slices {
   readonly #parts = new Map<DeliveryBatch, Map<number, DeliveryBatch>>();

@@ -1,4 +1,7 @@
-/** Reads from the store the pages that the subscribers of one topic broker need to catch up. */
+/**
+ * Reads pages of messages from the store for subscribers that have fallen behind. Subscribers with the same
+ * topic filters share one reader.
+ */
 
 import { assertInvariant } from "../base/errors.js";
 import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
@@ -7,7 +10,10 @@ import type { BatchCache, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 import { type PresentTopics, selectTopics } from "./topic-selection.js";
 
-/** The message store, and the read limits that the page readers of all topic brokers share. */
+/**
+ * What all `PageReader` objects of a node share: the message store, the existing topics, and the limits on
+ * concurrent reads and cached pages.
+ */
 export interface PageSource {
   readonly store: Pick<MessageStore, "read" | "readRecent" | "pageBytes">;
   readonly topics: PresentTopics;
@@ -36,8 +42,9 @@ export interface PageWaiter {
 }
 
 /**
- * Reads pages from the store for one topic broker. Subscribers at the same cursor share a read. Pages stay
- * cached for later subscribers, unless the broker has only one subscriber.
+ * Reads pages of stored messages for the lagging subscribers that have one set of topic filters. Subscribers
+ * at the same cursor share a read. Pages stay cached for later subscribers, unless there is only one
+ * subscriber.
  */
 export class PageReader {
   readonly #source: PageSource;
@@ -46,8 +53,8 @@ export class PageReader {
   /** The subscribers waiting for each read in flight, keyed by the cursor at which the read starts. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
   /**
-   * The cached topics that the filters match. `at` is the value of `PresentTopics.arrivals` when they were
-   * selected, to detect newer topics.
+   * Caches which topics the subscribers' filters match. `at` is the counter of topic creations at that time,
+   * which shows whether a topic has been created since.
    */
   #selection: { readonly filters: FilterSet; readonly topics: TopicSelection; readonly at: number } | null =
     null;
@@ -56,7 +63,10 @@ export class PageReader {
    * backlog. Computed once a backlog needs a second page.
    */
   #backlogFilters: FilterSet | null = null;
-  /** Caches `TopicDirectory.endedThrough` while `PresentTopics.departures` equals `#endedAt`. */
+  /**
+   * Caches the highest message position among the matching topics that were removed for being empty. It is
+   * recomputed when the counter of topic removals differs from `#endedAt`.
+   */
   #endedThrough = 0;
   #endedAt = -1;
 
@@ -67,9 +77,11 @@ export class PageReader {
   }
 
   /**
-   * Returns the page after `cursor` and up to `through` if it is in memory. Otherwise returns "reading" if
-   * `waiter` will be called, or "full" if the caller must retry because too many reads are in flight or the
-   * topic names are still being sorted. Store errors are passed on. See `ReadQuery` for `isBacklog`.
+   * Reads the next page of messages above the position `cursor` and up to `through`. With `isBacklog`, QoS 0
+   * messages may be omitted. Store errors are passed on. Returns:
+   * - The page, if it is in memory.
+   * - "reading" if it is being read from disk. `waiter` gets the result.
+   * - "full" if the caller must retry: too many reads are in flight, or the topic index is still being built.
    */
   read(
     cursor: number,
@@ -112,7 +124,8 @@ export class PageReader {
   #select(filters: FilterSet): TopicSelection | null {
     const { topics } = this.#source;
     const known = this.#selection;
-    // A cached predicate stays valid when topics are created, but a cached list of ids does not.
+    // Reuse the cached selection of matching topics if it is still valid. A predicate always is, but a list
+    // of topic ids is stale once a topic has been created.
     if (known?.filters === filters && ("accepts" in known.topics || known.at === topics.arrivals))
       return known.topics;
     const selected = selectTopics(filters, topics);
@@ -121,8 +134,9 @@ export class PageReader {
   }
 
   /**
-   * Returns the highest trimmed position in the query's range, across existing topics (`ofPresent`) and
-   * topics that were removed for being empty.
+   * Returns the highest position in a read's range at which retention has removed a matching message, or 0 if
+   * there is none. `ofPresent` is the store's answer for the topics that still exist. This adds the topics
+   * that were removed after becoming empty.
    */
   #trimmedThrough({ after, through }: ReadQuery, ofPresent: number): number {
     const { directory, departures } = this.#source.topics;
@@ -143,8 +157,8 @@ export class PageReader {
     let end: (waiter: PageWaiter) => void;
     try {
       const read = await store.read(query);
-      // A topic may have been deleted during the read, and a waiter that joined since must not get its
-      // messages.
+      // Drop the messages of topics that were deleted during the read. A subscriber that started to wait for
+      // this read after the deletion must not receive them.
       const page = this.#keep(query, { ...read, messages: topics.remaining(read.messages) });
       end = (waiter) => waiter.landed(this, page);
     } catch (error) {

@@ -7,7 +7,7 @@ import { isCacheable } from "../base/topic-names/topic-name.js";
 import { bodyBytes } from "../state-machine/effects.js";
 import type { DeliveryBatch } from "./subscriber.js";
 
-/** The empty array shared by all topic brokers without cached batches, which saves an allocation each. */
+/** The array that every empty `BatchCache` shares, which saves an allocation each. */
 const NONE: CachedBatch[] = [];
 
 /**
@@ -18,7 +18,10 @@ export class BatchCache {
   #ranges = NONE;
   #isClosed = false;
 
-  /** Returns the cached batch that continues after `cursor`, or `null` if there is none. */
+  /**
+   * Returns the cached batch of messages that covers the position right after `cursor`, or `null` if there is
+   * none.
+   */
   find(cursor: number): CachedBatch | null {
     const cached = this.#ranges[this.#indexAfter(cursor) - 1];
     return cached !== undefined && cursor < cached.batch.through ? cached : null;
@@ -126,8 +129,8 @@ export interface CachedBatch {
   /** The bytes that this batch counts against the cache's limit, excluding `buffers`. */
   bytes: number;
   /**
-   * The value of `PresentTopics.departures` when all of the batch's topics were last verified to exist, or -1
-   * before the first check.
+   * The counter of topic removals when all topics in this batch were last verified to exist, or -1 before the
+   * first check. The check is repeated only when the counter has changed.
    */
   topicsVersion: number;
   older: CachedBatch | null;
@@ -161,8 +164,9 @@ export class RecentBatches {
   }
 
   /**
-   * Adds a batch as the newest cache entry. Its owner `home` must call `reweigh` after storing the returned
-   * entry.
+   * Registers a batch of messages as the newest entry under the shared memory limit. `home` is the cache that
+   * will hold the returned entry. After storing it, that cache must call `reweigh`, which counts its size and
+   * evicts old entries.
    */
   add(home: BatchCache, batch: DeliveryBatch, trimmedThrough: number): CachedBatch {
     const cached: CachedBatch = {
@@ -202,8 +206,8 @@ export class RecentBatches {
   }
 
   /**
-   * Removes a batch from the memory accounting. Only `BatchCache` may call this, because it has to drop its
-   * own reference too.
+   * Stops counting a cached batch against the shared memory limit. Only the `BatchCache` that holds the batch
+   * may call this, because it must remove the batch from its own list too.
    */
   remove(cached: CachedBatch): void {
     if (cached.older === null) this.#oldest = cached.newer;

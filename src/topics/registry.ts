@@ -1,7 +1,9 @@
 /**
- * The entry to fan-out: routes applied messages to the topic brokers whose filters match. There is one broker
- * for each distinct filter set that has a subscriber. From here a message goes to topic-broker.ts (queue,
- * batch), live-subscription.ts (cursor) and the protocol server's sink. Nothing in this folder is durable.
+ * Routes committed messages to this node's subscribers. Subscribers with the same topic filters share one
+ * `TopicBroker`, and each message goes to every `TopicBroker` whose filters match.
+ *
+ * From there, topic-broker.ts queues and batches the message, and live-subscription.ts hands it to the
+ * protocol server and advances the subscriber's cursor. Nothing in this folder is durable.
  */
 import { limits, memoryBounds } from "../base/limits/limits.js";
 import type { Clock } from "../base/runtime/clock.js";
@@ -108,8 +110,10 @@ export class TopicBrokers {
   }
 
   /**
-   * Queues new messages, in position order, once the store has them. Calls no sink, unless positions were
-   * skipped (a snapshot was installed without a call of `restored`).
+   * Queues newly stored messages for their subscribers. Messages must be passed in position order.
+   *
+   * No subscriber is called synchronously, unless the positions jump ahead because a snapshot was installed
+   * without a call of `restored`.
    */
   publish(messages: readonly StoredMessage[]): void {
     const first = messages[0];
@@ -162,8 +166,9 @@ export class TopicBrokers {
   }
 
   /**
-   * Handles the installation of a snapshot: every subscriber catches up from its cursor. A subscription to a
-   * single topic is closed if that topic is in `before` but no longer exists.
+   * Updates the subscriptions after a snapshot was installed: every subscriber catches up from its cursor.
+   * `before` has the topics from before the snapshot. A subscription to a single topic is closed if that
+   * topic existed then and is now gone.
    */
   restored(before: Pick<TopicDirectory, "byName">): void {
     this.#forgetTopics();
@@ -177,7 +182,10 @@ export class TopicBrokers {
     for (const broker of this.#byKey.values()) broker.cache.clear();
   }
 
-  /** Yields the topic names of single-topic subscriptions, which are the names that `restored` looks up. */
+  /**
+   * Yields the topics of the subscriptions that have exactly one filter, without wildcards. After a snapshot
+   * is installed, `restored` checks whether these topics were deleted.
+   */
   *exactTopics(): Iterable<string> {
     for (const { filters } of this.#byKey.values()) if (filters.exactTopic !== null) yield filters.exactTopic;
   }

@@ -28,7 +28,10 @@ export interface BatchEncoder<Encoded> {
 interface Encoding {
   readonly encoder: BatchEncoder<unknown>;
   encoded: unknown;
-  /** The length of the linked list of encodings, from this entry on. */
+  /**
+   * The number of entries from this one to the end of the linked list. The list has an entry for each wire
+   * format in which a batch was encoded.
+   */
   readonly count: number;
   readonly next: Encoding | null;
 }
@@ -48,8 +51,9 @@ export class DeliveryBatch {
   readonly messages: readonly StoredMessage[];
   readonly filters: FilterSet;
   /**
-   * The estimated number of QoS 0 messages omitted if this is a page of a persistent session's backlog, and
-   * otherwise `null`. A backlog page must not be delivered to other kinds of subscriber.
+   * The estimated number of QoS 0 messages left out of this batch because it was read for a session that was
+   * offline. Such a batch must not be delivered to other kinds of subscriber. It is `null` for an ordinary
+   * batch.
    */
   skipped: number | null = null;
   /**
@@ -103,7 +107,10 @@ export class DeliveryBatch {
     return new DeliveryBatch(this.filters, this.messages.slice(from, to), after, through, cutFrom);
   }
 
-  /** Slices the encoding of the whole batch, if that is cached and the format allows it. */
+  /**
+   * If this batch is part of a larger one, returns its encoded form as a slice of the larger batch's cached
+   * encoding. Returns `undefined` if there is no such encoding, or the wire format cannot be sliced.
+   */
   #cut<Encoded>(encoder: BatchEncoder<Encoded>): Encoded | undefined {
     if (this.#cutFrom === null || encoder.slice === undefined) return undefined;
     const { whole, from } = this.#cutFrom;
@@ -112,7 +119,10 @@ export class DeliveryBatch {
     return encoder.slice(encoded, from, from + this.messages.length);
   }
 
-  /** Returns the cached encoding in the encoder's format, unless it is missing or stale. */
+  /**
+   * Returns this batch as `encoder` encoded it earlier. Returns `undefined` if it has not done so, or if the
+   * result is stale because a message has expired since.
+   */
   #known<Encoded>(encoder: BatchEncoder<Encoded>): Encoded | undefined {
     const known = this.#encodingBy(encoder)?.encoded as Encoded | undefined;
     return known === undefined || encoder.isStale?.(known) === true ? undefined : known;
@@ -143,13 +153,14 @@ function indexAbove(messages: readonly StoredMessage[], position: number): numbe
  */
 export interface SubscriberSink {
   /**
-   * Whether Node sends this sink's bytes only after the flush that wrote them, as with HTTP/2. Flush pacing
-   * then counts that time too.
+   * Whether Node.js sends this subscriber's bytes only after the delivery code has returned, as with HTTP/2.
+   * The time for sending is then added to the measured cost of delivery, which determines how long messages
+   * are batched.
    */
   readonly writesLater?: boolean;
   /**
-   * The position at which a persistent session's backlog ends. Up to it, the sink discards messages that it
-   * would deliver at QoS 0, so they need not be read.
+   * The last position of the messages that a persistent session missed while it was offline. Up to it, the
+   * session discards messages that it would receive at QoS 0, so they need not be read from the store.
    */
   readonly backlogThrough?: number;
   /**
@@ -168,9 +179,9 @@ export interface SubscriberSink {
    */
   isWritable(): boolean;
   /**
-   * Reports that retention trimmed matching messages above `after` and up to `resumedAt`. Messages that other
-   * topics still store in that range are delivered afterwards. Called once per trim, before the first
-   * affected batch.
+   * Tells the subscriber that it has missed messages above the position `after` and up to `resumedAt`,
+   * because retention removed them. Called once per removal, before the first affected batch. Messages of
+   * other topics in that range may still follow.
    */
   gap(after: number, resumedAt: number): void;
   /** Reports the subscription's current cursor, which can advance even if no message was delivered. */
@@ -186,7 +197,10 @@ export interface SubscriberSink {
 
 /** A running subscription. */
 export interface Subscription {
-  /** Every matching message up to this position was handed to the sink, or announced as a gap. */
+  /**
+   * The stream position that the subscriber has reached. Every matching message up to it was either delivered
+   * or reported as missed.
+   */
   readonly cursor: number;
   /** Whether the subscription is catching up from memory or the store, instead of receiving messages live. */
   readonly behind: boolean;
@@ -217,8 +231,11 @@ export interface FilterChange {
 }
 
 /**
- * A subscription's filters over time. `filters` applies above the position `after`, until the first of
- * `changes`. The changes must be ascending, above `after`, and not above the newest position.
+ * The history of a subscription's topic filters, so that replayed messages are matched against the filters of
+ * their time.
+ *
+ * `filters` applies after the position `after`, and each of `changes` takes over at a later position. Those
+ * positions must be ascending, and not beyond the newest message.
  */
 export interface FilterTimeline {
   readonly after: number;
@@ -235,8 +252,8 @@ export interface SubscribeRequest {
    */
   readonly after: number | null;
   /**
-   * The filter changes to apply during replay, as in `FilterTimeline`. Used for a session whose cursor lies
-   * before its latest subscription changes.
+   * The positions during the replay at which other filters take over from `filters`, in ascending order. Used
+   * for a session that changed its subscriptions while older messages were still undelivered.
    */
   readonly changes?: readonly FilterChange[];
 }

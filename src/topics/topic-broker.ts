@@ -25,8 +25,8 @@ import { DeliveryBatch } from "./subscriber.js";
 const NOTHING: StoredMessage[] = [];
 
 /**
- * The number of subscribers up to which it is not worth delaying a flush to save writes, or caching a batch
- * to save encodings.
+ * With at most this many subscribers, a message is delivered immediately. With more, it pays to batch
+ * messages to save socket writes, and to cache the batches to avoid encoding them again.
  */
 export const FEW_READERS = 8;
 
@@ -35,8 +35,8 @@ export interface BrokerMember {
   /** Delivers a flushed batch. Called only for live subscriptions, not for those that are catching up. */
   take(batch: DeliveryBatch): void;
   /**
-   * Notifies the subscription that its cursor has advanced over messages of other topics, which arrived while
-   * a flush was paused.
+   * Notifies the subscription that its cursor has advanced although it received nothing. This happens when
+   * non-matching messages are published while a delivery has yielded to the event loop.
    */
   moved(): void;
   /**
@@ -54,10 +54,15 @@ export class TopicBroker {
   /** All subscriptions of this broker. `live` is the subset that is not catching up. */
   readonly members = new SmallSet<BrokerMember>();
   readonly live = new SmallSet<BrokerMember>();
-  /** The reader for catching up from the store. `CatchUp` sets it while a subscriber is behind. */
+  /**
+   * Reads stored messages for the subscribers that have fallen behind. `SubscriberCatchUp` creates it on
+   * demand, and it is reset to `null` once all have caught up.
+   */
   pages: PageReader | null = null;
   readonly #flusher: Flusher;
-  /** The position up to which every matching message has been flushed. */
+  /**
+   * The stream position at which the last batch taken from the queue ends. The next batch starts after it.
+   */
   #flushedThrough: number;
   #queue = NOTHING;
   #queueBytes = 0;
@@ -66,9 +71,15 @@ export class TopicBroker {
    * ended.
    */
   #sinceMs = Number.NEGATIVE_INFINITY;
-  /** Whether the queue waits for the flush timer instead of being flushed immediately. */
+  /**
+   * Whether delivery of the queued messages is delayed to collect a larger batch, instead of starting
+   * immediately.
+   */
   #isPaced = false;
-  /** The position before the first message of the flush in progress, or `null` if there is no such flush. */
+  /**
+   * While queued messages are being delivered to subscribers, the stream position just before the first of
+   * them. Otherwise `null`.
+   */
   #flushingAbove: number | null = null;
   /**
    * The iterator that resumes a flush which was paused between two subscribers, or `null` if none is paused.
@@ -84,8 +95,8 @@ export class TopicBroker {
   goesLive(subscription: BrokerMember): void {
     this.live.add(subscription);
     if (this.live.size < this.members.size) return;
-    // Drop the cached pages of a sole subscriber. Its filters are usually unique, so no other subscriber will
-    // read them.
+    // If the subscriber that has caught up is the only one with these filters, drop the messages that were
+    // cached for it. Such filters are usually unique to one client, so nobody else will read them.
     if (this.members.size === 1) this.pages?.dropCached();
     this.pages = null;
   }
@@ -94,7 +105,10 @@ export class TopicBroker {
     return this.#flushedThrough;
   }
 
-  /** The position up to which every matching message is queued, being flushed or already flushed. */
+  /**
+   * The stream position up to which all matching messages have entered this queue, whether or not they have
+   * been delivered yet.
+   */
   get queuedThrough(): number {
     const isEmpty = this.#queue.length === 0 && this.#flushingAbove === null;
     return isEmpty ? this.#flushedThrough : this.#flusher.publishedThrough;
@@ -109,8 +123,8 @@ export class TopicBroker {
   }
 
   /**
-   * The position up to which live subscribers have received every matching message. It is the newest
-   * published position if the queue is empty.
+   * The stream position up to which the subscribers that are not lagging have received every matching
+   * message. If nothing is waiting for delivery, it is the position of the newest published message.
    */
   get servedThrough(): number {
     if (this.#flushingAbove !== null) return this.#flushingAbove;
@@ -119,9 +133,11 @@ export class TopicBroker {
   }
 
   /**
-   * Queues a message and schedules a flush. `isForMany` means that it has more than `FEW_READERS` subscribers
-   * across all brokers. The flush is then delayed to collect a larger batch, unless the last flush was so
-   * long ago that another message is unlikely to arrive in time.
+   * Queues a message for the subscribers, and schedules its delivery.
+   *
+   * Set `isForMany` if the message has more than `FEW_READERS` subscribers on this node. Delivery is then
+   * delayed to collect a larger batch. After an idle period it is not delayed, because another message is
+   * unlikely to arrive in time.
    */
   enqueue(message: StoredMessage, isForMany: boolean, nowMs: number): void {
     const flusher = this.#flusher;
@@ -131,8 +147,8 @@ export class TopicBroker {
       this.#isPaced = isForMany && isRecent;
       this.#sinceMs = nowMs;
       this.#queue = [message];
-      // If a flush is paused, the next flush is requested only when it has ended, so that the pacing delay
-      // starts then.
+      // If the previous batch is still being delivered, the next delivery is scheduled when that ends. The
+      // pause between the two is then counted from that moment.
       if (!this.isPaused) this.#askForFlush();
     } else {
       this.#queue.push(message);
@@ -173,8 +189,8 @@ export class TopicBroker {
   }
 
   /**
-   * Advances over the messages up to `position`, which arrived in a snapshot and bypassed the queue.
-   * Subscribers read them from the store.
+   * Moves the queue ahead to `position` after a snapshot was installed. The snapshot's messages were never
+   * queued, so each subscriber is told to read them from the store.
    */
   skip(position: number): void {
     this.flush();
@@ -247,8 +263,8 @@ export class TopicBroker {
   *#handOver(messages: readonly StoredMessage[], through: number): Generator<void> {
     const batch = new DeliveryBatch(this.filters, messages, this.#flushedThrough, through);
     this.#flushedThrough = through;
-    // Cache the batch before delivering it, because a subscriber that is behind may need it while the flush
-    // is paused.
+    // With many subscribers, cache the batch before delivering it. Delivery may yield to the event loop
+    // partway, and a subscriber that is catching up may need the batch meanwhile.
     const isShared = this.members.size > FEW_READERS;
     if (isShared) this.cache.add(batch, 0, this.#flusher.recent);
     for (const subscription of this.live) yield subscription.take(batch);
@@ -269,8 +285,8 @@ export interface FlusherOptions {
   /** Position of the newest message in the store. */
   readonly head: () => number;
   /**
-   * Called when the messages up to `position` arrived in a snapshot. It must call `skip` on every topic
-   * broker.
+   * Called when the messages up to `position` arrived in a snapshot, and so were never queued for delivery.
+   * It must call `skip` on every `TopicBroker`, so that subscribers read them from the store.
    */
   readonly onSkipped: (position: number) => void;
   readonly onTurnEnded: () => void;
@@ -278,33 +294,36 @@ export interface FlusherOptions {
 }
 
 /**
- * Flushes the brokers that have messages queued, and tracks how far the stream has passed through the queues.
+ * Schedules when each `TopicBroker` delivers its queued messages to its subscribers. It also tracks the
+ * position of the newest message that has been routed to those queues.
  */
 export class Flusher {
   readonly options: FlusherOptions;
   readonly recent: RecentBatches;
   readonly timer: FlushTimer;
   /**
-   * The position up to which every message has been queued or skipped. It equals the newest known position,
-   * except during `onSkipped`.
+   * The stream position up to which all messages have been routed to the subscribers' queues, or bypassed
+   * them in a snapshot. It lags behind the newest known position only during the `onSkipped` callback.
    */
   publishedThrough = 0;
   /**
-   * Whether a flush or catch-up turn is running, in which case a call may be a reentrant call from a sink.
+   * Whether messages are being delivered to subscribers right now. If so, the current call may come
+   * reentrantly from a subscriber's callback.
    */
   isActive = false;
   #head = 0;
   #isStopped = false;
   /**
-   * The brokers waiting for a delayed flush (`#paced`), an urgent flush (`#full`) or an immediate flush
-   * (`#prompt`). A broker may be listed more than once, or be empty by the time it is flushed.
+   * The message queues that wait to be delivered: after a batching delay (`#paced`), early because they are
+   * full (`#full`), or without any delay (`#prompt`). A queue may be listed more than once, or be empty when
+   * its time comes.
    */
   readonly #paced: TopicBroker[] = [];
   readonly #full: TopicBroker[] = [];
   readonly #prompt: TopicBroker[] = [];
   /**
-   * The remaining brokers of the flushes that yielded to the event loop and wait for the scheduler to resume
-   * them.
+   * For each delivery that has yielded to the event loop partway, the message queues that it still has to
+   * deliver when it resumes.
    */
   readonly #unfinished = new Set<TopicBroker[]>();
   #cancelPrompt: Cancel | null = null;
@@ -316,10 +335,11 @@ export class Flusher {
     this.timer = new FlushTimer({
       clock,
       delayMsMax: limits.flushDelayMsMax,
-      // While messages are published, flushes take an eighth of the time at most.
+      // While clients are publishing, pause seven times as long as each delivery took. Delivery then uses at
+      // most an eighth of the time.
       restFactor: 7,
-      // Remove duplicates. A broker that is listed twice would start its next flush as soon as a paused flush
-      // ends, and leave no CPU time for publishers.
+      // Remove duplicate queues. A queue that is listed twice would deliver its next batch right after the
+      // previous one, and leave no CPU time for publishers.
       turn: () => this.run(() => this.#flushInPieces([...new Set(this.#paced.splice(0))])),
       // Flush full queues without yielding. This applies backpressure to publishers, so that the queues
       // cannot grow without bound.
@@ -328,8 +348,8 @@ export class Flusher {
   }
 
   /**
-   * Advances the stream head over the positions `first` to `last`, which are about to be queued. Returns
-   * false if they were already skipped.
+   * Records that the messages at positions `first` to `last` are about to be queued for subscribers. Returns
+   * false if they must not be queued, because subscribers were already told to read them from the store.
    */
   advance(first: number, last: number): boolean {
     if (last <= this.#head) return false;
@@ -340,32 +360,40 @@ export class Flusher {
   }
 
   /**
-   * Returns the position of the stream head. The store is ahead of the queues at startup and after a
-   * snapshot, so unless a turn is running this first skips to the store's position, which may call sinks.
+   * Returns the position of the newest message that is available to subscribers.
+   *
+   * At startup and after a snapshot, the store has messages that were never queued. Unless a delivery is
+   * running, this first tells subscribers to read those from the store, which may run their callbacks.
    */
   presentHead(): number {
     const head = this.options.head();
-    // Advance with an empty range, which marks all positions up to `head` that were not queued as skipped.
+    // Announce an empty range of messages after the store's newest position. If earlier messages were never
+    // queued, this makes subscribers read them from the store.
     if (!this.isActive) this.advance(head + 1, head);
     return this.#head;
   }
 
-  /** Schedules a flush of the broker after the timer's pacing delay. */
+  /**
+   * Schedules the delivery of the messages queued in `broker`, after a delay that grows with the load so that
+   * they are sent in larger batches.
+   */
   flushPaced(broker: TopicBroker): void {
     this.#paced.push(broker);
     this.timer.request();
   }
 
   /**
-   * Schedules a flush without delay for a broker whose queue is full. Its duration still counts towards the
-   * next pacing delay.
+   * Schedules the delivery of the messages queued in `broker` without the usual batching delay, because its
+   * queue is full. The time that it takes still lengthens the next delay.
    */
   flushFull(broker: TopicBroker): void {
     this.#full.push(broker);
     this.timer.requestUrgent();
   }
 
-  /** Flushes the broker at the end of this turn of the event loop. */
+  /**
+   * Delivers the messages queued in `broker` to its subscribers at the end of this turn of the event loop.
+   */
   flushPromptly(broker: TopicBroker): void {
     this.#prompt.push(broker);
     this.#cancelPrompt ??= this.options.clock.soon(this.#promptTurn);
@@ -383,13 +411,19 @@ export class Flusher {
     this.#cancelPrompt?.();
   }
 
-  /** Immediately runs a task that calls sinks, within the current delivery turn or else as an extra turn. */
+  /**
+   * Immediately runs a task that calls subscribers. If a delivery is in progress, the task becomes part of
+   * it. Otherwise it counts as a delivery of its own, and its duration delays the next one.
+   */
   now(task: () => void): void {
     if (this.isActive) task();
     else this.timer.measured(() => this.run(task));
   }
 
-  /** Runs one turn of flushing or catching up. */
+  /**
+   * Runs a task that delivers queued or stored messages to subscribers. Sets `isActive` meanwhile, and passes
+   * an exception to `onError`.
+   */
   run(task: () => void): void {
     // Do nothing after `stop`, because a turn that the scheduler deferred may run after the store is closed.
     if (this.#isStopped) return;
@@ -432,8 +466,8 @@ export class Flusher {
 }
 
 /**
- * Flushes the brokers in the list. The list is emptied first, because a sink may cause a broker to be added
- * again.
+ * Delivers the messages queued in each of `brokers`. The array is emptied first, because a subscriber's
+ * callback may add to it again.
  */
 function flushEach(brokers: TopicBroker[]): void {
   for (const broker of brokers.splice(0)) broker.flush();

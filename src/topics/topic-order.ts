@@ -118,7 +118,8 @@ function nextCandidate(levels: readonly string[], name: string): string | null {
       const base = name.slice(0, start);
       if (name < base + level) return base + level;
       if (name < `${base}${level}/`) return `${base}${level}/`;
-      // No other name with this prefix can match.
+      // This level of the topic name already sorts after the filter's, so no later name with the prefix
+      // `base` can match. Another prefix can match only if the filter had a `+` before this level.
       return isWild ? base.slice(0, -1) + AFTER_SEPARATOR : null;
     }
     // The name has fewer levels than the filter. Continue with the very next name, which may have more.

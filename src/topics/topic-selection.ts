@@ -68,8 +68,8 @@ export function testedTopics(filters: FilterSet, directory: Pick<TopicDirectory,
 const NAMES_PER_TURN = 4_000;
 
 /**
- * The existing topics, sorted on demand, with counters that tell when a cached selection or batch is
- * outdated.
+ * Gives the delivery code access to the existing topics, and sorts their names on demand. It counts topic
+ * creations and removals, so that caches of matching topics or of messages can tell when they are stale.
  */
 export class PresentTopics {
   readonly directory: TopicDirectory;

@@ -148,12 +148,16 @@ export interface IdempotencyRecord {
    */
   readonly firstPosition: number;
   readonly firstOffset: number;
-  /** The log time of the original request, from which the key's lifetime is counted. */
+  /**
+   * When the first request with this idempotency key was applied, on the cluster's replicated clock. The
+   * key's lifetime starts then.
+   */
   readonly timestampMs: number;
   readonly user: string;
   /**
-   * The offset or due time of each write in a transaction (`Published.places`), joined by commas. With only
-   * one write, `firstOffset` holds the value instead.
+   * The results of a transaction's publishes, joined by commas, to return again on a retry. Each is an offset
+   * in a topic, or the due time of a delayed publish. With only one publish, `firstOffset` holds the value
+   * instead.
    */
   readonly places: string | undefined;
 }
@@ -231,7 +235,10 @@ export function decodePastTopic(value: Uint8Array): PastTopic {
   return past;
 }
 
-/** Reads the charged user from the end of a record, or returns "" if the record's format version has none. */
+/**
+ * Reads the last field of a state record: the user whose quota the record counts against. Returns "" if the
+ * record's format version has no such field.
+ */
 function readUser(reader: ByteReader, value: Uint8Array): string {
   if (value[0] !== RECORD_VERSION_USERS) return "";
   const user = reader.sharedText();

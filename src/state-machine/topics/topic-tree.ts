@@ -80,7 +80,10 @@ export class TopicTree {
   }
 }
 
-/** Returns a new branch at `depth` that contains only the given topic. */
+/**
+ * Wraps a leaf of the topic tree in a new inner node, so that a second topic can be added beside it. `depth`
+ * is the number of topic levels that lead to the new node.
+ */
 function forkAbove(topic: TopicRef, depth: number): Branch {
   const fork = new Branch();
   const level = topic.name.split("/")[depth];

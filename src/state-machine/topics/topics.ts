@@ -64,8 +64,8 @@ export class Topics {
   readonly #onName: (name: string, user: string, sign: 1 | -1) => void;
 
   /**
-   * `onName` is called whenever an existing or expected topic is added (`sign` is 1) or removed (`sign` is
-   * -1).
+   * Creates an empty set of topics. `onName` is called whenever a topic name is added (`sign` is 1) or
+   * removed (`sign` is -1). This includes the names that pending will messages and delayed publishes reserve.
    */
   constructor(holdings: Holdings, onName: (name: string, user: string, sign: 1 | -1) => void) {
     this.#onName = onName;
@@ -153,8 +153,8 @@ export class Topics {
   }
 
   /**
-   * Returns all topics in name order, or `null` if more than `newMax` new topics had to be sorted and another
-   * call is needed. See `TopicList.inOrder`.
+   * Returns all topics in name order. Each call sorts at most `newMax` newly created topics into the list. If
+   * more remain, it returns `null` and must be called again.
    */
   inOrder(newMax: number): readonly Topic[] | null {
     return this.#list.inOrder(newMax);

@@ -6,8 +6,8 @@ import type { DelayCommand } from "../delays/commands.js";
 import type { PublishCommand } from "../topics/commands.js";
 
 /**
- * The version of a retained message, which is its event id. A position can be reused after a restore, but
- * never with the same tag.
+ * The version of a retained message, for conditional publishes. It consists of the message's position in the
+ * stream and a tag that identifies the stream. Restoring a backup can reuse positions, but changes the tag.
  */
 export interface RetainedVersion {
   readonly position: number;
@@ -38,8 +38,9 @@ export type TransactionCondition = VersionCondition | HeldJob;
 
 export interface ImmediateWrite extends PublishCommand {
   /**
-   * The message expiry interval, or `null` for none. It overrides `expiresAtMs` and is counted from log time,
-   * so that a node's wrong clock cannot shorten a lock that relies on the expiry.
+   * The message expiry interval, or `null` for none. It overrides `expiresAtMs`. It is measured on the
+   * cluster's replicated clock, so that one node's wrong clock cannot expire a message early that a client
+   * uses as a lock.
    */
   readonly expirySeconds: number | null;
   /**
@@ -63,7 +64,10 @@ export interface TransactionCommand {
   readonly kind: "transaction";
   readonly conditions: readonly TransactionCondition[];
   readonly writes: readonly Write[];
-  /** The consumer jobs to acknowledge as done. The transaction fails unless their leases are still valid. */
+  /**
+   * The work-queue jobs that the transaction acknowledges as done. The transaction fails if the worker has
+   * lost its lease on any of them.
+   */
   readonly done: readonly HeldJob[];
   /**
    * The transaction's idempotency key. It is prefixed with its scope, which is a topic name or empty, and a

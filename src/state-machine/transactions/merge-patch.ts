@@ -8,8 +8,9 @@ const DEPTH_MAX = 128;
 const PATCH_FIELDS_MAX = 20_000;
 
 /**
- * An error for invalid JSON. Its message completes a sentence that starts with "the patch" or "the retained
- * message".
+ * Thrown when a merge patch, or the retained message being patched, is invalid JSON or exceeds a limit. The
+ * error text has no subject, as in "is not UTF-8", so that the caller can prefix it with the document at
+ * fault.
  */
 export class JsonFault extends Error {}
 

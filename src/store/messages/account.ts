@@ -6,8 +6,8 @@ import type { RetentionRule } from "../../state-machine/command.js";
 import type { TopicLimits } from "../message-store.js";
 
 /**
- * A set of topics whose disk usage counts together, because they have the same `rule` and `isProtected` in
- * their `TopicLimits`.
+ * A set of topics whose disk usage retention adds up. The topics share the same retention rule, or have none,
+ * and have the same priority in eviction (`isProtected`).
  */
 export interface RetentionAccount {
   readonly rule: RetentionRule | undefined;

@@ -167,8 +167,9 @@ export function openGroup(
   let block = at + GROUP_HEADER_BYTES;
   for (let i = 0; i < head.blocks; i += 1) {
     const isIntact = isIntactBlock(from, block, Math.min(at + head.bytes, from.bytes.length));
-    // Also reject a block if it and the index disagree on compression, because a reader would silently skip
-    // it. This happens only with the index of a file that has been replaced.
+    // Also reject a compressed block if the index says that the segment is uncompressed, and vice versa. A
+    // reader would silently skip such a block. This happens only if the file was replaced and the index is
+    // stale.
     if (!isIntact || isPiece(from.view.getUint32(block + 8, true)) !== handle.index.isCompressed) {
       throw storeCorrupt(handle.path, `the block at byte ${offset + block} does not check`);
     }

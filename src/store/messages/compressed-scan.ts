@@ -39,7 +39,10 @@ export interface DecompressJob {
   readonly offsets: readonly number[];
   readonly after: number;
   readonly through: number;
-  /** The estimated number of messages and bytes in the result, used to preallocate it. */
+  /**
+   * The estimated number of messages to decompress. Together with their estimated size in `bytes`, it is used
+   * to preallocate the output.
+   */
   readonly messages: number;
   readonly bytes: number;
 }
@@ -91,8 +94,9 @@ export class CompressedScan {
   }
 
   /**
-   * Adds the messages of one decompressed range to the page, and returns the position that the read has
-   * reached.
+   * Adds the next messages after the position `after` from a compressed segment to `page`. One call covers
+   * only as many positions as are decompressed and cached at a time. Returns the position at which to
+   * continue.
    */
   async take(
     { page, visibleAbove }: PageReadState,
@@ -160,8 +164,8 @@ export class CompressedScan {
     const bytes = pieces.reduce((sum, piece) => sum + contentBytesOf(from, piece.offset), 0);
     const parts = Math.ceil((bytes + messages * TABLE_ROW_BYTES) / this.#rangeQuotaBytes());
     const width = Math.ceil((head.lastPosition - head.firstPosition + 1) / Math.max(1, parts));
-    // Align the range to a multiple of `width` instead of starting at the reader's position, so that it also
-    // serves a backward search.
+    // Start decompressing at a multiple of `width` instead of at the requested position. The cached result
+    // then also serves a reader that moves backwards through the stream.
     const after = wanted - ((wanted + 1 - head.firstPosition) % width);
     const through = Math.min(after + width, head.lastPosition);
     const { rows, ...columns } = await this.#decompress({
@@ -179,8 +183,9 @@ export class CompressedScan {
   }
 
   /**
-   * Returns the cache bytes that a new range may use. Space is left for one more range than are being read,
-   * so that ranges shrink until every reader's range fits.
+   * Returns how much of the cache the next range of decompressed messages may fill. The cache is divided
+   * evenly among the ranges being read, plus one spare share. Ranges therefore shrink until all concurrent
+   * readers fit.
    */
   #rangeQuotaBytes(): number {
     const others = this.cache.keys().filter(({ isFinished }) => !isFinished).length + this.#awaited.size;

@@ -37,7 +37,10 @@ export class HistorySearch {
     this.#parts = parts;
   }
 
-  /** Returns the position at which the requested history starts. See `MessageStore.startOfPast`. */
+  /**
+   * Converts a query such as "the last 10 messages" into the position after which to start reading. See
+   * `MessageStore.startOfHistory`.
+   */
   async start(query: HistoryStartQuery): Promise<number> {
     const { catalog, recent } = this.#parts;
     const { last, sinceMs } = query;
@@ -62,12 +65,13 @@ export class HistorySearch {
     let missing = last;
     let expired = 0;
     while (missing > 0 && isWanted?.() !== false) {
-      // Resolve the topic predicate to a list once testing every topic is cheaper than testing more messages.
+      // Once the search covers more messages than there are topics, list the matching topics. Testing each
+      // topic once is then cheaper than testing the topic of each message.
       if (states === null && "accepts" in topics && through - upper + window.width > table.size)
         states = await table.accepted(catalog.scheduler, topics.accepts, lowest);
       const newest = states === null ? upper : newestUpTo(states, upper);
-      // Reset the window after skipping an empty range: the width that it grew to there does not suit the
-      // older messages.
+      // Jump back to the newest position at which these topics may have a message. Also reset the size of the
+      // search window, which grew over the empty positions and does not suit the older messages.
       if (newest < upper) [upper, window] = [newest, new Window(missing)];
       if (upper <= lowest) break;
       const after = Math.max(lowest, upper - window.width);
@@ -102,8 +106,9 @@ export class HistorySearch {
 class Window {
   width: number;
   /**
-   * The position at which the last overflowing page ended. The window does not grow until the search reaches
-   * that position, because it would overflow again.
+   * The position at which a read last stopped early because the search window had more messages than fit in a
+   * page. The window does not grow until the backward search reaches that position, because it would overflow
+   * again.
    */
   #overflowedThrough = Number.POSITIVE_INFINITY;
 
@@ -112,8 +117,8 @@ class Window {
   }
 
   /**
-   * Widens the window to an estimated width, unless an overflowing page has shown that the messages are
-   * unevenly spread.
+   * Lets the next read of the search cover at least `width` positions, an estimate that assumes evenly spread
+   * messages. Does nothing if an earlier read overflowed its page, which shows that they are not.
    */
   widenTo(width: number): void {
     if (!Number.isFinite(this.#overflowedThrough)) this.width = Math.max(this.width, Math.ceil(width));

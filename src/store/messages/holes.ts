@@ -24,8 +24,8 @@ export function qos0Hole(topicId: number, through: number): Hole {
 }
 
 /**
- * Removes redundant holes: of each topic's `qos0Hole` entries, only the longest is kept. Holes caused by
- * damage are all kept.
+ * Removes redundant entries from a list of ranges of missing messages. Ranges of discarded QoS 0 messages all
+ * start at position 0, so only the longest of each topic is kept. Ranges lost to disk damage are all kept.
  */
 export function withoutCovered(holes: readonly Hole[]): Hole[] {
   const ends = new Map<number, number>();
@@ -49,7 +49,8 @@ export function holesFor(holes: readonly Hole[] = [], isBacklog = false): readon
 export class HoleList {
   readonly #holes: Hole[] = [];
   /**
-   * The index in `#holes` of the hole that can still be extended, by topic id. Cleared after an intact group.
+   * Maps a topic id to the index in `#holes` of its latest range of missing messages, so that adjacent damage
+   * extends that range. Cleared when intact data lies in between.
    */
   readonly #places = new Map<number, number>();
   #through = 0;
@@ -71,7 +72,10 @@ export class HoleList {
   }
 }
 
-/** Returns the holes that overlap a range of positions and may have contained messages of these topics. */
+/**
+ * Returns the ranges of missing messages that may affect a read of `topics` above the position `after` and up
+ * to `through`.
+ */
 export function holesIn(
   holes: readonly Hole[],
   topics: TopicSelection,
@@ -88,8 +92,11 @@ export function holesIn(
 }
 
 /**
- * Adds the ranges of lost messages to a page as a gap. A gap is reported before a page's messages, so the
- * page is cut where the next lost range begins. `lost` must be sorted by `after`.
+ * Marks a page of messages as having a gap if the read passed over lost messages. `lost` lists their ranges,
+ * sorted by start position.
+ *
+ * A page can report a gap only before its first message. If a lost range begins later, the page is shortened
+ * to end there.
  */
 export function withGaps(page: ReadPage, query: ReadQuery, lost: readonly Hole[] | undefined): ReadPage {
   if (!lost?.length || page.next <= query.after) return page;

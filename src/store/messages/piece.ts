@@ -125,8 +125,8 @@ export interface OpenPiece {
   readonly timestampMs: number;
   readonly content: Buffer;
   /**
-   * The cursor state at which the last `seek` ended, just after a block of `topicId`. A seek to a higher
-   * topic id resumes there, which speeds up a pass over all topics.
+   * Where the last `PieceCursor.seek` stopped in this decompressed data, just after a block of `topicId`. A
+   * seek to a higher topic id resumes there, which speeds up visiting all topics in order.
    */
   sought?: { readonly topicId: number; readonly headsAt: number; readonly end: number };
 }
@@ -213,7 +213,7 @@ export class PieceCursor implements EncodedRecord {
 
 /**
  * Encodes a message's record at `start`, and returns the end offset. The buffer must have as many free bytes
- * as `roomOf` returns for the message.
+ * as `encodedBytesMaxOf` returns for the message.
  */
 export function encodePieceRecord(bytes: Buffer, start: number, message: StoredMessage): number {
   const { expiresAtMs, contentType, publisher, properties, payload } = message;
@@ -304,7 +304,10 @@ function payloadBytesOf({ bytes, start, end }: EncodedRecord): number {
   return end - reader.at;
 }
 
-/** Calls `take` with the index entry and the oldest timestamp of each block in a decompressed piece. */
+/**
+ * Builds an index entry for each block of messages in a decompressed chunk of a segment. Calls `take` with
+ * each entry and the timestamp of the block's oldest message.
+ */
 export function eachBlockInPiece(
   { offset, length }: BlockEntry,
   piece: OpenPiece,

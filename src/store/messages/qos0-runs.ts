@@ -1,6 +1,7 @@
 /**
- * Tracks the ranges of positions in which a topic has only QoS 0 messages. A persistent session does not get
- * those that it missed, so retention need not hold such a range for it, and its backlog need not read it.
+ * Tracks the ranges of positions in which a topic has only QoS 0 messages. A persistent session does not
+ * receive the QoS 0 messages published while it was offline. Such ranges therefore need not be kept for it,
+ * or read when it reconnects.
  *
  * The index on disk does not record QoS, so this covers only messages appended since the store was opened.
  * Older ones may have any QoS; retention/qos0-scan.ts reads them when that matters.
@@ -15,9 +16,12 @@ import type { ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
 const LONG_RUN_BYTES = 256 * 1024;
 
 interface Run {
-  /** The topic has no message of QoS 1 or 2 above this position and up to `last`. */
+  /**
+   * The position after which this sequence of QoS 0 messages begins. From there up to `last`, the topic has
+   * no message of QoS 1 or 2.
+   */
   readonly after: number;
-  /** The positions of the run's first and last message. */
+  /** The position of the first of these consecutive QoS 0 messages. `last` is the position of the last. */
   readonly first: number;
   last: number;
   messages: number;
@@ -33,8 +37,8 @@ export interface TopicQos {
 }
 
 /**
- * A read query from which the topics that are within a run of QoS 0 messages were removed, together with
- * those runs.
+ * A read query that was narrowed to skip long sequences of QoS 0 messages, which a reconnecting session would
+ * discard. `runs` lists the skipped sequences.
  */
 interface Skip {
   readonly query: ReadQuery;
@@ -42,7 +46,10 @@ interface Skip {
 }
 
 export class Qos0Runs {
-  /** The position above which the QoS of messages is known: the newest position when the store was opened. */
+  /**
+   * The position of the newest message when the store was opened. QoS is tracked only for later messages,
+   * because the index on disk does not record it.
+   */
   readonly knownAbove: number;
   /** The runs of QoS 0 messages that have reached `LONG_RUN_BYTES`, by topic id and oldest first. */
   readonly #long = new Map<number, Run[]>();
@@ -75,7 +82,9 @@ export class Qos0Runs {
     else if (runs.at(-1) !== run) runs.push(run);
   }
 
-  /** Forgets the long runs of a topic that end at or below a position. */
+  /**
+   * Stops tracking a topic's long sequences of QoS 0 messages that end at or below the position `through`.
+   */
   forget(topicId: number, through: number): void {
     const runs = this.#long.get(topicId);
     runs?.splice(
@@ -86,8 +95,8 @@ export class Qos0Runs {
   }
 
   /**
-   * Returns the position up to which the topic's messages above `after` are known to have QoS 0. The result
-   * is at least `after`.
+   * Returns the last position of the unbroken sequence of QoS 0 messages that follows the position `after` in
+   * a topic. Returns `after` if no such sequence is known.
    */
   endOfRun({ ref, latestQos0Run: latest }: TopicQos, after: number): number {
     const run = latest !== null && latest.after <= after ? latest : this.#longRunAt(ref.id, after);
@@ -98,7 +107,10 @@ export class Qos0Runs {
     return after < (latestQos0Run?.last ?? this.knownAbove);
   }
 
-  /** Counts the topic's messages in the known QoS 0 runs that lie entirely above a position. */
+  /**
+   * Returns a lower bound on the number of a topic's QoS 0 messages above the position `after`. Only the
+   * tracked sequences of QoS 0 messages that start above it are counted.
+   */
   countAbove({ ref, latestQos0Run: latest }: TopicQos, after: number): number {
     let count = latest !== null && latest.first > after ? latest.messages : 0;
     for (const run of this.#long.get(ref.id) ?? [])
@@ -107,8 +119,9 @@ export class Qos0Runs {
   }
 
   /**
-   * Removes from a query the topics that are within a long run of QoS 0 messages at the query's start. The
-   * returned query stops where the first of those runs ends.
+   * Narrows a read query so that it skips long sequences of QoS 0 messages. A topic is left out if the query
+   * starts inside such a sequence. The new query ends where the earliest-ending sequence does, because that
+   * topic must be read again from there.
    */
   skip(query: ReadQuery): Skip {
     const { topics, after } = query;
@@ -135,8 +148,8 @@ export class Qos0Runs {
 }
 
 /**
- * Adds the estimated number of skipped QoS 0 messages to a page that was read with a query from
- * `Qos0Runs.skip`.
+ * Sets a page's `skipped` field to the estimated number of QoS 0 messages that the read left out. `skip`
+ * lists the sequences of messages that were left out, or is `null` for an ordinary read.
  */
 export function withSkipped(page: ReadPage, skip: Skip | null): ReadPage {
   if (skip === null) return page;
@@ -146,8 +159,8 @@ export function withSkipped(page: ReadPage, skip: Skip | null): ReadPage {
 }
 
 /**
- * Estimates how many messages of a run lie at or below `position`, assuming that they are evenly spread.
- * `position` must not be beyond the run's end.
+ * Estimates how many messages of a sequence of QoS 0 messages lie at or below `position`. It assumes that
+ * they are evenly spread from `first` to `last`. `position` must not exceed `last`.
  */
 function countThrough({ first, last, messages }: Run, position: number): number {
   return Math.round((messages * Math.max(0, position - first + 1)) / (last - first + 1));

@@ -21,7 +21,10 @@ export class RecentMessages {
   readonly #bytesMax: number;
   readonly #pages: MessagePage[] = [];
   readonly #spare: MessagePage[] = [];
-  /** The position of the first page's first slot. */
+  /**
+   * The stream position that maps to slot 0 of `#pages[0]`. A message's page and slot are computed from its
+   * distance to this position.
+   */
   #base: number;
   #first: number;
   #last: number;
@@ -89,8 +92,9 @@ export class RecentMessages {
   }
 
   /**
-   * Resets the links to previous messages so that readers of every topic also check the disk. After a repair,
-   * any topic may have regained older messages there.
+   * Makes the readers of every topic check the disk for older messages, because a repair may have restored
+   * some. To do so, it points the "previous message" link of each topic's oldest message in memory to the
+   * last position that is not in memory.
    */
   linkToDisk(): void {
     for (let at = this.#first; at <= this.#last; at += 1)
@@ -98,8 +102,10 @@ export class RecentMessages {
   }
 
   /**
-   * Follows one topic's links back from `newest` and adds the positions above `after` to `found`. Returns the
-   * first position not added, or `null` when `found` would exceed `foundMax`.
+   * Collects into `found` the positions above `after` of one topic's messages in memory. It starts at the
+   * position `newest`, and follows each message's link to the topic's previous message.
+   *
+   * Returns the older position at which it stopped, or `null` if `found` would exceed `foundMax` entries.
    */
   trace(newest: number, after: number, found: number[], foundMax: number): number | null {
     const lowest = Math.max(after + 1, this.#first);
@@ -129,8 +135,8 @@ export class RecentMessages {
   }
 
   /**
-   * Frees memory when the node is idle: if no message has arrived since the previous call, evicts all but the
-   * newest few. Messages above `through` are always kept.
+   * Frees memory when the node is idle. If no message has arrived since the previous call, evicts all but the
+   * newest few. Messages above the position `through` are kept, because they are not on disk yet.
    */
   sweep(through: number): void {
     if (this.#sweptAt === this.#last) {

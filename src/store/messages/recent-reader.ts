@@ -7,22 +7,28 @@ import type { RecentMessages } from "./recent-messages.js";
 import type { StoredTopicState, TopicTable } from "./topic-table.js";
 
 /**
- * Following a topic's links is faster than scanning memory for up to `TRACED_MAX` messages, and for up to one
- * in `TRACED_DIVISOR` positions of the range.
+ * Limits on finding a topic's messages in memory through their linked list. Scanning all messages is faster
+ * if more than `TRACED_MAX` match, or more than one in `TRACED_DIVISOR`.
  */
 const TRACED_MAX = 4_096;
 const TRACED_DIVISOR = 4;
 
 /** The state of a page read in progress. */
 export interface PageReadState {
-  /** The selected topics that have messages to read; `null` for a selection by predicate. */
+  /**
+   * The queried topics that have messages after the reader's cursor. It is `null` if the query selects topics
+   * with a predicate instead of listing them.
+   */
   readonly waiting: readonly StoredTopicState[] | null;
-  /** The read covers the positions above `start`, up to `through`. */
+  /**
+   * The stream position after which this read looks for messages. It is later than the reader's cursor if the
+   * queried topics have no message in between.
+   */
   readonly start: number;
   readonly through: number;
   /**
-   * The highest trimmed position of the selected topics. A value at or below the query's `after` means that
-   * there is no gap.
+   * The highest position that retention has removed from the queried topics. If it is above the position at
+   * which the query starts, the reader has missed messages.
    */
   readonly gap: number;
   readonly page: PageBuilder;
@@ -57,8 +63,8 @@ export class RecentReader {
   }
 
   /**
-   * Returns the position just before the first possible message of these topics, or `through` if they have
-   * none.
+   * Advances the read cursor `after` over the positions at which the topics in `waiting` cannot have a
+   * message. Returns the new cursor, which is at most `through`.
    */
   skip(waiting: readonly StoredTopicState[], after: number, through: number): number {
     let first = through + 1;
@@ -70,8 +76,9 @@ export class RecentReader {
   }
 
   /**
-   * Collects the positions of these topics' messages in memory by following their links. `isAll` is true if
-   * the disk has no further messages above `after`. Returns `null` if a scan would be as fast.
+   * Collects the positions of the in-memory messages of the topics in `waiting`, by walking each topic's
+   * linked list. `isAll` is true if no further message above `after` has to be read from disk. Returns `null`
+   * if so many match that scanning all messages would be as fast.
    */
   #trace(
     waiting: readonly StoredTopicState[],
@@ -116,12 +123,16 @@ export class RecentReader {
   }
 }
 
-/** The `visibleAbove` position of a deleted or unselected topic, which hides all of its messages. */
+/**
+ * Hides all messages of a topic that is deleted or not queried. A reader sees a topic's messages only above a
+ * certain position, and none is above this one.
+ */
 export const NOTHING_VISIBLE = Number.POSITIVE_INFINITY;
 
 /**
- * Maps a topic to the position above which this reader sees its messages. Caches `accepts`, which may match
- * wildcards.
+ * Returns a function that gives, for a topic id, the position above which a read may return the topic's
+ * messages. That is the last position that retention removed, or Infinity for a topic outside `topics`.
+ * Results are cached if `topics` is a predicate, which may have to match wildcards.
  */
 function visibleAbove(topics: TopicSelection, table: TopicTable): (topicId: number) => number {
   const floorOf = (topicId: number): number => table.get(topicId)?.floor ?? NOTHING_VISIBLE;

@@ -456,8 +456,8 @@ async function countSegment(
     if (!isPreloaded) await index.preload();
     isPreloaded = true;
     for (const block of await index.blocks(topicId, state.floor, Number.POSITIVE_INFINITY)) {
-      // A compressed block may span weeks, so use the topic's oldest timestamp in the segment. The next
-      // retention round then looks up the real age of the oldest message.
+      // Estimate the time of the topic's oldest remaining message. A compressed block may span weeks, so use
+      // the topic's oldest timestamp in the segment. Retention looks up the exact time when it next runs.
       const timestampMs = index.isCompressed ? summary.firstTimestampMs : block.newestTimestampMs;
       table.countBlock(state, await above(block, state.floor), timestampMs);
     }

@@ -1,7 +1,9 @@
 /**
- * Replaces the store's files with a snapshot's. They are staged durably in a second directory, and the mark
- * passed to `open` selects one of the two. The mark is committed with the state, so after any crash messages
- * and state belong together.
+ * Replaces the message store's files with those of a snapshot, in a crash-safe way.
+ *
+ * The new files are first written durably to a second directory. The state machine's checkpoint records where
+ * its messages end (a `StoreMark`), and `open` uses the directory that matches. After any crash, the messages
+ * therefore belong to the state.
  */
 import { type Disk, readWhole, unlessMissing, writeFully } from "../../../common/disk.js";
 import { assertInvariant } from "../../base/errors.js";
@@ -75,8 +77,9 @@ async function writeFile(
 }
 
 /**
- * Completes or discards a staged snapshot: makes the message directory that matches `mark` the current one,
- * and deletes the other.
+ * Completes or rolls back the installation of a snapshot's message files. `mark` is where the messages end
+ * according to the committed state. The staged files become current if they end there, and the directory that
+ * is not used is deleted.
  */
 export async function settleReplacement(disk: Disk, parent: string, mark: StoreMark): Promise<void> {
   const path = (name: string): string => `${parent}/${name}`;
@@ -100,8 +103,8 @@ export async function settleReplacement(disk: Disk, parent: string, mark: StoreM
 }
 
 /**
- * Returns whether the snapshot files in `directory` end exactly at `mark`. A snapshot's files are truncated
- * to its own mark, so this identifies the snapshot.
+ * Returns whether the messages in `directory` end exactly at the segment, byte offset and position in `mark`.
+ * This identifies a snapshot, because its files are truncated to the point at which it was taken.
  */
 async function endsAt(disk: Disk, directory: string, mark: StoreMark): Promise<boolean> {
   let last = 0;
@@ -112,7 +115,8 @@ async function endsAt(disk: Disk, directory: string, mark: StoreMark): Promise<b
     if (parsed?.kind === "trims") trims = Math.max(trims, parsed.number);
   }
   if (last === mark.segment) return last === 0 || (await segmentEndsAt(disk, directory, mark));
-  // The segment that `mark` points to is absent. That is valid only if the trims file lists it as dropped.
+  // The expected last segment is not the last in the directory. That is valid only if it was deleted on
+  // purpose, which the `.trims` file records.
   if (last > mark.segment || trims === 0) return false;
   const path = `${directory}/${storeFileName(trims, "trims")}`;
   return isDropped(decodeTrims(await readWhole(disk, path), path), mark.segment);

@@ -30,7 +30,10 @@ import type { SegmentMetadata } from "./sidecar.js";
 const READ_BYTES = 256 * 1024;
 /** The smallest unit that a disk fails to read. A failed read is retried in units of this size. */
 const SECTOR_BYTES = 4_096;
-/** The number of segment bytes for which index rows are loaded at a time. */
+/**
+ * The index entries of a damaged segment are loaded in batches. One batch describes this many bytes of the
+ * segment file.
+ */
 const LISTED_BYTES = 4 * 1024 * 1024;
 
 /**
@@ -144,7 +147,8 @@ export class Salvage {
     const missing: BlockEntry[] = [];
     let [block, blockAt]: [IntactBlock | null, number] = [null, -1];
     for (const entry of await this.#rowsOf(index, group, offset, end)) {
-      // Read each offset only once, because many index rows point to the same compressed piece.
+      // Read each file offset only once. Blocks that were compressed together have the same offset in the
+      // index.
       if (entry.offset !== blockAt)
         block = intactBlock(await this.#read(entry.offset, entry.length), entry.offset);
       blockAt = entry.offset;

@@ -40,7 +40,10 @@ interface Rows {
   readonly entryAt: (row: number) => BlockEntry;
 }
 
-/** Returns the compressed size of some blocks plus the size of their rows and topic entries in the index. */
+/**
+ * Estimates the disk usage of compressed messages including their share of the index file, in which they have
+ * `rows` block entries and `topics` topic entries.
+ */
 function listedBytes(compressedBytes: number, rows: number, topics: number): number {
   return compressedBytes + rows * COMPRESSED_ROW_BYTES + topics * TOPIC_BYTES;
 }
@@ -53,14 +56,15 @@ export class SealedIndex implements SegmentIndex {
   readonly #view: DataView;
   #rows: Buffer | null = null;
   /**
-   * The last decoded page of rows and, in `#place`, the index of the last visited topic. Both are cached,
-   * because a pass over all topics usually needs the same page and the next entry.
+   * Caches the most recently decompressed page of index rows. `#place` likewise caches where the last topic
+   * was found in the index. Code that visits all topics in order usually needs the same page and the next
+   * topic.
    */
   #page: { readonly number: number; readonly rows: RowPage } | null = null;
   #place = 0;
   /**
-   * The factor that scales block sizes in a compressed segment, so that headers and timestamp pieces are
-   * included in the blocks' disk usage.
+   * The ratio of a compressed segment's total size on disk to the sum of its blocks' sizes. Each block's size
+   * is multiplied by it, which spreads shared overhead such as headers over the blocks.
    */
   readonly #scale: number;
 
@@ -227,8 +231,10 @@ export class SealedIndex implements SegmentIndex {
   }
 
   /**
-   * Fetches up to `wanted` index rows from `row` on, as many as fit in one read. `topicRows` is the total
-   * number of rows of their topic, over which the size of the topic's index entry is divided.
+   * Fetches up to `wanted` index rows, starting at row number `row`, as many as fit in one read.
+   *
+   * The rows belong to a topic that has `topicRows` rows in total. That count is used only to spread the
+   * topic's overhead in the index over the disk usage of its blocks.
    */
   async #read(row: number, wanted: number, topicRows = 1): Promise<Rows> {
     if (row + wanted > this.header.blocks) throw this.#damaged();

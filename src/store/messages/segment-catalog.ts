@@ -33,8 +33,8 @@ export interface SealedSegment {
   readonly indexBytes: number;
   readonly isCompressed: boolean;
   /**
-   * The number of blocks in the segment and, in `decompressedBytes`, the memory of its decompressed messages.
-   * Both limit how many compressed segments are merged.
+   * The number of blocks in the segment. `decompressedBytes` is the memory that its messages need when
+   * decompressed. Compaction uses both to limit how many compressed segments it merges at once.
    */
   readonly blocks: number;
   readonly decompressedBytes: number;
@@ -131,7 +131,7 @@ export interface PieceCache {
 export class SegmentHandle {
   readonly path: string;
   readonly file: DiskFile;
-  /** Coalesces the reads of single blocks. */
+  /** Reads from the segment file, and merges concurrent reads of nearby blocks into one system call. */
   readonly reads: SharedReads;
   readonly index: SegmentIndex;
   /** The memory that the segment's index uses, in bytes. */

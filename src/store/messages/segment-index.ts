@@ -13,14 +13,14 @@ export interface TopicSummary {
   readonly firstPosition: number;
   readonly lastPosition: number;
   /**
-   * The newest timestamp in the topic's first block of the segment. In a compressed segment, it is that
-   * block's oldest timestamp.
+   * The timestamp by which retention judges the age of the topic's first block in the segment. It is that of
+   * the block's newest message, or of its oldest message if the segment is compressed.
    */
   readonly firstTimestampMs: number;
   readonly newestTimestampMs: number;
   /**
-   * The topic's disk usage, as the sum of `diskBytesOf` over its blocks. Set only in a compressed segment,
-   * where the values of all topics add up to the size of the segment and its index.
+   * The topic's share of a compressed segment's size on disk, including the index file. The shares of all
+   * topics add up to the whole size. Not set for an uncompressed segment.
    */
   readonly diskBytes?: number | undefined;
 }
@@ -111,7 +111,10 @@ export class GrowingIndex implements SegmentIndex {
   readonly #words = new Column(Uint32Array);
   readonly #lastPositions = new Column(Float64Array);
   readonly #newestTimes = new Column(Float64Array);
-  /** The two `CompressedBlockSizes` values of each block, used only for a compressed segment. */
+  /**
+   * Two numbers for each block of a compressed segment: its size before compression, and its size on disk.
+   * Empty for an uncompressed segment.
+   */
   readonly #compressedSizes = new Column(Float64Array);
   readonly #groupFirst = new Column(Float64Array);
   readonly #groupOffset = new Column(Float64Array);
@@ -155,7 +158,8 @@ export class GrowingIndex implements SegmentIndex {
     this.#newestTimes.push(block.newestTimestampMs);
     if (block.compressed !== undefined) {
       this.isCompressed = true;
-      // Pad with zeros for earlier damaged blocks of unknown topics, which have no compressed sizes.
+      // Pad with zeros to keep the array aligned with the block numbers. Earlier entries that stand for
+      // damaged, unidentified blocks added no sizes.
       while (this.#compressedSizes.length < 2 * number) this.#compressedSizes.push(0);
       this.#compressedSizes.push(block.compressed.recordBytes);
       this.#compressedSizes.push(block.compressed.diskBytes);

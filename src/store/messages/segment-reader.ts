@@ -18,13 +18,15 @@ import type { TopicTable } from "./topic-table.js";
 /** The maximum number of bytes fetched in one read when whole groups are scanned. */
 const GROUPS_BYTES = 512 * 1024;
 /**
- * The widest span of positions for which a group's messages are ordered in an array indexed by position. Only
- * rewritten groups are wider, and their messages are sorted instead.
+ * The maximum length of the array that orders messages without sorting, by placing each in the slot of its
+ * position. A group of stored messages that spans more positions is sorted instead. Only compaction produces
+ * such groups.
  */
 const SLOTS_MAX = 8_192;
 /**
- * A read by topic predicate first scans at least `LEG_MIN` positions. It then switches to a list of topics,
- * if fewer than `LISTED_MAX` match.
+ * A wildcard read first scans at least `LEG_MIN` positions, and tests the topic of each message. If that does
+ * not fill the page, it lists the matching topics and reads only those, provided that there are fewer than
+ * `LISTED_MAX`.
  */
 const LEG_MIN = 4_096;
 const LISTED_MAX = 4_096;
@@ -93,8 +95,9 @@ export class SegmentReader {
     let reading = this.#inMemory.begin(query);
     const { through, page } = reading;
     let next = reading.start;
-    // Scan messages with the topic predicate for about as long as testing every topic would take. If the page
-    // is not full by then, few topics may match, and reading them by index skips the rest of the store.
+    // First scan the messages in order, for about as long as listing the matching topics would take. If that
+    // does not fill the page, few topics may match. Then list them, so that the index can skip all other
+    // messages.
     for (let leg = Math.max(LEG_MIN, this.#table.size); "accepts" in topics; leg *= 2) {
       next = await this.#take(reading, next, Math.min(through, next + leg));
       if (next >= through || page.full) break;
@@ -175,7 +178,8 @@ export class SegmentReader {
         const above = Math.max(from, reading.visibleAbove(topicId));
         const before = messages.length;
         decode(state.ref, above, horizon, (message) => messages.push(message), wanted);
-        // If this block alone fills the page, the other blocks need not be decoded beyond that position.
+        // If this block alone has enough messages to fill the page, stop decoding the other blocks at the
+        // position of the last message that fits.
         horizon = messages[before + wanted - 1]?.position ?? horizon;
       });
       if (ids.length > 1) messages.sort((a, b) => a.position - b.position);
@@ -273,13 +277,13 @@ function mayHave(segment: Segment, { waiting }: PageReadState): boolean {
 }
 
 /*
- * Selects the topics, positions and blocks that one read needs, and chooses between the index and a scan of
- * the segment.
+ * The functions below decide how to read a segment: by scanning it, or by looking up topics in its index. In
+ * the second case they also select the blocks to fetch.
  */
 
 /**
- * A wildcard is read by index if it selects at most `TOPICS_BY_INDEX_MAX` topics, in a segment with at most
- * `TOPICS_TRIED_MAX` topics.
+ * A wildcard read uses a segment's index, instead of scanning the segment, if at most `TOPICS_BY_INDEX_MAX`
+ * topics match. A segment with more than `TOPICS_TRIED_MAX` topics is scanned without counting the matches.
  */
 const TOPICS_BY_INDEX_MAX = 16;
 const TOPICS_TRIED_MAX = 2_048;
@@ -290,8 +294,9 @@ const OTHERS_PER_READ = 64;
  */
 const BYTES_PER_READ = 16 * 1024;
 /**
- * Reading one topic by index from a compressed segment costs about as much as scanning this many messages,
- * because each page decompresses index rows and a piece for each topic.
+ * The cost of reading one topic through the index of a compressed segment, as the number of messages that
+ * could be scanned in the same time. It is high because index rows and messages are decompressed again for
+ * each topic and each page of results.
  */
 const OTHERS_PER_COMPRESSED_TOPIC = 512;
 
@@ -357,9 +362,10 @@ function savesBytes(
 }
 
 /**
- * Selects the blocks needed to fill the page, sorted by file offset. `horizon` is the position up to which
- * they contain every matching message. They include at least one message between `after` and `horizon`,
- * unless there is none up to `through`.
+ * Selects the blocks to read for the next page of messages of the topics `ids`, sorted by file offset.
+ *
+ * The blocks contain all of the topics' messages from `after` up to the returned position `horizon`. That is
+ * at least one message, unless the topics have none up to `through`.
  */
 async function pick(
   reading: PageReadState,
@@ -391,11 +397,12 @@ async function pick(
       break;
     }
     count += 1;
-    // An earlier page may have taken most of this block, so it does not count towards the limits.
+    // This block starts before the read cursor, so most of it may have been returned already. Do not count it
+    // towards the page's size limits.
     if (block.firstPosition <= after) continue;
     messages += block.messages;
-    // Count the whole length, because properties count against the page's limit too and `block.bytes` covers
-    // only payloads.
+    // Count the block's full size against the page's byte limit. The limit includes message properties, which
+    // `block.bytes` omits.
     bytes += block.compressed?.recordBytes ?? block.length;
   }
   const blocks = found.slice(0, count).sort((a, b) => a.offset - b.offset);

@@ -96,7 +96,7 @@ function isIntactGroup(from: Scratch, at: number, head: GroupHead): boolean {
 export interface GroupRange {
   readonly from: number;
   readonly to: number;
-  /** The position before the first message; `null` where it is not known. */
+  /** The stream position just before the first message in this byte range, or `null` if it is unknown. */
   readonly after: number | null;
 }
 

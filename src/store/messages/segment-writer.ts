@@ -76,7 +76,10 @@ export class SegmentWriter {
   #failure: FatalError | null = null;
   #isClosed = false;
   #unwrittenBytes = 0;
-  /** The last position of each pending sync, oldest first. */
+  /**
+   * For each unfinished call of `sync`, the position of the last message that it must make durable. The
+   * oldest call comes first.
+   */
   readonly #syncTargets: number[] = [];
   #writtenThrough: number;
   #mark: StoreMark;
@@ -128,8 +131,9 @@ export class SegmentWriter {
   }
 
   /**
-   * Makes the messages appended before the call durable and returns their mark. No write passes that position
-   * first, because the mark must match the state that the caller is about to commit.
+   * Makes the messages appended before the call durable, and returns the point in the files at which they
+   * end. Later messages are not written meanwhile, because that point must match the state that the caller is
+   * about to checkpoint.
    */
   sync(): Promise<StoreMark> {
     const target = this.#recent.lastPosition;
@@ -144,7 +148,7 @@ export class SegmentWriter {
       this.#mark = mark;
       return mark;
     });
-    // Resumes the writes that this sync held back.
+    // Messages appended after the call of `sync` had to wait for it. Resume writing them when it finishes.
     sync.then(
       () => this.appended(0, 0),
       () => undefined,
@@ -186,8 +190,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Seals the active segment and starts an empty one, so that the next checkpoint's mark lies beyond the
-   * sealed segment. Must be called within `exclusive`.
+   * Finishes the segment that is being written and starts an empty one. The next checkpoint then points into
+   * the new segment, so that the finished one can be replaced. Must be called within `exclusive`.
    */
   async roll(): Promise<void> {
     await this.seal();
@@ -195,7 +199,10 @@ export class SegmentWriter {
     this.#end = { segment: number, bytes };
   }
 
-  /** Runs `work` on other files of the directory, concurrently with message writes. `close` waits for it. */
+  /**
+   * Runs `work` without pausing message writes, for operations on the store's other files. Such calls run one
+   * at a time, and `close` waits for them.
+   */
   beside<T>(work: () => Promise<T>): Promise<T> {
     if (this.#isClosed) return Promise.reject(storeClosed());
     const done = this.#beside.then(work);
@@ -243,8 +250,8 @@ export class SegmentWriter {
   }
 
   /**
-   * The highest position that may be written now. Writes stop at the target of the oldest pending sync, so
-   * that its mark covers no later message.
+   * The position of the last message that may be written to disk now. While a `sync` is pending, messages
+   * appended after it was called must wait, so that the file length that it returns does not include them.
    */
   get #writableThrough(): number {
     return this.#syncTargets[0] ?? this.#recent.lastPosition;
@@ -272,7 +279,10 @@ export class SegmentWriter {
     this.#publish(active, used);
   }
 
-  /** Indexes the written groups for readers, which allows their eviction from memory. */
+  /**
+   * Adds the `used` bytes of messages that were just written to the segment's index. Readers can then find
+   * them on disk, so they may be evicted from memory.
+   */
   #publish(active: ActiveSegment, used: number): void {
     const from = this.#writtenThrough;
     for (let at = 0; at < used; ) {

@@ -10,7 +10,10 @@ import { type DiskFile, readFully } from "../../../common/disk.js";
  */
 const GAP_BYTES_MAX = 16 * 1024;
 const SPAN_BYTES_MAX = 256 * 1024;
-/** A result is copied if, as a view, it would keep more than this many times its size alive. */
+/**
+ * A caller normally gets a slice of the buffer of a merged read. If the buffer is more than this many times
+ * the size of the slice, the caller gets a copy, so that the buffer can be freed.
+ */
 const HELD_MAX = 4;
 /**
  * The maximum number of concurrent reads of a file. More would delay the Raft log's syncs in the thread pool.
@@ -27,7 +30,10 @@ interface Wanted {
 export class SharedReads {
   readonly #file: Pick<DiskFile, "read">;
   #waiting: Wanted[] = [];
-  /** The requests of the current pass, by descending offset. */
+  /**
+   * The read requests that remain in the batch being served. They are sorted by descending file offset, so
+   * that `pop` returns them in file order.
+   */
   #pass: Wanted[] = [];
   #underWay = 0;
 
@@ -75,7 +81,10 @@ export class SharedReads {
   }
 }
 
-/** Pops the requests that one read can serve. */
+/**
+ * Removes and returns the next read requests that lie close enough together in the file to be served by one
+ * read. `pass` holds the pending requests, sorted by descending offset.
+ */
 function takeSpan(pass: Wanted[]): Wanted[] {
   const span: Wanted[] = [];
   let end = 0;

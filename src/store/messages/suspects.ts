@@ -72,8 +72,10 @@ export class SuspectSegments {
   }
 
   /**
-   * Returns the result of `read`, or `null` if it fails with damage that a repair will handle. Within a
-   * `SegmentCatalog.use` callback the error has not been recorded yet, so pass the segment's `number`.
+   * Returns the result of `read`, or `null` if it fails on a damaged segment that will be repaired.
+   *
+   * `SegmentCatalog.use` reports damage for repair only after its callback has failed. Inside such a
+   * callback, pass the segment's `number`, so that this method reports it.
    */
   unlessDamaged<T>(read: Promise<T>, number?: number): Promise<T | null> {
     return read.catch((error: unknown) => {
@@ -87,7 +89,10 @@ export class SuspectSegments {
     return ranges.find((range) => Math.min(range.through, through) > Math.max(range.after, after));
   }
 
-  /** Throws `FatalError` `store_corrupt` if the segment has damaged messages whose topics are unknown. */
+  /**
+   * Throws `FatalError` `store_corrupt` if segment `number` is damaged and has no index that tells which
+   * topics lost messages.
+   */
   assertWhole(number: number): void {
     const ranges = this.unlisted.filter((range) => range.number === number);
     this.assertListed(0, Number.POSITIVE_INFINITY, ranges);

@@ -1,7 +1,7 @@
 /**
- * Finds the stream position for a timestamp. Log time never moves backwards, so this is a binary search: in
- * memory if possible, and otherwise over the segments and then over one segment's groups, using the header of
- * each group's first block.
+ * Finds the stream position for a timestamp. Message timestamps never decrease, so this is a binary search.
+ * It runs in memory if possible. Otherwise it first finds the segment, and then searches the block headers
+ * within that segment.
  */
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../base/errors.js";
@@ -95,9 +95,10 @@ async function startOf(
 }
 
 /**
- * Returns the position of a segment's first message at `timeMs` or later, or `null` if there is none. The
- * binary search reads unverified headers. A damaged header that misleads it makes it end at that header's
- * group, whose checksums are then verified.
+ * Returns the position of a segment's first message at `timeMs` or later, or `null` if there is none.
+ *
+ * The binary search does not verify the headers that it reads. Damage is still detected: a wrong header makes
+ * the search end at that header, and the checksums there are verified.
  */
 async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: number): Promise<number | null> {
   const { index } = handle;

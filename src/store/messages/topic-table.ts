@@ -19,19 +19,21 @@ export interface StoredTopicState extends TopicQos {
   /** The position of the oldest untrimmed message, or 0 if there is none. */
   firstPosition: number;
   /**
-   * The newest timestamp in the block that contains the topic's oldest message. Nothing can be trimmed by age
-   * until this timestamp is too old.
+   * The timestamp that retention compares with the topic's age limit to see whether anything can be removed.
+   * Messages are normally removed in whole blocks, so it is the newest timestamp in the topic's oldest block.
    */
   firstTimestampMs: number;
   /** The position of the topic's newest message, even if it is trimmed, or 0 if it never had one. */
   lastPosition: number;
   floor: number;
   /**
-   * The position up to which persistent sessions see the topic as trimmed. It does not advance with `floor`
-   * while they lose only QoS 0 messages.
+   * The highest removed position that counts as a gap for a reconnecting persistent session. It stays behind
+   * `floor`, the highest removed position overall, while sessions lose only QoS 0 messages.
    */
   backlogFloor: number;
-  /** The retention account that the topic's bytes count against, as of the last retention round. */
+  /**
+   * The set of topics with which this topic shares a disk limit. It is updated each time that retention runs.
+   */
   account: RetentionAccount;
 }
 
@@ -57,16 +59,18 @@ export class TopicTable {
   #version = 0;
   #byFloor: StoredTopicState[] | null = null;
   /**
-   * The stored trim positions of topics that were created after the checkpoint, by topic id. Each is applied
-   * when log replay creates the topic again.
+   * The last position that retention removed from each topic that does not exist yet after a restart, by
+   * topic id. These topics were created after the last checkpoint. Each value is applied when replaying the
+   * Raft log creates its topic again.
    */
   readonly #floorsAhead = new Map<number, number>();
 
   #countedThrough: number;
 
   /**
-   * Creates an empty table. Recovery adds the messages up to the position `countedThrough`, and
-   * `countThrough` adds later ones.
+   * Creates an empty table of per-topic message counts. `resolve` looks up a topic by id. `countedThrough` is
+   * the position of the last message on disk: the caller counts the messages up to it, and later ones are
+   * counted from memory.
    */
   constructor(resolve: (topicId: number) => TopicRef | undefined, countedThrough: number) {
     this.#resolve = resolve;
@@ -75,8 +79,11 @@ export class TopicTable {
   }
 
   /**
-   * Restores the stored trim positions (floors) from an array of alternating topic ids and floors. The floor
-   * of an unknown topic is kept only if it is above the checkpoint's `position`.
+   * Restores how far retention has removed each topic's messages. `floors` alternates between a topic id and
+   * that topic's last removed position.
+   *
+   * `position` is the last position in the checkpoint. An unknown topic's entry is kept if it is above that
+   * position, because replaying the Raft log will create the topic.
    */
   restoreFloors(floors: Float64Array, position: number): void {
     for (let i = 0; i < floors.length; i += 2) {
@@ -177,8 +184,9 @@ export class TopicTable {
   }
 
   /**
-   * Counts the recent messages up to `position` and links each to its topic's previous one. It runs when they
-   * are written or first queried, to keep `append` cheap.
+   * Adds the newly appended messages up to `position` to their topics' counts, and links each to the previous
+   * message of its topic. This work is deferred until the messages are written or first queried, to keep
+   * appending cheap.
    */
   countThrough(recent: RecentMessages, position: number): void {
     for (let at = this.#countedThrough + 1; at <= position; at += 1) {
@@ -191,7 +199,10 @@ export class TopicTable {
     this.#countedThrough = Math.max(this.#countedThrough, position);
   }
 
-  /** Adds messages found on disk to a topic's counts. None of them may be trimmed. */
+  /**
+   * Adds a block of messages found on disk to a topic's message and byte counts. The caller must exclude
+   * messages that retention has removed.
+   */
   countBlock(
     state: StoredTopicState,
     block: { readonly messages: number; readonly bytes: number; readonly firstPosition: number },
@@ -206,8 +217,8 @@ export class TopicTable {
   }
 
   /**
-   * Returns a new table with the same trim positions and no messages, in which to recount the messages on
-   * disk up to `position`.
+   * Returns a copy of this table with all message counts at zero, for recounting the messages on disk up to
+   * `position` after a repair. The copy still knows which messages retention has removed.
    */
   uncounted(position: number): TopicTable {
     const table = new TopicTable(this.#resolve, position);
@@ -216,8 +227,8 @@ export class TopicTable {
   }
 
   /**
-   * Replaces the message counts with those recounted in a table from `uncounted`, and adds the messages
-   * appended since.
+   * Replaces each topic's message counts with those in `counted`, a recount of the messages on disk after a
+   * repair. Newer messages, which the recount did not cover, are added from `recent`.
    */
   takeCounts(counted: TopicTable, recent: RecentMessages): void {
     this.countThrough(recent, recent.lastPosition);
@@ -270,8 +281,8 @@ export class TopicTable {
   }
 
   /**
-   * Returns the highest position above `after` up to which any selected topic is trimmed, or 0 if there is
-   * none. With `isBacklog`, uses the topics' `backlogFloor`.
+   * Returns the highest position that retention has removed from any of `topics`, or 0 if it is not above
+   * `after`. With `isBacklog`, ignores removals in which persistent sessions lost only QoS 0 messages.
    */
   trimmedThrough(topics: TopicSelection, after: number, isBacklog = false): number {
     if (this.#floorMax <= after) return 0;

@@ -29,8 +29,8 @@ import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "../r
  */
 const MESSAGES_AT_ONCE = 8_192;
 /**
- * The reasons why messages could not be recovered, by precedence. The reason that least justifies discarding
- * them comes first.
+ * The reasons why a repair could not fetch lost messages from peers. If several apply, the first in this list
+ * is reported, because it gives the least cause to give up on the messages.
  */
 const SHORTFALLS: readonly Shortfall[] = ["unanswered", "damaged", "removed"];
 
@@ -135,8 +135,9 @@ export class Refill {
   }
 
   /**
-   * Returns whether a range of missing messages still has to be recovered. A topic may be trimmed up to the
-   * middle of a block, and a peer then lacks that block's first messages because it has trimmed them too.
+   * Returns whether a range of missing messages still has to be recovered, which is not so if retention has
+   * removed them. Retention may remove only the first messages of a block, so a peer's partial copy of the
+   * block can be enough.
    */
   #isNeeded(hole: Hole): boolean {
     return isLive(this.#table, hole) && hole.through >= (this.#table.get(hole.topicId)?.firstPosition ?? 0);
@@ -153,8 +154,8 @@ export class Refill {
           await found.addBlocks(page.bytes, this.#scheduler);
           isDamaged ||= page.isDamaged;
           after = page.next;
-          // End the group after one page if the topics are unknown. Without an index, the damaged range may
-          // be a whole file.
+          // If the lost topics are unknown, rebuild only one response's worth of messages at a time. The
+          // index is lost too in that case, and the damaged range may be a whole file.
           if (found.topicIds === null) found.through = Math.min(found.through, after);
         }
       } catch {
@@ -171,8 +172,8 @@ class RecoveredMessages {
   readonly after: number;
   through: number;
   /**
-   * The ids of the topics with missing messages. It is `null` if they are unknown, and then every position
-   * needs a message.
+   * The ids of the topics that lost messages in the damaged range, or `null` if they are unknown. With
+   * `null`, the range counts as recovered only when a message was found for each of its positions.
    */
   readonly topicIds: readonly number[] | null;
   readonly #topics: ReadonlySet<number> | null;

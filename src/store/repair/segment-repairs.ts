@@ -157,8 +157,9 @@ export class SegmentRepairs implements Repairs {
     return alone(async () => {
       if (this.#segment(number) !== segment || isHeld()) return { kind: "busy" };
       const lost = new HoleList();
-      // A file that was lost together with its index may have been compressed, so compress the copy.
-      // Uncompressed, it could exceed the disk budget and evict the member's other messages.
+      // If a segment was lost together with its index, it is unknown whether it was compressed, so rebuild it
+      // compressed. Uncompressed, it could exceed the disk budget and cause this node's other messages to be
+      // evicted.
       const isUnknown = damage.holes.some(({ topicId }) => topicId === UNKNOWN_TOPIC);
       const isCompressed = segment.isCompressed || (isUnknown && policy.mayCompress === true);
       try {
@@ -269,7 +270,9 @@ export class SegmentRepairs implements Repairs {
     catalog.reopen(number);
   }
 
-  /** Makes the writer start a new segment, unless it is already writing to a later one than `number`. */
+  /**
+   * Ensures that no more messages are appended to segment `number`, by starting a new segment if necessary.
+   */
   #leave(number: number): Promise<void> {
     const { catalog, writer } = this.#parts;
     return writer.exclusive(async () => {
@@ -388,9 +391,10 @@ export class SegmentRepairs implements Repairs {
   }
 
   /**
-   * Replaces a damaged segment with its repaired copy, or drops it if `copy` is `null` because no message is
-   * left. A checkpoint first persists the topic deletions that the copy relies on. Returns false if the
-   * segment cannot be replaced now.
+   * Replaces a damaged segment with its repaired copy, or deletes it if `copy` is `null` because no message
+   * is left. Returns false if the segment cannot be replaced now.
+   *
+   * The copy may lack the messages of deleted topics, so a checkpoint first makes those deletions durable.
    */
   #swap(
     segment: SealedSegment,
@@ -413,7 +417,10 @@ export class SegmentRepairs implements Repairs {
     });
   }
 
-  /** Recounts the topic table after segments were repaired, and allows reads of their positions again. */
+  /**
+   * Recounts each topic's stored messages after segments were repaired, and lets readers access the repaired
+   * ranges again.
+   */
   async #recount(): Promise<void> {
     const { catalog, table, recent, writer, reclaimer } = this.#parts;
     const { suspects } = catalog;

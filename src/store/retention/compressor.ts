@@ -48,14 +48,15 @@ export interface CompressionSizes {
 
 export const COMPRESSION_SIZES: CompressionSizes = { groupBytesMax: 12 * KIB * KIB, pieceBytes: 12 * KIB };
 /**
- * The minimum size of a compressed group, as a fraction of `groupBytesMax`. Above it, the group ends once its
- * topics average a third of a piece each.
+ * The minimum amount of messages to collect before compressing them as a group, as a fraction of
+ * `groupBytesMax`. Beyond it, collecting stops once the average topic has a third of `pieceBytes`, the size
+ * of one compressed chunk.
  */
 const GROUP_RATIO_MIN = 1 / 16;
 const TOPICS_PER_PIECE = 3;
 /**
- * The maximum size of a piece, as a multiple of `pieceBytes`. At this size, a piece ends even in the middle
- * of a topic.
+ * The maximum size of a separately compressed chunk of messages, as a multiple of the target size
+ * `pieceBytes`. A chunk normally ends between two topics, but at this size it ends within a topic.
  */
 const PIECE_GROWTH_MAX = 2;
 /**
@@ -222,8 +223,8 @@ export class SegmentCompressor {
   };
 
   /**
-   * Writes one `TIME_PIECE` for the rows from index `start` on, and returns the index at which the next piece
-   * starts.
+   * Writes one chunk of the table that maps timestamps to positions in a compressed segment. The chunk covers
+   * the messages from `rows[start]` on. Returns the index in `rows` at which the next chunk starts.
    */
   #addTimes(rows: Uint32Array, start: number): number {
     const records = this.#records;
@@ -344,8 +345,8 @@ export class SegmentCompressor {
 }
 
 /**
- * Returns the memory that a compressed piece's messages need in a `RecordTable`, or 0 for a `TIME_PIECE` or
- * an uncompressed block.
+ * Returns the memory needed to decompress the messages in the chunk at offset `at` of the buffer. Returns 0
+ * if the chunk is an uncompressed block or contains only timestamps.
  */
 function decompressedBytesOf(from: Scratch, at: number): number {
   if (from.view.getUint32(at + 8, true) !== MESSAGE_PIECE) return 0;

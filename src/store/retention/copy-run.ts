@@ -23,7 +23,7 @@ import { type CompressionSizes, type Edit, SegmentCompressor, type SourceGroup }
 import { type Copy, writeCopy } from "./copy.js";
 import { visitTopics } from "./segment-usage.js";
 
-/** Bytes read at a time. */
+/** The number of bytes read at a time from a segment that is being copied. */
 const STEP_BYTES = 1024 * 1024;
 const HAS_LIVE = 1;
 const HAS_DEAD = 2;
@@ -56,7 +56,10 @@ export interface CopyJob extends MessageSegmentHeader {
   readonly qos0Through?: ReadonlyMap<number, number> | undefined;
 }
 
-/** The untrimmed messages and payload bytes of one topic that a copy has omitted. */
+/**
+ * What one topic lost while segments were copied, because QoS 0 messages were dropped or dead letters were
+ * erased. Messages that retention had already removed are not counted.
+ */
 interface Removed {
   readonly messages: number;
   readonly bytes: number;
@@ -64,10 +67,15 @@ interface Removed {
 }
 
 export interface Copied {
-  /** The new segment, or `null` if no message was left to copy. */
+  /**
+   * The segment into which the old segments were compacted, or `null` if they had no message left to copy.
+   */
   readonly segment: Omit<SealedSegment, "marks"> | null;
   readonly topicIds: Uint32Array;
-  /** The untrimmed messages and payload bytes that the copy omitted, by topic id. */
+  /**
+   * The QoS 0 messages and dead-letter payloads that were left out of the new segment, as counts by topic id.
+   * Messages that retention had already removed are not counted.
+   */
   readonly removed: ReadonlyMap<number, Removed>;
 }
 
@@ -109,8 +117,9 @@ export async function copyRun({ disk, scheduler }: StorePorts, job: CopyJob, pac
 }
 
 /**
- * Returns the job's per-message transformation, if any: erasing dead letters or dropping QoS 0 messages. The
- * transformation records what it removes in `removed`.
+ * Returns the transformation to apply to each message while segments are copied, if there is one. It either
+ * erases the content of dead letters or drops QoS 0 messages. It counts what it removes in `removed`, by
+ * topic id.
  */
 function editOf({ letters, qos0Through }: CopyJob, removed: Map<number, Removed>): Edit | undefined {
   const note = ({ topic, payload, position }: StoredMessage, count: 0 | 1): void => {
@@ -155,8 +164,9 @@ function copyLiveBlocks(
 }
 
 /**
- * Yields the groups of a segment that contain a live message according to the index. If the buffer
- * `reusableBuffer` is given, reading the next group may overwrite the previous group.
+ * Reads a segment one group of messages at a time, and skips the groups whose messages have all been removed.
+ * `floorOf` returns a topic's last removed position. With `reusableBuffer`, reading the next group may
+ * overwrite the previous one.
  */
 export async function* liveGroups(
   scheduler: Scheduler,
@@ -186,8 +196,9 @@ export async function* liveGroups(
 }
 
 /**
- * Returns the `HAS_LIVE` and `HAS_DEAD` flags of each group. The index rows are read only if the segment has
- * trimmed or deleted messages.
+ * Returns flags for each group of messages in a segment: `HAS_LIVE` if it has messages to keep, and
+ * `HAS_DEAD` if it has removed ones. `floorOf` returns a topic's last removed position. The index rows are
+ * read only if the segment has removed messages.
  */
 async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: FloorOf): Promise<Uint8Array> {
   const kinds = new Uint8Array(index.groupCount);
@@ -201,8 +212,8 @@ async function groupKinds(scheduler: Scheduler, index: SegmentIndex, floorOf: Fl
   await visitTopics(
     scheduler,
     index,
-    // In an uncompressed segment, skip topics without live messages. `HAS_DEAD` matters only for compressed
-    // groups, which may be copied whole.
+    // In an uncompressed segment, skip the topics whose messages are all removed. They could only set the
+    // `HAS_DEAD` flag, which is needed only to decide whether compressed data can be copied unchanged.
     (id) => index.isCompressed || floorOf(id) < (index.summary(id)?.lastPosition ?? 0),
     (id, blocks) => {
       const floor = floorOf(id);

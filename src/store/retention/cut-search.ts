@@ -1,9 +1,10 @@
 /**
- * Finds the position within a segment up to which a pool of topics has to be evicted to reach its capacity.
- * Evicting whole segments is too coarse, because a disk budget may be far smaller than a segment.
+ * Finds how many of a segment's oldest messages must be evicted for a set of topics to fit their disk budget.
+ * Evicting whole segments is too coarse, because a budget may be far smaller than a segment.
  *
  * The index does not record the positions within a block, so the blocks are read. The search starts at the
- * oldest position and reads only as far as necessary, because a full pool is trimmed a little in every round.
+ * oldest position and reads only as far as necessary, because each retention run evicts only a little from a
+ * full budget.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
@@ -15,8 +16,8 @@ import { diskBytesOfPart, visitTopics } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
 /**
- * The safety margin of the first search pass, as a multiple of the range that would suffice if traffic were
- * even.
+ * The safety margin when guessing how much of a segment to read to find enough messages to evict. To free 20%
+ * of the bytes, the first attempt reads 25% of the positions, because traffic may be uneven.
  */
 const SPARE_FACTOR = 1.25;
 const SEARCH_RATIO_MIN = 1 / 1024;
@@ -25,8 +26,8 @@ const WIDEN_FACTOR = 4;
 interface CutQuery {
   readonly segment: Segment;
   /**
-   * The topics to evict from, each while its size is above `threshold`. They have no messages in older
-   * segments.
+   * The topics whose oldest messages may be evicted. A topic stops losing messages once it has shrunk to
+   * `threshold` bytes. None of them has messages in an older segment.
    */
   readonly topics: readonly StoredTopicState[];
   readonly threshold: number;
@@ -36,8 +37,8 @@ interface CutQuery {
 }
 
 /**
- * Runs the searches for eviction positions to completion. Searches in the same segment share their passes
- * over its index.
+ * Runs each of `searches` until it has found the position up to which messages must be evicted. Searches in
+ * the same segment share the reads of its index.
  */
 export async function findCuts(catalog: SegmentCatalog, searches: readonly CutSearch[]): Promise<void> {
   for (const segment of new Set(searches.map(({ query }) => query.segment))) {
@@ -76,15 +77,15 @@ async function collect(
 export class CutSearch {
   readonly query: CutQuery;
   /**
-   * The result of the search: the highest position up to which eviction frees no more than the excess bytes.
-   * It stays at the start of the segment if the index is damaged.
+   * The result of the search: messages up to this position are to be evicted. It is the highest position that
+   * frees at most `query.excessBytes`. It stays at the start of the segment if the index is damaged.
    */
   cut: number;
   readonly #scheduler: Scheduler;
   readonly #plan: TrimPlan;
   /**
-   * The fraction of the segment's positions, from the oldest message on, that the current search pass covers.
-   * The pass ends at `#through`.
+   * The fraction of the segment's remaining positions that is examined for messages to evict, starting at the
+   * oldest. It grows if too few are found. `#through` is the last position examined.
    */
   #searchRatio: number;
   #through = 0;
@@ -99,7 +100,10 @@ export class CutSearch {
     this.#searchRatio = Math.max(SEARCH_RATIO_MIN, (SPARE_FACTOR * query.excessBytes) / query.bytes);
   }
 
-  /** Starts a search pass, and calls `want` for each topic whose blocks must be passed to `add`. */
+  /**
+   * Starts an attempt to find enough messages to evict in the oldest part of the segment. Calls `want` for
+   * each topic with messages in that part. The caller must then pass those topics' blocks to `add`.
+   */
   async begin(want: (state: StoredTopicState) => void): Promise<void> {
     const { segment, topics } = this.query;
     let first = segment.lastPosition;
@@ -145,8 +149,9 @@ export class CutSearch {
   }
 
   /**
-   * Ends a search pass. Sets `cut` and returns true if the pass reached the eviction position. Otherwise
-   * widens the range for another pass and returns false.
+   * Checks whether the examined part of the segment has enough bytes to evict, or is the whole segment. If
+   * so, sets `cut` to the last position to evict and returns true. Otherwise enlarges the part to examine
+   * next and returns false.
    */
   async finishOrWiden(): Promise<boolean> {
     const { excessBytes } = this.query;

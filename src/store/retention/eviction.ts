@@ -1,9 +1,10 @@
 /**
- * Plans eviction from pools of topics that exceed their capacity. docs/retention.md states the rule.
+ * Plans which messages to evict when a set of topics exceeds its shared disk limit. The largest topics lose
+ * their oldest messages first; see docs/retention.md.
  *
- * Disk usage determines how much is evicted. The topics' uncompressed sizes determine which topics lose
- * messages, because those sizes are available in memory. Sizes within a factor of two count as equal, so a
- * fleet of similar devices loses whole segments.
+ * Disk usage determines how much is evicted. Topics are compared by their uncompressed sizes, because those
+ * are available in memory. Sizes within a factor of two count as equal, so a fleet of similar devices loses
+ * whole segments.
  */
 import type { Scheduler } from "../../../common/scheduler.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
@@ -13,19 +14,19 @@ import type { SegmentDiskUsage } from "./segment-usage.js";
 import type { TrimPlan } from "./trim-plan.js";
 
 /**
- * The newest segments are exempt from eviction up to this fraction of the capacity, so that slow subscribers
- * can catch up.
+ * The fraction of a disk limit that is reserved for the newest segments. Their messages are not evicted, so
+ * that slow subscribers can catch up.
  */
 const EXEMPT_RATIO = 1 / 8;
 
 /** Topics that compete for the same bytes on disk. */
 export interface EvictionPool {
   readonly capacity: number;
-  /** Returns the bytes of a segment that count against the pool's capacity. */
+  /** Returns how many bytes of a segment count against `capacity`, the disk limit that these topics share. */
   readonly bytesIn: (usage: SegmentDiskUsage) => number;
   /**
-   * The granularity of eviction: it stops at the message at which the pool reaches its capacity, or continues
-   * to the end of the segment.
+   * Where eviction stops once the topics fit their disk limit again: at that very message, or at the end of
+   * its segment.
    */
   readonly stopsAt: "message" | "segment";
 }
@@ -54,22 +55,23 @@ export async function evict(
     const searches = [...steps.values()].flatMap(({ search }) => search ?? []);
     await findCuts(catalog, searches);
     await takeSteps(scheduler, plan, steps.values());
-    // Continue only with the pools that were evicted to the end of a segment. A pool that stopped within a
-    // segment has reached its capacity.
+    // Continue only with the sets of topics whose messages were evicted up to the end of a segment. If
+    // eviction stopped within a segment, those topics fit their disk limit.
     evictions = [...steps].filter(([, step]) => cutOf(step) === step.end).map(([eviction]) => eviction);
     if (evictions.length > 0) usages = await plan.usages();
   }
 }
 
 /**
- * One eviction step, which trims topics up to a position, each for as long as its size is above `threshold`.
+ * One step of freeing disk space, which removes the messages of `topics` up to the position `end`. A topic
+ * stops losing messages once it has shrunk to `threshold` bytes.
  */
 interface Step {
   readonly topics: readonly StoredTopicState[];
   readonly threshold: number;
   /**
-   * The position up to which the step trims, which is the end of a segment. `search` may choose a lower
-   * position.
+   * The last position that this eviction step may remove, which is the end of a segment. If only part of that
+   * segment has to go, `search` finds the exact position.
    */
   readonly end: number;
   readonly search?: CutSearch;
@@ -105,8 +107,8 @@ class Eviction {
   readonly #blocked = new Set<StoredTopicState>();
   #threshold = 0;
   /**
-   * The topics whose size is above the eviction threshold. `#trimmedThrough` is the position up to which the
-   * previous step trimmed them.
+   * The topics that currently lose messages, because they are larger than `#threshold` bytes.
+   * `#trimmedThrough` is the last position that the previous eviction step removed from them.
    */
   #largest: readonly StoredTopicState[] = [];
   #trimmedThrough = 0;
@@ -126,8 +128,8 @@ class Eviction {
   }
 
   /**
-   * Plans the next eviction step. Returns `null` if the pool fits its capacity or nothing more can be
-   * evicted.
+   * Chooses which topics lose their oldest messages next, and up to which position. Returns `null` if the
+   * topics fit their shared disk limit, or if nothing more can be evicted.
    */
   async nextStep(usages: Usages): Promise<Step | null> {
     const { capacity, bytesIn, stopsAt } = this.#pool;
@@ -160,8 +162,8 @@ class Eviction {
   }
 
   /**
-   * Stores in `#largest` the topics that are above the size threshold and can still be trimmed. Returns the
-   * position of their oldest message.
+   * Chooses the topics to evict from, and stores them in `#largest`. They are those larger than `#threshold`
+   * bytes that still have removable messages. Returns the position of the oldest message among them.
    */
   async #selectLargest(topics: readonly StoredTopicState[]): Promise<number> {
     const largest: StoredTopicState[] = [];
@@ -194,8 +196,8 @@ class Eviction {
   }
 
   /**
-   * Returns the fraction of the pool that would be evicted if no file were damaged. It counts as freed, so
-   * that other topics are not evicted in its place.
+   * Returns the fraction of the topics' total size that should be evicted but cannot be, because a file is
+   * damaged. The caller treats it as already freed, so that other topics do not lose messages in its place.
    */
   async #blockedRatio(): Promise<number> {
     if (this.#blocked.size === 0) return 0;
@@ -210,7 +212,10 @@ class Eviction {
   }
 }
 
-/** Returns the position above which the pool's messages are exempt from eviction. */
+/**
+ * Returns the position above which messages are too new to be evicted. This protects as many of the newest
+ * segments as fit in `EXEMPT_RATIO` of the disk limit `capacity`.
+ */
 function exemptAbove({ capacity, bytesIn }: EvictionPool, usages: Usages): number {
   let bytes = 0;
   for (const [segment, usage] of [...usages].reverse()) {

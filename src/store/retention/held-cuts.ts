@@ -10,13 +10,17 @@ import type { Qos0Scans, ScanRange } from "./qos0-scan.js";
 import { visitTopics } from "./segment-usage.js";
 
 /**
- * Limits on the size of a `HeldTable`. Each of its columns (spans) covers one segment, or several if the
- * table would otherwise be too large.
+ * Limits on the cells and columns of a `HeldTable`, which breaks down the bytes kept for sessions and
+ * consumers by topic and by segment. Several segments share a column if the table would otherwise be too
+ * large.
  */
 const CELLS_MAX = 1_000_000;
 const SPANS_MIN = 8;
 const SPANS_MAX = 128;
-/** The highest rank, chosen so that a sort key made of a rank and a span index is a safe integer. */
+/**
+ * The cap on the ranks that decide which backlog messages are dropped first. A rank is multiplied by up to
+ * `SPANS_MAX` to form a sort key, which must remain a safe integer.
+ */
 const RANK_MAX = 2 ** 44;
 
 interface HeldParts {
@@ -33,7 +37,10 @@ export interface HeldRange {
   readonly state: StoredTopicState;
   readonly above: number;
   readonly through: number;
-  /** A rewrite may remove the QoS 0 messages up to this position. */
+  /**
+   * No session or consumer needs the topic's QoS 0 messages up to this position, so compaction may remove
+   * them.
+   */
   readonly qos0Through: number;
   /** Whether all messages in the range are known to have QoS 0. */
   readonly isQos0: boolean;
@@ -52,21 +59,26 @@ export interface HeldExcess {
 interface Measured {
   readonly table: HeldTable;
   /**
-   * For each span of the table, the disk bytes freed per byte in the table. The factor accounts for headers
-   * and already removed messages.
+   * For each column of `table`, the factor that converts its message bytes into the disk bytes that dropping
+   * those messages would free. It accounts for the headers and already removed messages in the same segments.
    */
   readonly worths: readonly number[];
   /**
-   * The bytes of QoS 0 messages that no reader needs, by segment number. They are not included in `table`.
+   * The bytes of QoS 0 messages that are past retention and that no session or consumer needs, by segment
+   * number. They are not included in `table`.
    */
   readonly qos0Bytes: ReadonlyMap<number, number>;
-  /** The bytes that are still over the limit once the unneeded QoS 0 messages are removed. */
+  /**
+   * By how many bytes the backlogs of sessions and consumers still exceed their disk limit once the QoS 0
+   * messages that nobody needs are removed.
+   */
   readonly excessBytes: number;
 }
 
 /**
- * Decides which messages kept for sessions and consumers to drop, removing unneeded QoS 0 messages first. The
- * result's `cuts` maps a topic id to the position up to which its messages are dropped.
+ * Decides which messages to drop when the backlogs of sessions and consumers exceed their disk limit. QoS 0
+ * messages that nobody needs go first, and `rank` orders the rest. The result's `cuts` maps a topic id to the
+ * last position to drop.
  */
 export async function cutsOfHeld(
   parts: HeldParts,
@@ -97,7 +109,8 @@ async function cutsByRank(
         freed += (bytes[cell] ?? 0) * (worths[cell % spans] ?? 0);
     return Math.round(freed);
   };
-  // Find the last table cell to drop by binary search, which unlike a sort can yield to the event loop.
+  // Messages are dropped in descending order of `orderOf`. Find the cutoff that frees enough bytes by binary
+  // search, which unlike a sort can yield to the event loop.
   let low = 0;
   let high = (RANK_MAX + 1) * spans;
   while (low < high) {

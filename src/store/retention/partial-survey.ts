@@ -19,16 +19,16 @@ class PartialUsage extends SegmentUsage {
 }
 
 /**
- * Does a retention dry run on the given topics for each set of limits. No message may be written to disk
- * while it runs.
+ * Previews what retention would remove from the topics `topicIds` under each set of limits in `all`. The
+ * caller must pause the writing of messages to disk meanwhile.
  */
 export async function surveyTopics(
   { catalog, table: whole, recent, qos0Scans }: Segments & { readonly recent: RecentMessages },
   topicIds: readonly number[],
   all: readonly RetentionLimits[],
 ): Promise<RetentionSurvey[]> {
-  // Work on copies of the topic states. A round changes their `account`, which would invalidate the store's
-  // cached disk usage.
+  // Work on copies of the topic states. Planning retention reassigns topics to disk limits, which on the real
+  // states would invalidate the store's cached disk usage.
   const table = new TopicTable((id) => whole.get(id)?.ref, 0);
   await catalog.scheduler.each(topicIds, (id) => {
     const copy = table.found(id);

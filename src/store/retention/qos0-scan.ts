@@ -17,24 +17,30 @@ import { liveGroups } from "./copy-run.js";
  */
 const ROUND_BYTES = 128 * 1024 * 1024;
 /**
- * A cached scan result is reused until the bytes to measure in the segment have changed by more than this
- * fraction.
+ * A segment's measured share of QoS 0 messages is cached. It is measured again when the size of the backlog
+ * messages in the segment has changed by more than this fraction.
  */
 const CHANGE_MAX = 1 / 8;
 /**
- * The fraction of the scanned bytes that a topic needs to get its own QoS 0 ratio. Smaller topics share one
- * average, which bounds the memory of a result.
+ * A topic's share of QoS 0 messages is stored individually only if the topic has at least this fraction of
+ * the bytes scanned in a segment. Smaller topics share one average, which bounds the memory.
  */
 const OWN_RESULT_MIN = 1 / 1024;
 
-/** The messages of one topic in a segment that no reader needs if they have QoS 0. */
+/**
+ * A range of one topic's positions in a segment, to be scanned for QoS 0 messages. No session or consumer
+ * needs the QoS 0 messages in this range, so they can be removed.
+ */
 export interface ScanRange {
   readonly above: number;
   readonly through: number;
   readonly diskBytes: number;
 }
 
-/** Returns the fraction of a topic's scanned bytes that belongs to QoS 0 messages, from 0 to 1. */
+/**
+ * The result of scanning a segment: returns the share of QoS 0 messages in a topic's scanned bytes, from 0 to
+ * 1.
+ */
 type Qos0Ratio = (topicId: number) => number;
 
 interface Sizes {
@@ -43,7 +49,10 @@ interface Sizes {
 }
 
 export class Qos0Scans {
-  /** Whether this round reached its scan limit and left a segment to the next round. */
+  /**
+   * Whether a segment was not scanned for QoS 0 messages because this retention run has read as many bytes as
+   * it may. The next run scans it.
+   */
   isUnfinished = false;
   readonly #scheduler: Scheduler;
   readonly #results = new WeakMap<Segment, { readonly diskBytes: number; readonly ratioOf: Qos0Ratio }>();
@@ -55,8 +64,8 @@ export class Qos0Scans {
   }
 
   /**
-   * Resets the scan limit for a new round. The limit doubles after an unfinished round, so that the scans
-   * catch up with any rate of traffic.
+   * Resets the number of bytes that may be scanned for QoS 0 messages, for a new retention run. The allowance
+   * doubles if the previous run could not finish, so that scanning catches up with any rate of traffic.
    */
   beginRound(): void {
     this.#roundBytes = this.isUnfinished ? 2 * this.#roundBytes : ROUND_BYTES;
@@ -65,8 +74,9 @@ export class Qos0Scans {
   }
 
   /**
-   * Measures the QoS 0 ratio of each topic's range in a segment. `ranges` is keyed by topic id. Returns
-   * `null` if it is empty, or if this round's scan limit has been reached.
+   * Scans a segment to measure what share of each topic's bytes belongs to QoS 0 messages. `ranges` has the
+   * positions to scan, by topic id. Returns `null` if `ranges` is empty, or if this retention run has already
+   * read as many bytes as it may.
    */
   async measure(
     segment: Segment,
@@ -78,8 +88,8 @@ export class Qos0Scans {
     for (const range of ranges.values()) diskBytes += range.diskBytes;
     const known = this.#results.get(segment);
     if (known !== undefined && Math.abs(diskBytes - known.diskBytes) <= known.diskBytes * CHANGE_MAX) {
-      // Count the bytes added since the scan as QoS 0, so that they cause no eviction before they have been
-      // scanned.
+      // The cached measurement does not cover the bytes added since. Assume that they are removable QoS 0
+      // messages, so that no needed message is evicted because of bytes that were never scanned.
       const scanned = Math.min(1, known.diskBytes / diskBytes);
       return (topicId) => 1 - scanned * (1 - known.ratioOf(topicId));
     }

@@ -61,8 +61,8 @@ export class Reclaimer {
   }
 
   forget(topicId: number): void {
-    // Count the pending messages first, because counting one later would create the deleted topic's state
-    // again.
+    // Bring the per-topic message counts up to date before deleting the topic's entry. Counting one of its
+    // messages afterwards would create the entry again.
     const { table, usage } = this.#counted();
     const state = table.get(topicId);
     if (state === undefined) return;
@@ -72,8 +72,9 @@ export class Reclaimer {
   }
 
   /**
-   * Runs one retention round. The writer is paused while the round is planned and applied, but keeps writing
-   * in between while `policy.holds` is pending.
+   * Runs retention once: plans which messages to remove, asks `policy.holds` which of them sessions still
+   * need, and removes the rest. Disk writes are paused while planning and removing, but continue while
+   * waiting for the answer.
    */
   async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const { writer } = this.#parts;
@@ -183,15 +184,18 @@ export class Reclaimer {
   }
 
   /**
-   * Runs `work` with the writer paused, and returns `otherwise` if it fails on a damaged file. Retention
-   * normally skips damaged files, and a round that fails on one has changed nothing yet.
+   * Runs a step of retention while disk writes are paused, and returns `otherwise` if it fails on a damaged
+   * file. Retention normally skips damaged files. When it does fail on one, it has not changed anything yet.
    */
   #unlessDamaged<T>(otherwise: T, work: () => Promise<T>): Promise<T> {
     const { writer, catalog } = this.#parts;
     return writer.exclusive(async () => (await catalog.suspects.unlessDamaged(work())) ?? otherwise);
   }
 
-  /** Counts all appended messages into the topic table, and returns the store's components. */
+  /**
+   * Returns the store's components, after bringing the per-topic message counts up to date with all appended
+   * messages.
+   */
   #counted(): ReclaimerParts & RewriteParts {
     const { table, recent } = this.#parts;
     table.countThrough(recent, recent.lastPosition);
@@ -206,8 +210,8 @@ export class Reclaimer {
     const { plan } = round;
     await round.leaveOutChanged();
     const drops = await round.drops();
-    // Keep the damaged segments that were miscounted, because the topic table cannot tell whether their
-    // messages are still needed.
+    // Do not delete a damaged segment whose messages could not be counted correctly. It may look empty but
+    // still contain messages that must be kept.
     for (const number of catalog.suspects.miscounted) drops.delete(number);
     if (catalog.active !== null && drops.has(catalog.active.number)) await writer.seal();
     const needless = drops.size + plan.moved().size > 0 ? await this.#persist(plan.trims, drops) : [];
@@ -263,8 +267,8 @@ export class Reclaimer {
       table.setFloor(state, trim.floor, qos0Trimmed.has(topicId));
       if (state.messages > 0 && trim.firstPosition === 0) unwritten.add(topicId);
     }
-    // Look in memory for the oldest message of the topics whose remaining messages were all appended during
-    // the round and are not written yet.
+    // The topics in `unwritten` have no message left on disk, but received new ones while retention ran. Find
+    // the oldest message of each in memory.
     for (let at = writer.writtenThrough + 1; at <= recent.lastPosition && unwritten.size > 0; at += 1) {
       const { topic, position, timestampMs } = recent.peek(at);
       const state = unwritten.delete(topic.id) ? table.get(topic.id) : undefined;

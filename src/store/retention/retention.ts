@@ -51,8 +51,8 @@ export class RetentionRound implements RetentionOutcome {
   readonly lost = new Map<number, number>();
   lostMessages = 0;
   /**
-   * The ids of the topics that are trimmed beyond a session's cursor, but where the session loses only QoS 0
-   * messages.
+   * The ids of the topics from which retention removes messages that a persistent session has not read, all
+   * of them QoS 0. The session would discard those anyway, so it sees no gap.
    */
   readonly qos0Trimmed = new Set<number>();
   /**
@@ -61,16 +61,23 @@ export class RetentionRound implements RetentionOutcome {
    */
   unneededQos0: UnneededQos0 | null = null;
   readonly #qos0Through = new Map<number, number>();
-  /** The disk bytes kept only for sessions and shared subscriptions, by retention tier. */
+  /**
+   * The disk bytes that are kept only because sessions or shared subscriptions still need them. They are
+   * split by kind of topic: evicted first (`ordinary`), evicted last (`protected`), or with a separate disk
+   * budget (`budgeted`).
+   */
   readonly held = { ordinary: 0, protected: 0, budgeted: 0 };
-  /** The statistics of each retention rule, by topic filter. See `Survey.rules`. */
+  /**
+   * The number of topics, messages and disk bytes that each retention rule keeps, keyed by the rule's topic
+   * filter.
+   */
   readonly rules = new Map<string, RetentionRuleStats>();
   readonly #segments: Segments;
   readonly #policy: RetentionPolicy;
   readonly #scheduler: Scheduler;
   /**
-   * The messages and bytes that each topic's own limits remove, by topic id. Eviction for disk space is not
-   * included.
+   * How many messages and bytes each topic loses to its own limits on age, size and message count, by topic
+   * id. Messages evicted to free disk space are not included.
    */
   #due: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }> = new Map();
 
@@ -93,7 +100,10 @@ export class RetentionRound implements RetentionOutcome {
     if (hasRules) await this.#measureRules();
   }
 
-  /** Removes from the plan the topics whose retention rule has changed since the plan was made. */
+  /**
+   * Cancels the planned removal of messages from every topic whose retention rule has changed since the
+   * removal was planned.
+   */
   async leaveOutChanged(): Promise<void> {
     const { ruleNow } = this.#policy;
     if (ruleNow === undefined) return;
@@ -107,8 +117,9 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Revises the plan from `propose` to keep the messages that sessions and consumers still need, up to
-   * `heldBytesMax`. The new plan never trims more than the proposed plan.
+   * Cancels the planned removal of the messages that sessions and consumers still need, as far as the disk
+   * allowance `heldBytesMax` permits. `holdAbove` tells which messages they need. Call it after `propose`; it
+   * never adds removals.
    */
   async spare(holdAbove: HoldAbove): Promise<void> {
     const { catalog, usage } = this.#segments;
@@ -152,11 +163,14 @@ export class RetentionRound implements RetentionOutcome {
     await this.#countHeld(proposal);
   }
 
-  /** Returns the position up to which the topic's stored messages above `after` are known to have QoS 0. */
+  /**
+   * Returns the last position of the unbroken sequence of QoS 0 messages that a topic is known to store after
+   * the position `after`. The result is at least `after`.
+   */
   #endOfQos0(state: StoredTopicState, after: number): number {
     const { catalog, table } = this.#segments;
-    // Do not trust `firstPosition` while a damaged file has no index, because that file may contain older
-    // messages of the topic.
+    // The topic normally has no stored message below `state.firstPosition`. Do not rely on that while a
+    // damaged file has no index, because that file may contain older messages of the topic.
     const emptyThrough = catalog.suspects.unlisted.length > 0 ? state.floor : state.firstPosition - 1;
     return table.qos0.endOfRun(state, Math.max(after, emptyThrough));
   }
@@ -181,8 +195,8 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Returns the numbers of the segments in which the plan leaves no message. They may include the active
-   * segment.
+   * Returns the numbers of the segments that can be deleted, because they will be empty once retention has
+   * removed the planned messages. They may include the segment that is being written.
    */
   async drops(): Promise<Set<number>> {
     const drops = new Set<number>();
@@ -195,9 +209,10 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Plans the trims for each topic's own limits. A portion of messages is trimmed if all of it is too old, or
-   * if the topic still reaches its byte or message limit without it. Returns whether any topic has a
-   * retention rule.
+   * Plans to remove the messages that exceed each topic's own limits on age, bytes and message count. A block
+   * of messages is removed only if all of it is beyond a limit.
+   *
+   * Calls `forget` for each deleted topic. Returns whether any topic is covered by a retention rule.
    */
   async #applyTopicLimits(forget: (topicId: number) => void): Promise<boolean> {
     const { table, usage } = this.#segments;
@@ -222,8 +237,8 @@ export class RetentionRound implements RetentionOutcome {
     }
     usage.outdateFrom(changedFrom);
     const shouldTrim: TrimPredicate = (portion, { state, bytes, messages }) => {
-      // Look the limits up again instead of caching them: a round may cover every topic, and must fit into
-      // the heap.
+      // Look up the topic's retention limits again instead of caching them. Retention may process every topic
+      // at once, and a cached object for each might not fit in the heap.
       const limits = this.#policy.topic(state.ref.id);
       if (limits === null) return false;
       return (
@@ -232,11 +247,12 @@ export class RetentionRound implements RetentionOutcome {
         state.messages - messages - portion.messages >= (limits.last ?? Number.POSITIVE_INFINITY)
       );
     };
-    // Process old and oversized topics separately. Oversized topics usually begin in the newest segments, and
-    // need not be looked up in the many older segments.
+    // Process the topics that exceed their age limit separately from those that exceed their size limit. The
+    // latter usually have messages only in the newest segments, so they need no lookups in the many older
+    // ones.
     for (const states of [old, large]) await this.plan.advance(states, shouldTrim);
-    // A shallow copy suffices, because a later `advance` replaces a topic's trim object instead of modifying
-    // it.
+    // Remember the removals planned so far, before eviction adds more. A shallow copy suffices, because later
+    // planning replaces the map's values instead of modifying them.
     this.#due = new Map(this.plan.trims);
     return hasRules;
   }
@@ -272,8 +288,8 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Plans eviction from a tier of topics if it exceeds its capacity. Returns the tier's disk usage before
-   * eviction.
+   * Plans to evict messages from one class of topics (`tier`) if together they use more disk space than
+   * `pool.capacity`. Returns their disk usage before the eviction.
    */
   async #applyToTier(tier: Tier, pool: EvictionPool): Promise<number> {
     const usedBytes = sum([...(await this.plan.usages()).values()].map(pool.bytesIn));
@@ -321,8 +337,9 @@ export class RetentionRound implements RetentionOutcome {
   }
 
   /**
-   * Measures the bytes that the plan keeps for sessions and consumers beyond `proposal`, and by how much they
-   * exceed their limit.
+   * Measures the disk space used by messages that are kept only for sessions and consumers, and by how much
+   * it exceeds its limit. The baseline is `proposal`: what retention would remove if nobody needed any
+   * message.
    */
   async #countHeld(proposal: TrimPlan): Promise<Omit<HeldExcess, "ranges">> {
     const { bytesMax, heldBytesMax = 0 } = this.#policy;
@@ -345,7 +362,10 @@ export class RetentionRound implements RetentionOutcome {
     return { segments, excessBytes: sum(parts.map(({ bytes }) => bytes)) - heldBytesMax - unusedBytes };
   }
 
-  /** Returns whether the segment will still contain an untrimmed message after the plan is applied. */
+  /**
+   * Returns whether a segment must be kept, because it will still contain a message after retention has made
+   * its planned removals.
+   */
   async #isNeeded(segment: Segment): Promise<boolean> {
     const { catalog, table } = this.#segments;
     const isVisible = (topicId: number, lastPosition: number): boolean => {
@@ -368,8 +388,8 @@ export class RetentionRound implements RetentionOutcome {
 }
 
 /**
- * Returns the bytes of a segment that will remain on disk. Removed messages that are too few to justify a
- * rewrite remain, so they count against the limit too.
+ * Returns the size that a segment will have on disk after compaction. If too few of its messages are removed
+ * to justify compacting it, that is its full current size.
  */
 function stayingBytes(usage: SegmentDiskUsage): number {
   return isWasteful(usage, true) ? liveBytes(usage) : usage.total;

@@ -9,8 +9,8 @@ import { liveBytes, type SegmentDiskUsage } from "./segment-usage.js";
 const DEAD_RATIO = 1 / 2;
 const DEAD_RATIO_PRESSED = 1 / 8;
 /**
- * An older run of segments is merged with a newer run only if it is at most this many times as large. Each
- * byte is therefore copied a logarithmic number of times.
+ * Adjacent segments are merged only if the older part is at most this many times as large as the newer part.
+ * Over repeated merges, each byte is therefore copied a logarithmic number of times.
  */
 const MERGE_RATIO = 2;
 /** The maximum number of segments merged into one file, which bounds how much one rewrite reads. */
@@ -29,8 +29,8 @@ export interface SegmentRun {
   readonly totalBytes: number;
   readonly liveBytes: number;
   /**
-   * The estimated number of blocks, and in `decompressedBytes` the decompressed size, of the live messages in
-   * these segments.
+   * The estimated number of blocks that remain when these segments are compacted into one file.
+   * `decompressedBytes` is their estimated size without compression.
    */
   readonly blocks: number;
   readonly decompressedBytes: number;
@@ -46,8 +46,8 @@ export interface RunLimits {
   readonly isPressed: boolean;
   readonly mayCompress: boolean;
   /**
-   * The maximum live bytes, and in `spanMax` the maximum span of positions, of the segments merged into one
-   * file.
+   * The maximum bytes of messages to merge into one segment file. `spanMax` is the maximum number of stream
+   * positions that the file may cover.
    */
   readonly bytesMax: number;
   readonly spanMax: number;
@@ -72,8 +72,9 @@ export function runOf(
     totalBytes: usage.total,
     liveBytes: liveBytes(usage),
     blocks: segment.blocks * liveRatio,
-    // Do not scale down the estimate for a compressed segment. Its removed messages may be the ones that did
-    // not compress, and so only a small part of the decompressed size.
+    // Estimate the decompressed size of the messages that remain. For a compressed segment, assume the full
+    // size. The removed messages may have been incompressible, and so a large part of the file but a small
+    // part of its decompressed content.
     decompressedBytes: segment.decompressedBytes * (segment.isCompressed ? 1 : liveRatio),
     isDue: hasWaste || shouldCompress,
     isWasteful: hasWaste,

@@ -49,8 +49,9 @@ const FLOOD_BYTES = 256 * 1024 * 1024;
 /** The maximum span of positions in a segment, because its index stores relative positions in 32 bits. */
 const SPAN_MAX = 2 ** 32 - 1;
 /**
- * The maximum span of positions in a merged segment before cluster version 5. Older releases spend time on
- * every position of a group, even those without a message.
+ * The maximum number of stream positions that a merged segment may cover while the cluster version is below
+ * 5. Older releases read very sparse segments slowly, because they iterate even over positions without a
+ * message.
  */
 const OLD_SPAN_MAX = 2 ** 22;
 
@@ -59,7 +60,10 @@ export interface RewriteParts extends Segments {
   readonly recent: RecentMessages;
   readonly segmentBytes: number;
   readonly compressionSizes: CompressionSizes;
-  /** Runs `copyRun` as a maintenance task. */
+  /**
+   * Copies the remaining messages of adjacent segments into one temporary segment, as a background task that
+   * may run in a worker thread.
+   */
   readonly copy: (job: CopyJob, pace: Pace) => Promise<Copied>;
   readonly isSparseKnown: () => boolean;
   /**
@@ -69,8 +73,8 @@ export interface RewriteParts extends Segments {
   /** Records segments as dropped and removes their files. */
   readonly drop: (numbers: ReadonlySet<number>) => Promise<void>;
   /**
-   * Durably records ranges of missing messages and dropped segments in the trims file. See
-   * `Reclaimer.record`.
+   * Durably records which ranges of messages (`holes`) and which segments (`dropped`) were removed, so that
+   * the store still knows after a restart.
    */
   readonly record: (holes: readonly Hole[], dropped: readonly number[]) => Promise<void>;
 }
@@ -84,8 +88,8 @@ export class RewriteRound implements RewriteOutcome {
   freedBytes = 0;
   writtenBytes = 0;
   /**
-   * Whether work is left for another round, because a snapshot was using the files, a file was damaged, or
-   * the round reached a limit.
+   * Whether this compaction run left work for the next one. That happens if a snapshot was using the files, a
+   * file was damaged, or the run reached its limit on work.
    */
   isUnfinished = false;
   readonly #parts: RewriteParts;
@@ -111,7 +115,10 @@ export class RewriteRound implements RewriteOutcome {
     return writer.isClosed || catalog.version !== this.#version;
   }
 
-  /** Whether more bytes have been appended since the round began than compression can keep up with. */
+  /**
+   * Whether messages are being published faster than they can be compressed: more than `FLOOD_BYTES` were
+   * appended since this compaction run began.
+   */
   get isOutrun(): boolean {
     return this.#parts.writer.appendedBytes - this.#appendedBytes > FLOOD_BYTES;
   }
@@ -119,8 +126,8 @@ export class RewriteRound implements RewriteOutcome {
   async run(unneededQos0: UnneededQos0 | null): Promise<void> {
     const { catalog, usage, segmentBytes, isHeld, isSparseKnown } = this.#parts;
     const { freeSpaceBytes, bytesMax } = this.#policy;
-    // Exclude miscounted segments from rewrites, because messages that the topic table lacks would be
-    // discarded as deleted.
+    // Do not compact a damaged segment whose messages could not be counted. Its topics may be missing from
+    // the per-topic counts, and compaction would discard their messages as if the topics were deleted.
     for (const segment of catalog.sealed)
       segment.isDamaged ||= catalog.suspects.miscounted.has(segment.number);
     if (unneededQos0 !== null) await this.#removeQos0(unneededQos0);
@@ -144,8 +151,8 @@ export class RewriteRound implements RewriteOutcome {
       // If a topic deletion has just emptied these segments, request another retention round, which drops
       // them.
       this.isUnfinished ||= run.liveBytes === 0;
-      // If the copy does not fit on disk, request another round, which can use the space that this round
-      // frees.
+      // If there is too little free disk space to compact these segments, ask to run again. The segments
+      // already compacted will have freed some by then.
       this.isUnfinished ||= done > 0 && this.writtenBytes + run.liveBytes > freeSpaceBytes;
       if (run.liveBytes === 0 || this.writtenBytes + run.liveBytes > freeSpaceBytes) continue;
       const mustWait =
@@ -161,8 +168,11 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Rewrites the next segment that contains data to erase. Even the last step reports "busy" while a snapshot
-   * or backup is using the files, because it may link files that were dropped meanwhile.
+   * Rewrites the next segment in a range of positions that still contains data of deleted topics, and returns
+   * how far the erasure has got.
+   *
+   * While a snapshot or backup is using the files, it reports "busy" even if no segment is left. The snapshot
+   * may still link to old files with that data.
    */
   async erase({ after, through, deleted }: Erasure): Promise<ErasureStep> {
     const { catalog, usage, writer, isHeld } = this.#parts;
@@ -179,7 +189,8 @@ export class RewriteRound implements RewriteOutcome {
       const run = runOf(segment, await usage.of(segment), { hasWaste: true, shouldCompress: hasLetters });
       if (run.liveBytes > this.#policy.freeSpaceBytes) return { erasedThrough, obstacle: "room" };
       const letters = hasLetters ? { topics: letterTopics, deleted } : undefined;
-      // A file without live messages is not rewritten, because the next retention round drops it.
+      // Do not rewrite a segment that has no message left. Retention deletes the whole file when it next
+      // runs.
       if (run.liveBytes === 0 || isHeld() || !(await this.#rewrite(run, { letters })))
         return { erasedThrough, obstacle: "busy" };
       if (segment.lastPosition < through) return { erasedThrough: segment.lastPosition };
@@ -202,7 +213,8 @@ export class RewriteRound implements RewriteOutcome {
       const copyBytes = run.liveBytes - (bytes.get(segment.number) ?? 0);
       if (this.writtenBytes + copyBytes > this.#policy.freeSpaceBytes) continue;
       if (isHeld() || !(await this.#rewrite(run, { qos0Through: through }))) return;
-      // Request another retention round, which measures the bytes kept for sessions again.
+      // Ask for retention to run again soon. It has to measure the sessions' backlogs again now that QoS 0
+      // messages were removed from them.
       this.isUnfinished = true;
       if (this.writtenBytes >= COMPRESSION_INPUT_BYTES_MAX) return;
     }
@@ -234,8 +246,8 @@ export class RewriteRound implements RewriteOutcome {
     const { basePosition, lastPosition, isCompressed } = run;
     const segments = run.segments.map(({ kind, number, bytes }) => ({ kind, number, bytes }));
     const floors = table.allFloors();
-    // Cancel a rewrite that only compresses or merges if publishers append too much meanwhile, because
-    // retention has to wait for this round.
+    // Retention cannot run during this copy, so cancel the copy if publishers append too much meanwhile. A
+    // copy that reclaims the space of removed messages is exempt.
     const outrunAt = run.isWasteful
       ? Number.POSITIVE_INFINITY
       : writer.appendedBytes + Math.max(FLOOD_BYTES, 2 * run.totalBytes);
@@ -292,16 +304,18 @@ export class RewriteRound implements RewriteOutcome {
   }
 
   /**
-   * Replaces a run of segments with its copy, and returns whether it did. A checkpoint first persists the
-   * topic deletions that the copy relies on. The copy is discarded if a topic in `floors` was trimmed
-   * meanwhile, because the omitted messages would be subtracted twice.
+   * Replaces adjacent segments with their compacted copy, and returns whether it did. The copy lacks the
+   * messages of deleted topics, so a checkpoint first makes those deletions durable.
+   *
+   * `floors` has the last removed position of topics as of the start of the copy. If retention has advanced
+   * any since, the copy is discarded, because messages would be subtracted from the topic's counts twice.
    */
   #swap(run: SegmentRun, copied: Copied, floors: ReadonlyMap<number, number | undefined>): Promise<boolean> {
     const { table, writer, isHeld } = this.#parts;
     if (writer.isClosed) throw storeClosed();
     return this.#policy.atCheckpoint(async (mark) => {
-      // Never replace the segment that the checkpoint's mark points to, because startup truncates that file
-      // to the length in the mark.
+      // Never replace the segment in which the checkpoint ends, or a later one. At startup that segment is
+      // truncated to the length saved in the checkpoint, which would not fit the new file.
       const mustWait = isHeld() || run.segments.some(({ number }) => mark.segment <= number);
       this.isUnfinished ||= mustWait;
       if (mustWait) return false;

@@ -29,22 +29,23 @@ import { GROUP_BYTES, SIDECAR_HEADER_BYTES, TOPIC_BYTES } from "../messages/side
 import type { StoredTopicState, TopicTable } from "../messages/topic-table.js";
 
 /**
- * The number of topics to visit from which all of a segment's index rows are loaded at once, instead of topic
- * by topic.
+ * When at least this many topics are looked up in a segment, its whole index is loaded at once instead of
+ * topic by topic.
  */
 export const PRELOAD_TOPICS_MIN = 64;
 /** The approximate size of a message in a block, excluding its payload. */
 const RECORD_WEIGHT = 8;
 
 /**
- * The disk usage of a segment and its index, in bytes. The field of each tier has its live bytes, including
- * an upper bound on the headers that a rewritten copy would need.
+ * The disk usage of a segment and its index, in bytes. The fields `ordinary`, `protected` and `budgeted` have
+ * the bytes still needed by each class of topics. They include an upper bound on the headers that would
+ * remain after compaction.
  */
 export interface SegmentDiskUsage extends Readonly<Record<Tier, number>> {
   readonly total: number;
   /**
-   * The bytes of live messages and their index rows, by retention account. Unlike the tier totals, they
-   * exclude the headers that all topics share.
+   * The bytes of the segment's remaining messages and their index rows, for each set of topics that shares a
+   * disk limit. Headers that belong to no single topic are excluded.
    */
   readonly accounts: ReadonlyMap<RetentionAccount, number>;
   /** The reclaimable bytes that belong to deleted topics. */
@@ -80,8 +81,8 @@ function totalOf(accounts: ReadonlyMap<RetentionAccount, number>): number {
 }
 
 /**
- * Divides a segment's `live` bytes among the retention tiers, in proportion to the bytes of each tier's
- * accounts.
+ * Divides the `live` bytes that a segment still needs, including shared headers, among the three classes of
+ * topics in `TIERS`. Each class gets a share in proportion to its topics' message bytes in `accounts`.
  */
 function tiersOf(accounts: ReadonlyMap<RetentionAccount, number>, live: number): Spared {
   const tiers = { ordinary: 0, protected: 0, budgeted: 0 };
@@ -118,8 +119,8 @@ export async function visitTopics(
 }
 
 /**
- * The usage of a segment whose index cannot be read. Its bytes count against no topic, so that intact
- * messages are not evicted in their place.
+ * The disk usage reported for a segment whose index cannot be read. Its bytes count against no disk limit, so
+ * that intact messages are not evicted to make up for them.
  */
 const UNREADABLE = {
   ordinary: 0,
@@ -159,8 +160,8 @@ export class SegmentUsage {
   }
 
   /**
-   * Returns the disk usage of all segments, by the reason why the bytes are kept. `spared` has the live bytes
-   * kept only for sessions and shared subscriptions.
+   * Returns the disk usage of all segments, broken down by why the bytes are kept. `spared` gives the bytes
+   * that retention would have removed if sessions or shared subscriptions did not need them.
    */
   async held(spared: Spared): Promise<HeldBytes> {
     const sessions = liveBytes(spared);
@@ -185,8 +186,8 @@ export class SegmentUsage {
   }
 
   /**
-   * Invalidates the cached usage of the segments with a topic's messages up to `through`. Call it before
-   * those messages are trimmed or deleted.
+   * Invalidates the cached disk usage of every segment that may hold messages of this topic up to the
+   * position `through`. Call it before retention or a topic deletion removes those messages.
    */
   outdate({ ref, messages, firstPosition }: StoredTopicState, through: number): void {
     if (messages === 0) return;
@@ -196,8 +197,8 @@ export class SegmentUsage {
   }
 
   /**
-   * Invalidates the cached usage of the segments from `firstPosition` on. Call it after topics with messages
-   * there have moved to another retention account.
+   * Invalidates the cached disk usage of all segments from the stream position `firstPosition` on. Call it
+   * when topics with messages there start to count against a different disk limit.
    */
   outdateFrom(firstPosition: number): void {
     for (const segment of this.#catalog.between(firstPosition - 1, Number.POSITIVE_INFINITY))
@@ -220,8 +221,9 @@ export class SegmentUsage {
   }
 
   /**
-   * Computes the untrimmed messages and bytes of a topic's oldest block when it cannot be read, by
-   * subtracting all later messages from the topic's totals. No message may be written meanwhile.
+   * Computes how many messages and bytes remain in a topic's oldest block when that block is damaged. It
+   * subtracts all of the topic's later messages from the topic's totals. The caller must pause disk writes
+   * meanwhile.
    */
   async inferPart(state: StoredTopicState, { lastPosition }: BlockEntry): Promise<Part> {
     const { id } = state.ref;
@@ -253,8 +255,9 @@ export class SegmentUsage {
   }
 
   /**
-   * Measures a segment's usage for the topics in the topic table only, without iterating over all topics of
-   * the segment. Shared headers are excluded.
+   * Measures how much of a segment the topics in `#table` use, excluding shared headers. It looks up each of
+   * them instead of iterating over the segment's topics, which suits a table with few topics. `floorOf`
+   * returns a topic's last removed position.
    */
   protected async measureByTopic(
     segment: Segment,
@@ -289,8 +292,11 @@ export class SegmentUsage {
   }
 
   /**
-   * Measures a segment's disk usage. To save reads, it skips the index rows of untrimmed topics in the most
-   * common retention account, and computes their bytes as the remainder.
+   * Measures a segment's disk usage, counting each topic's messages up to the position `floorOf` returns as
+   * removed.
+   *
+   * Most topics usually share one disk limit and have nothing removed. Their index rows are not read: their
+   * bytes are what is left after subtracting all other topics.
    */
   #measure(segment: Segment, floorOf: (state: StoredTopicState) => number): Promise<SegmentDiskUsage> {
     return this.#catalog.use(segment, async (handle) => {
@@ -306,7 +312,8 @@ export class SegmentUsage {
       const { groupCount, blockCount, topicCount } = index;
       const ofBlocks = total - headerBytes(groupCount);
       let liveBlocks = blockCount;
-      // The sum of `diskBytesOf` over the blocks that are not visited.
+      // Starts as the disk usage of all blocks. Each block visited below is subtracted, which leaves the
+      // usage of the topics that were skipped.
       let remainder = ofBlocks + (indexed ? -topicCount * TOPIC_BYTES : blockCount * ROW_BYTES);
       const sums = { trimmed: 0, deleted: 0 };
       const accounts = new Map<RetentionAccount, number>();
@@ -341,8 +348,10 @@ export class SegmentUsage {
   }
 
   /**
-   * Returns the disk usage of a topic's blocks above the trim position `floor`. For a topic with a disk
-   * budget, a partly trimmed block is read, because an overestimate would evict or reject messages.
+   * Returns the disk usage of a topic's `blocks`, excluding the removed messages up to the position `floor`.
+   *
+   * A partly removed block is normally estimated. It is read if the topic has a disk budget, because an
+   * overestimate would then evict or reject messages.
    */
   async #bytesAbove(
     { number }: Segment,

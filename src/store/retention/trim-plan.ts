@@ -15,11 +15,14 @@ import {
 import { type StoredTopicState, uncompressedSizeOf } from "../messages/topic-table.js";
 import { PRELOAD_TOPICS_MIN, type SegmentDiskUsage, type SegmentUsage } from "./segment-usage.js";
 
-/** The planned trim of one topic. */
+/** What retention plans to remove from one topic: its oldest messages, up to the position `floor`. */
 export interface TopicTrim {
   readonly state: StoredTopicState;
   floor: number;
-  /** The messages and payload bytes to remove. */
+  /**
+   * The number of messages that retention plans to remove from the topic. `bytes` is the size of their
+   * payloads.
+   */
   messages: number;
   bytes: number;
   /** The position of the oldest written message that remains after the trim, or 0 if none was found. */
@@ -34,8 +37,8 @@ export interface Portion {
   readonly lastPosition: number;
   readonly newestTimestampMs: number;
   /**
-   * Whether these messages are trimmed or kept as a whole, because the plan will not try smaller parts of
-   * them.
+   * Whether retention must remove either all of these messages or none. Otherwise, if it cannot remove them
+   * all, it tries again with smaller parts.
    */
   readonly isIndivisible?: boolean;
 }
@@ -54,15 +57,15 @@ const INFERRED_MAX = 8;
 
 export class TrimPlan {
   /**
-   * The planned trims by topic id. Topics that lose nothing are included too, to refresh the position and
-   * time of their oldest block.
+   * What retention plans to remove from each examined topic, by topic id. A topic that loses nothing has an
+   * entry too, which refreshes the position and time of its oldest message.
    */
   readonly trims = new Map<number, TopicTrim>();
   readonly #catalog: SegmentCatalog;
   readonly #usage: SegmentUsage;
   /**
-   * The segments that the plan trims, by number. The value is the usage after the trim, or `null` if it has
-   * to be measured again.
+   * The disk usage that segments will have after retention's planned removals, by segment number. Only the
+   * segments that lose messages are listed. `null` means that the usage still has to be measured.
    */
   readonly #touched = new Map<number, SegmentDiskUsage | null>();
   #inferred = 0;
@@ -77,32 +80,39 @@ export class TrimPlan {
   }
 
   /**
-   * Returns the position of the topic's oldest message that the plan keeps. See `TopicTrim.firstPosition`.
+   * Returns the position of the topic's oldest message that will remain after retention's planned removals,
+   * or 0 if none was found.
    */
   firstOf(state: StoredTopicState): number {
     return (this.trims.get(state.ref.id) ?? state).firstPosition;
   }
 
-  /** Returns the uncompressed size of the messages that the plan leaves in a topic. */
+  /** Returns the uncompressed size that a topic will have after retention's planned removals. */
   sizeOf(state: StoredTopicState): number {
     const trim = this.trims.get(state.ref.id);
     return uncompressedSizeOf(state) - (trim === undefined ? 0 : uncompressedSizeOf(trim));
   }
 
-  /** Returns the new trim position of each topic that the plan trims further, by topic id. */
+  /**
+   * Returns the last position that retention plans to remove from each topic, by topic id. Topics that lose
+   * nothing are omitted.
+   */
   moved(): Map<number, number> {
     const moved = new Map<number, number>();
     for (const [id, { floor, state }] of this.trims) if (floor > state.floor) moved.set(id, floor);
     return moved;
   }
 
-  /** Returns the disk usage that each segment will have once the plan is applied, oldest first. */
+  /**
+   * Returns the disk usage that each segment will have after retention's planned removals, oldest segment
+   * first.
+   */
   async usages(): Promise<Map<Segment, SegmentDiskUsage>> {
     const usages = new Map<Segment, SegmentDiskUsage>();
     for (const segment of this.#catalog.filled()) {
       const known = this.#touched.get(segment.number);
-      // Also measure again if the size has changed. The active segment grows while a round waits to learn
-      // what sessions still need.
+      // Measure the segment if its cached usage was invalidated or the file has grown. Messages are still
+      // appended while retention waits to learn which ones sessions need.
       if (known !== undefined && known?.total !== diskBytes(segment))
         this.#touched.set(segment.number, await this.#usage.measure(segment, (state) => this.floorOf(state)));
       usages.set(segment, this.#touched.get(segment.number) ?? (await this.#usage.of(segment)));
@@ -111,11 +121,11 @@ export class TrimPlan {
   }
 
   /**
-   * Plans to trim each topic's oldest messages for as long as `shouldTrim` returns true. Opens only the
-   * segments that contain those messages.
+   * Plans to remove the oldest messages of each topic in `states`, for as long as `shouldTrim` returns true.
+   * Opens only the segments that contain those messages.
    *
-   * Trimming normally stops at a block boundary. In a compressed segment, or under a rule with `last` or a
-   * disk budget, the first remaining block is read and `shouldTrim` is called for each message.
+   * Messages are normally removed in whole blocks. The last block is split message by message if the segment
+   * is compressed, or if the topic's retention rule has a message limit or a disk budget.
    */
   async advance(states: Iterable<StoredTopicState>, shouldTrim: TrimPredicate): Promise<void> {
     const { scheduler } = this.#catalog;
@@ -162,8 +172,9 @@ export class TrimPlan {
   }
 
   /**
-   * Adds a topic's oldest blocks in a segment to `trim` while `shouldTrim` returns true. Returns true if a
-   * block remains, and records it as the topic's oldest.
+   * Marks a topic's blocks in one segment for removal, oldest first, while `shouldTrim` returns true. The
+   * result is recorded in `trim`. Returns true if it reached a message to keep, so that later segments need
+   * not be examined.
    */
   async #takeBlocks(
     segment: Segment,
@@ -176,8 +187,8 @@ export class TrimPlan {
     const isExact = handle.index.isCompressed || (rule?.last ?? rule?.bytes) !== undefined;
     const summary = handle.index.summary(id);
     if (summary === undefined || summary.lastPosition <= trim.floor) return false;
-    // Skip reading the index rows if none of the topic's blocks in this segment is trimmed yet and all of
-    // them will be.
+    // If all of the topic's messages in this segment are removed at once, use their totals instead of reading
+    // each block's index row. The totals are valid only if none of those messages was removed earlier.
     if (summary.firstPosition > trim.floor && shouldTrim(summary, trim)) {
       take(trim, summary);
       return false;
@@ -228,8 +239,8 @@ function mayHaveAbove(segment: Segment, { state, floor }: TopicTrim): boolean {
 }
 
 /**
- * Stops trimming a topic in this round because a file is damaged. The next round looks up its oldest message
- * again.
+ * Stops planning removals from a topic because its next messages are in a damaged file. Records only an
+ * estimate of its oldest remaining message, which retention looks up again when it next runs.
  */
 function waitForRepair(trim: TopicTrim): void {
   trim.firstPosition = Math.max(trim.state.firstPosition, trim.floor + 1);
@@ -237,8 +248,8 @@ function waitForRepair(trim: TopicTrim): void {
 }
 
 /**
- * Adds messages to `trim` while `shouldTrim` returns true. Returns the position and timestamp of the first
- * message that remains, or `null` if none does.
+ * Marks a topic's `messages` for removal, oldest first, while `shouldTrim` returns true, and records them in
+ * `trim`. Returns the position and timestamp of the first message to keep, or `null` if there is none.
  */
 function takeMessages(
   messages: readonly StoredMessage[],

@@ -9,7 +9,10 @@ import type { LocalTime } from "./local-time.js";
 
 /** The maximum number of points in a time series, which is enough for a week at one point per minute. */
 export const POINTS_MAX = 11_000;
-/** The maximum number of steps that the values span when the step size is chosen automatically. */
+/**
+ * If a time series query gives no step, the smallest step is chosen that divides the data into at most this
+ * many time buckets.
+ */
 export const DEFAULT_STEPS_MAX = 500;
 
 const HOUR_MS = 3_600_000;
@@ -46,7 +49,10 @@ export function finestStepMs(firstMs: number, lastMs: number, stepsMax = DEFAULT
   return DEFAULT_STEPS_MS.find((ms) => stepsBetween(firstMs, lastMs, ms) <= stepsMax) ?? LONGEST_STEP_MS;
 }
 
-/** Throws `invalid_request` if the time from `firstMs` through `lastMs` has too many steps. */
+/**
+ * Throws `invalid_request` if a time series from `firstMs` through `lastMs`, with one point every `stepMs`,
+ * would have more than `POINTS_MAX` points.
+ */
 export function assertFewSteps(firstMs: number, lastMs: number, stepMs: number): void {
   const steps = stepsBetween(firstMs, lastMs, stepMs);
   if (steps <= POINTS_MAX) return;

@@ -27,16 +27,20 @@ import { byTime, type SeriesReading, Steps, type StepsOptions } from "./sums.js"
 export interface LineSource {
   readonly topicId: number;
   /**
-   * Reads one page of messages and passes it to `use`. The page counts against the node's memory limit until
-   * `use` has finished.
+   * Reads the next page of the topic's messages above the position `after` and up to `through`, and passes it
+   * to `use`. The page counts against the node's memory limit until `use` has finished.
    */
   page<Result>(after: number, through: number, use: (page: SeriesPage) => Promise<Result>): Promise<Result>;
   /**
-   * Returns the aggregates of the next pages if the store has enough data to scan in another thread, and
-   * otherwise an empty array.
+   * Aggregates the topic's next messages after the position `after` into time buckets, in a worker thread.
+   * Returns one result per page of messages. Returns an empty array if there are too few to justify the
+   * thread, and the caller then reads them with `page`.
    */
   scan(after: number, through: number, plan: Omit<ScanPlan, "dates">): Promise<readonly AggregatedPage[]>;
-  /** Returns the position just before the last `count` messages up to `through`. */
+  /**
+   * Returns the position after which to read in order to get the topic's last `count` messages up to the
+   * position `through`.
+   */
   startOfLast(count: number, through: number): Promise<number>;
   /** Whether a message above `after` and up to `through` has been removed. */
   hasLost(after: number, through: number): boolean;
@@ -45,15 +49,15 @@ export interface LineSource {
 export interface LinePlan extends SeriesTimeRange, StepsOptions, Omit<Shape, "endMs"> {
   readonly selection: ReadingSelection;
   /**
-   * The range of positions to read is above `after` and up to `through`. With `looksBack`, earlier messages
-   * are read too while they can affect the result.
+   * The time series is computed from the messages above this position and up to `through`. With `looksBack`,
+   * earlier messages are read too while they can affect the result, such as for a counter's previous value.
    */
   readonly after: number;
   readonly through: number;
   readonly looksBack: boolean;
   /**
-   * The current time. A series of kind "state" extends until this time or until its last reading, whichever
-   * is later.
+   * The current time. In a time series of kind "state", a value lasts until the next reading. Such a series
+   * extends to this time, or to its last reading if that is later.
    */
   readonly nowMs: number;
 }
@@ -76,8 +80,8 @@ interface Stretch {
 }
 
 /**
- * The minimum number of messages for the last page of a range to be cached. Otherwise every refresh of a
- * chart would add a tiny entry.
+ * The aggregates of a time series query's last page of messages are cached only if it has at least this many
+ * messages. Otherwise every refresh of a chart would add a tiny cache entry.
  */
 const RUN_MESSAGES_MIN = 500;
 const LOOK_BACK_MIN = 1_000;
@@ -99,8 +103,8 @@ export class LineReader {
   readonly #tally: Tally = {};
   readonly #stretches: Stretch[] = [];
   /**
-   * Cached aggregates whose step is longer than the line's current step. They become usable if the line's
-   * step grows to theirs.
+   * Cached aggregates that cannot be used yet, because their time buckets are wider than this query's. An
+   * automatic bucket width grows as more data is read, so they are checked again at the end.
    */
   readonly #coarse: { readonly run: CachedRun; readonly part: CachedAggregates }[] = [];
   #prior: SeriesReading | null = null;
@@ -115,7 +119,10 @@ export class LineReader {
     this.#steps = new Steps(plan);
   }
 
-  /** Reads and aggregates the line's messages. Throws `invalid_request` if the result has too many points. */
+  /**
+   * Reads the topic's messages and aggregates the queried field into the points of a time series. Throws
+   * `invalid_request` if there are too many points.
+   */
   async read(): Promise<AggregatedLine> {
     const plan = this.#plan;
     const steps = this.#steps;
@@ -138,8 +145,9 @@ export class LineReader {
   }
 
   /**
-   * Extends the time span for a series of kind "state". Its values persist, so it can have points from the
-   * start of the range and after its last reading.
+   * Extends the period that a time series covers if each value lasts until the next reading (kind "state").
+   * Such a series can have points before its first reading in the queried range, and after its last one up to
+   * `endMs`.
    */
   #widenForState(endMs: number): void {
     const { sinceMs, holdMs } = this.#plan;
@@ -150,8 +158,9 @@ export class LineReader {
   }
 
   /**
-   * Reads messages stored before the queried range. They include the last reading before the range, and may
-   * carry their own times that fall within it.
+   * Reads backwards through the messages that were stored before the queried period, while they can affect
+   * the time series. One of them has the last value before the period. Others may carry a device's timestamp
+   * that falls within it.
    */
   async #lookBack(): Promise<void> {
     const { kind, sinceMs, holdMs, selection } = this.#plan;
@@ -160,8 +169,8 @@ export class LineReader {
       const runs = await this.#cover(after, through);
       const storedMs = runs[0]?.times[0]?.[1];
       if (storedMs === undefined) return;
-      // If the first message examined carries no time of its own, assume that the messages before it carry
-      // none either.
+      // If the message just before the queried period has no timestamp from its device, assume that earlier
+      // messages have none either. None of them can then belong to the period.
       const isPlain = !Array.isArray(selection.time) && runs[0]?.toMs === storedMs;
       const isPast = count === 1 ? isPlain : runs.every(({ toMs }) => toMs < sinceMs);
       const hasPrior =
@@ -174,7 +183,10 @@ export class LineReader {
     }
   }
 
-  /** Aggregates the messages above `from` and up to `through`, using cached results where possible. */
+  /**
+   * Adds the messages above the position `from` and up to `through` to the time series, using cached
+   * aggregates where possible. Returns a summary of each range of messages that it covered.
+   */
   async #cover(from: number, through: number): Promise<CachedRun[]> {
     const runs: CachedRun[] = [];
     for (let after = from; after < through; await this.#pause()) {
@@ -192,8 +204,9 @@ export class LineReader {
   }
 
   /**
-   * Returns the first cached run above `after` that is still valid. Evicts the runs whose messages have
-   * expired, been removed or changed their date.
+   * Returns the first valid cache entry with aggregates of messages after the position `after`. It evicts the
+   * stale entries that it finds: those whose messages have expired, were removed, or now map to different
+   * wall-clock times.
    */
   #cachedRun(after: number): CachedRun | undefined {
     const { dates, nowMs } = this.#around;
@@ -206,7 +219,10 @@ export class LineReader {
     }
   }
 
-  /** Adds the aggregates of a cached run to the line. Returns false if its messages have to be read again. */
+  /**
+   * Adds the cached aggregates of a range of messages to the time series. Returns false if they do not fit
+   * this query, so that the messages have to be read again.
+   */
   #addCached(run: CachedRun): boolean {
     const { sinceMs, beforeMs } = this.#plan;
     if (run.toMs < sinceMs) this.#prior = later(this.#prior, run.latest);
@@ -226,8 +242,9 @@ export class LineReader {
   }
 
   /**
-   * Reads and aggregates a range of positions from the store. `keeps` selects the pages to cache; "long"
-   * excludes a short last page.
+   * Reads the messages above the position `from` and up to `through` from the store, and adds them to the
+   * time series. `keeps` says for which pages the aggregates are cached: "all", "none", or "long" for all but
+   * a short last page.
    */
   async #readAll(from: number, through: number, keeps: "all" | "long" | "none"): Promise<CachedRun[]> {
     const runs: CachedRun[] = [];
@@ -263,8 +280,8 @@ export class LineReader {
   }
 
   /**
-   * Adds the aggregates of the page that follows the position `after` to the line, and returns them as a
-   * cache entry.
+   * Adds the aggregates of one page of messages to the time series, and returns them as a cache entry.
+   * `after` is the position after which the page was read.
    */
   #take(
     { sums, stepMs, tally, prior, logTimes, messages: _, ...facts }: AggregatedPage,
@@ -299,8 +316,8 @@ export class LineReader {
   }
 
   /**
-   * Recomputes the steps whose readings arrived out of order. A reading is buffered until no unread page can
-   * contain an earlier reading.
+   * Recomputes the time buckets whose readings were not stored in time order, by reading their messages again
+   * and sorting them. Each reading is buffered until no unread page can contain an earlier one.
    */
   async #unmix(): Promise<void> {
     const steps = this.#steps;

@@ -12,21 +12,24 @@ export interface Shape {
   readonly kind: SeriesKind;
   readonly hasSum: boolean;
   readonly holdMs: number;
-  /** The start of the period that a series of kind "state" covers. `endMs` is its end. */
+  /**
+   * The start of the period to produce points for, which ends at `endMs`. Used only for a time series of kind
+   * "state", whose values last through time buckets without readings.
+   */
   readonly sinceMs: number;
   readonly endMs: number;
 }
 
 const HOUR_MS = 3_600_000;
 /**
- * The approximate number of significant digits of two readings that remain accurate in their floating-point
- * difference.
+ * The number of significant digits that are trusted in a counter's readings. The difference of two readings
+ * is rounded to that precision, which removes floating-point noise.
  */
 const DIGITS = 14;
 
 /**
- * Yields the points of a time series from the aggregates of its steps. `prior` is the last reading before the
- * queried range.
+ * Converts the aggregates of each time bucket (`all`) into the points of a time series. `prior` is the last
+ * reading before the queried period, from which a counter or a lasting state continues.
  */
 export function* pointsOf(
   all: readonly Sums[],
@@ -88,8 +91,8 @@ function increaseOf({ increase, first, min, max }: Sums, before: SeriesReading |
 }
 
 /**
- * Divides a scaled mean by `SCALE` and clamps it, so that rounding errors cannot put it outside `min` and
- * `max`.
+ * Converts a mean back to its real magnitude; values are multiplied by `SCALE` before summing to prevent
+ * overflow. The result is clamped, so that rounding errors cannot put it outside `min` and `max`.
  */
 function meanOf(scaled: number, min: number, max: number): number {
   return Math.min(max, Math.max(min, scaled / SCALE));

@@ -25,8 +25,8 @@ export const CAUSES = ["expired", "unselected", "badTimes", "skipped"] as const;
 type Cause = (typeof CAUSES)[number];
 
 /**
- * Counts the messages that produced no reading by cause, with the position of the newest message for each
- * cause.
+ * Counts the messages that contributed no value to a time series, by reason, such as expiry or an invalid
+ * timestamp. `position` is that of the newest message left out for that reason.
  */
 export type Tally = Partial<Record<Cause, { readonly count: number; readonly position: number }>>;
 
@@ -43,7 +43,7 @@ export interface SeriesTimeRange {
 export interface ReadingContext {
   readonly local: LocalTime;
   readonly dates: Dates;
-  /** The current log time, against which message expiry is checked. */
+  /** The current time on the cluster's replicated clock, used to tell which messages have expired. */
   readonly nowMs: number;
   readonly scheduler: Scheduler;
   readonly owner?: WorkOwner;
@@ -53,16 +53,21 @@ export interface PageReadings {
   /** The readings within the queried time range, sorted with `byTime`. */
   readonly readings: readonly SeriesReading[];
   readonly tally: Tally;
-  /** The last reading before the range. */
+  /**
+   * The latest reading in this page of messages that precedes the queried time range, or `null` if there is
+   * none.
+   */
   readonly prior: SeriesReading | null;
   /**
-   * The page's latest reading, even if it is outside the queried range. `fromMs` and `toMs` likewise span the
-   * times of all of the page's messages.
+   * The latest reading in this page of messages, even if it is outside the queried time range. `fromMs` and
+   * `toMs` are the earliest and latest time of any message in the page.
    */
   readonly latest: SeriesReading | null;
   readonly fromMs: number;
   readonly toMs: number;
-  /** The log time at which the next of the page's messages expires, or Infinity if none will. */
+  /**
+   * When the next message in this page expires, on the cluster's replicated clock, or Infinity if none will.
+   */
   readonly expiresAtMs: number;
 }
 

@@ -8,7 +8,10 @@ import type { Sums } from "./sums.js";
 
 /** The aggregates of a cached range of messages, for one step size. */
 export interface CachedAggregates {
-  /** The cache key, made of the requested step and `holdMs`. */
+  /**
+   * Identifies the query options that these aggregates were computed for: the requested bucket width, and how
+   * long a value stays valid (`holdMs`).
+   */
   readonly key: string;
   readonly stepMs: number;
   readonly sums: readonly Sums[];
@@ -21,8 +24,9 @@ export interface CachedRun extends Pick<PageReadings, "latest" | "fromMs" | "toM
   readonly first: number;
   readonly through: number;
   /**
-   * The log times of the first and last message, each with the date that it mapped to when cached. The entry
-   * is stale if that mapping changes.
+   * The timestamps of the first and last message that this cache entry covers. Each is a pair: the time on
+   * the cluster's replicated clock, and the wall-clock time that it converted to. The entry is stale if the
+   * conversion now gives another result.
    */
   readonly times: readonly (readonly [logMs: number, dateMs: number])[];
   /** The cached aggregates for different step sizes, most recently computed first. */
@@ -35,8 +39,8 @@ export interface CachedRun extends Pick<PageReadings, "latest" | "fromMs" | "toM
  */
 export const PARTS_MAX = 3;
 /**
- * The estimated heap sizes of a cached line, a `CachedRun` and a `Sums`, including the objects that each
- * refers to.
+ * The estimated heap bytes that the cache uses per time series (`LINE_BYTES`), per range of messages
+ * (`RUN_BYTES`) and per time bucket (`SUMS_BYTES`). Each includes the objects that it refers to.
  */
 const LINE_BYTES = 300;
 const RUN_BYTES = 700;
@@ -50,8 +54,8 @@ export class RunCache {
   bytes = 0;
   readonly #bytesMax: number;
   /**
-   * The cached runs by topic and selection, least recently used first. The runs under one key are in position
-   * order and do not overlap.
+   * The cache entries of each time series, keyed by its topic and query options, least recently used first.
+   * Each entry aggregates a range of positions. The ranges of one series are sorted and do not overlap.
    */
   readonly #lines = new Map<string, CachedRun[]>();
 
@@ -59,7 +63,10 @@ export class RunCache {
     this.#bytesMax = bytesMax;
   }
 
-  /** Returns the first cached run under `key` that ends above the position `after`. */
+  /**
+   * Returns the first cache entry of the time series `key` whose range of messages ends above the position
+   * `after`.
+   */
   above(key: string, after: number): CachedRun | undefined {
     const runs = this.#lines.get(key) ?? [];
     return runs[firstIndex(runs, ({ through }) => through > after)];
@@ -70,7 +77,10 @@ export class RunCache {
     if (runs !== undefined && this.#lines.delete(key)) this.#lines.set(key, runs);
   }
 
-  /** Forgets the runs with a message above `after` and up to `through`. */
+  /**
+   * Evicts the cache entries of the time series `key` that cover any position above `after` and up to
+   * `through`.
+   */
   forget(key: string, after: number, through: number): void {
     const runs = this.#lines.get(key) ?? [];
     const from = firstIndex(runs, (run) => run.through > after);
@@ -80,8 +90,9 @@ export class RunCache {
   }
 
   /**
-   * Caches a run, replacing the runs that it overlaps. Only other keys are evicted for it: if this key alone
-   * fills the cache, the new run is not stored.
+   * Caches the aggregates of a range of messages for the time series `key`, replacing any overlapping
+   * entries. Other series are evicted to make room. If this series alone fills the cache, the new entry is
+   * not stored.
    */
   keep(key: string, run: CachedRun): void {
     this.forget(key, run.first - 1, run.through);

@@ -18,7 +18,7 @@ import { Steps, type StepsOptions, type Sums } from "./sums.js";
 
 export interface SeriesPage {
   readonly messages: readonly StoredMessage[];
-  /** The position up to which the page contains every message of the topic. */
+  /** The stream position at which this page of a topic's messages ends. The next page is read after it. */
   readonly next: number;
 }
 
@@ -27,7 +27,9 @@ export interface AggregatedPage extends Omit<PageReadings, "readings"> {
   readonly messages: number;
   readonly first: number;
   readonly through: number;
-  /** The log times of the page's first and last message. */
+  /**
+   * When the first and the last of the aggregated messages were stored, on the cluster's replicated clock.
+   */
   readonly logTimes: readonly number[];
   readonly stepMs: number;
   readonly sums: readonly Sums[];
@@ -38,19 +40,21 @@ type ReadingQuery = SeriesTimeRange & { readonly selection: ReadingSelection };
 export interface ScanPlan extends ReadingQuery, Omit<StepsOptions, "local"> {
   readonly zone: string | undefined;
   readonly dates: CalendarView["placed"];
-  /** The current log time, against which message expiry is checked. */
+  /** The current time on the cluster's replicated clock, used to tell which messages have expired. */
   readonly nowMs: number;
 }
 
 /**
- * The number of aggregates after which a scan stops, because its whole result is copied to the main thread at
- * once.
+ * A background task for a time series stops once it has aggregated this many time buckets, because its whole
+ * result is copied to the main thread at once.
  */
 const SUMS_MAX = 1_000;
 
 /**
- * Aggregates one page, or returns `null` if it is empty. Extends the time span of `steps` to cover the page's
- * readings, but does not add them to `steps`.
+ * Aggregates one page of messages into time buckets, or returns `null` if the page is empty.
+ *
+ * `steps` defines the buckets, and its time span is extended to cover the page. The aggregates are only
+ * returned, not added to `steps`.
  */
 export async function aggregatePage(
   { messages, next }: SeriesPage,

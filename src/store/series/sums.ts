@@ -1,6 +1,6 @@
 /**
- * The aggregates of the readings in each step of a time series. The aggregates of two ranges of readings can
- * be merged, so those of older messages can be cached. This module does no I/O.
+ * Computes aggregates, such as the count, minimum and sum, for each time bucket (step) of a time series.
+ * Partial aggregates can be merged, so those of older messages can be cached. This module does no I/O.
  */
 import { assertFewSteps, finestStepMs, Grid, POINTS_MAX, type SeriesStep } from "./grid.js";
 import type { LocalTime } from "./local-time.js";
@@ -30,15 +30,19 @@ export interface Sums {
   first: SeriesReading;
   last: SeriesReading;
   /**
-   * `sum`, `increase` and `area` are multiplied by `SCALE`. `increase`, `area` and `heldMs` cover the time
-   * from the step's first reading to its last.
+   * The sum of the values in this time bucket.
+   *
+   * The next three fields cover the time from the bucket's first reading to its last. `increase` is a
+   * counter's growth, `area` is the integral of the value over time, and `heldMs` is how long a value was
+   * valid. `sum`, `increase` and `area` are multiplied by `SCALE` to prevent overflow.
    */
   sum: number;
   increase: number;
   area: number;
   heldMs: number;
   /**
-   * Whether aggregates that overlap in time were merged, which makes `increase`, `area` and `heldMs` invalid.
+   * Whether this time bucket was merged from sets of readings that interleave in time. The fields that depend
+   * on the order of readings (`increase`, `area` and `heldMs`) are then invalid.
    */
   isMixed: boolean;
 }
@@ -49,8 +53,8 @@ export function byTime(one: SeriesReading, other: SeriesReading): number {
 }
 
 /**
- * Returns a counter's increase between two readings, multiplied by `SCALE`. After a reset, it counts from
- * zero.
+ * Returns a counter's increase from one reading to the next. If the counter was reset in between, the
+ * increase is its whole new value. The result is multiplied by `SCALE` to prevent overflow in sums.
  */
 export function riseOf({ value: before }: SeriesReading, { value }: SeriesReading): number {
   const isReset = value < before - RESET_RATIO * Math.abs(before);
@@ -65,7 +69,11 @@ function sumsOf(start: number, reading: SeriesReading): Sums {
   };
 }
 
-/** Adds the interval between two consecutive readings to `increase`, `area` and `heldMs`. */
+/**
+ * Adds the interval between two consecutive readings to a time bucket's totals: the counter's increase, and
+ * the integral of the value over time. The earlier value counts until the later reading, but for at most
+ * `holdMs`.
+ */
 function bridge(sums: Sums, before: SeriesReading, after: SeriesReading, holdMs: number): void {
   const heldMs = Math.min(holdMs, after.timeMs - before.timeMs);
   sums.increase += riseOf(before, after);
@@ -91,14 +99,17 @@ function join(sums: Sums, other: Sums, holdMs: number): void {
 
 export interface StepsOptions {
   /**
-   * The requested step size. If it is `null`, the step starts at `leastStepMs` and grows with the time span
-   * of the values.
+   * The requested width of the time series' buckets, or `null` to choose it automatically. An automatic width
+   * starts at `leastStepMs`, and grows as the readings cover a longer period.
    */
   readonly step: SeriesStep | null;
   readonly leastStepMs: number;
   readonly local: LocalTime;
   readonly holdMs: number;
-  /** The end of the queried range. The "too many points" error uses it to suggest a large enough step. */
+  /**
+   * The end of the time series query's period. It is used to suggest a wide enough time bucket in the "too
+   * many points" error.
+   */
   readonly lastMs: number;
 }
 
@@ -115,8 +126,9 @@ export class Steps {
   }
 
   /**
-   * Extends the covered time span, and enlarges an automatic step size if necessary. Call it before `fold` or
-   * `add` gets readings from that span.
+   * Extends the period that the time series covers to include `firstMs` through `lastMs`. If the bucket width
+   * is automatic, it merges the buckets into wider ones as needed. Call it before aggregating readings from
+   * that period.
    */
   widen(firstMs: number, lastMs: number): void {
     this.firstMs = Math.min(this.firstMs, firstMs);
@@ -154,8 +166,9 @@ export class Steps {
   }
 
   /**
-   * Merges in aggregates of the same or a smaller step size, without modifying them. Throws `invalid_request`
-   * as soon as there are too many points.
+   * Merges the aggregates in `all` into this time series' buckets, without modifying `all`. Their buckets
+   * must not be wider than the series' own. Throws `invalid_request` as soon as the series has too many
+   * points.
    */
   add(all: readonly Sums[]): void {
     for (const sums of all) {

@@ -202,7 +202,10 @@ interface LmdbTree {
   readonly onValue: ((value: Buffer) => void) | null;
 }
 
-/** Validates a tree. Returns a description of the first damage found, or `null` if the tree is intact. */
+/**
+ * Validates all pages of a B-tree in an LMDB file. Returns a description of the first damage found, or `null`
+ * if the tree is intact.
+ */
 function damageOf(tree: LmdbTree): string | null {
   return tree.root === NO_PAGE
     ? null

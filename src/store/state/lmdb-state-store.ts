@@ -483,7 +483,10 @@ class StateBatch {
   #buffer = Buffer.allocUnsafeSlow(0);
   #used = 0;
 
-  /** `sum` is the digest of the entries before the transaction. The batch updates it with each change. */
+  /**
+   * Creates an empty batch of changes for one transaction. `sum` is the digest of all entries in the store,
+   * which the batch updates with each change. `storedBefore` returns a key's value before the transaction.
+   */
   constructor(sum: StateSum, storedBefore: (key: Uint8Array) => Uint8Array | undefined) {
     this.#sum = sum;
     this.#storedBefore = storedBefore;

@@ -33,7 +33,8 @@ export function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMess
 }
 
 /**
- * Adds the resources that a publish needs. It runs for every publish, so the common case costs only a lookup.
+ * Adds to `needs` the memory and other resources that a publish would use, so that they can be checked
+ * against the limits. It runs for every publish, so the common case costs only a lookup.
  */
 export function checkPublish(state: State, command: PublishCommand, needs: Needs): void {
   const { idempotency } = command;
@@ -59,7 +60,10 @@ export function isReceived(
   return sessions.byNumber(publisher)?.incoming.has(receipt.packetId) === true;
 }
 
-/** Adds the memory that a new idempotency key needs. */
+/**
+ * Adds to `needs` the memory for storing a command's new idempotency key. A full table of keys needs none,
+ * because it evicts an old key.
+ */
 export function checkIdempotencyKey(
   { idempotency }: State,
   key: Parameters<typeof keyCost>[0],
@@ -69,7 +73,10 @@ export function checkIdempotencyKey(
   if (!idempotency.isFull) needs.grow("passing", keyCost(key));
 }
 
-/** Adds the resources needed to publish messages to one topic without a delay. */
+/**
+ * Adds to `needs` the resources that an immediate publish to one topic would use, such as the memory for a
+ * new topic or a larger retained message.
+ */
 export function checkWrite(state: State, write: TopicWrite, needs: Needs): void {
   const { topic: name, messages } = write;
   needs.writes.push(write);
@@ -83,8 +90,8 @@ export function checkWrite(state: State, write: TopicWrite, needs: Needs): void 
   const retained = lastRetained(messages);
   if (retained === undefined) return;
   const bytes = state.retained.growthBy(topic?.id, name, retained);
-  // Double the tolerance if the body grows only slightly, because `bytes` counts a large body twice. See
-  // `chargedBytesOf`.
+  // A full node still lets a retained message grow by `JITTER_BYTES`. The memory estimate `bytes` counts a
+  // large body twice (see `chargedBytesOf`), so double the tolerance if the body itself stays within it.
   const isLonger = bodyBytes(retained) - state.retained.bytesOf(topic?.id ?? 0) > JITTER_BYTES;
   needs.grow(bytes > (isLonger ? 1 : 2) * JITTER_BYTES ? "lasting" : "passing", bytes);
   demandRetained(state, topic, retained, needs);

@@ -1,4 +1,7 @@
-/** Loads topics, and then the records that refer to them. */
+/**
+ * Restores the topics from the state store, followed by the retained messages and idempotency keys that refer
+ * to them.
+ */
 import { ownedCopy } from "../../../base/codec/owned-copy.js";
 import type { Loader, Loading } from "../../feature.js";
 import { COSTS, keyCost, retainedCost, retainedOutside } from "../../footprint.js";

@@ -47,8 +47,8 @@ export function applyPublish(state: State, command: Publishing, effects: EffectL
 }
 
 /**
- * Returns whether a publish comes from an MQTT session. Its connection's epoch then keeps it in order,
- * however late it arrives.
+ * Returns whether a publish comes from an MQTT session. Such a publish carries the number of its connection
+ * (the epoch), so it can be kept in order however late it arrives.
  */
 export function isOfSession({ publisher }: Pick<PublishCommand, "publisher">): boolean {
   return publisher !== 0;
@@ -118,8 +118,8 @@ function publish(state: State, command: Publishing, effects: EffectList): Comman
     return storePublish(state, command, effects, topic);
   const refusal = checkCapacity(state, needsOf(state, command));
   if (refusal !== null) return refusal;
-  // Re-create a user's `$pins/` topic to discard its earlier messages. Any user may write pins, so old
-  // versions must not take space from other topics.
+  // A `$pins/` topic stores what a user has pinned on the dashboard. Re-create the topic to discard its
+  // earlier messages: any user may write pins, so old versions must not take space from other topics.
   if (topic !== undefined && isPinsTopic(name) && state.clusterVersion >= LATEST_PINS_SINCE)
     endTopic(state, topic, effects);
   return storePublish(state, command, effects);
@@ -212,8 +212,8 @@ function append(
 
 export interface Inheriting extends OutgoingMessage {
   /**
-   * Whether `expiresAtMs` was copied from a stored message, so that `State.stretched` must not adjust it
-   * again.
+   * Whether the message's `expiresAtMs` was copied from a stored message and must be used unchanged. A new
+   * expiry time is extended while the cluster's clock runs fast to catch up, and that must not happen twice.
    */
   readonly inheritsExpiry?: boolean;
 }
@@ -223,8 +223,9 @@ function expiryOf(state: State, { expiresAtMs, inheritsExpiry }: Inheriting): nu
 }
 
 /**
- * Converts a session number to its client's number (`clientNumberOf`), or to 0 if the session does not exist.
- * A bridge's publisher id is returned unchanged.
+ * Returns the number that identifies an MQTT session's client id across sessions, for the No Local option.
+ * Returns 0 if the session does not exist. If `session` identifies a bridge instead, it is returned
+ * unchanged.
  */
 function clientOf(state: State, session: number): number {
   if (session > BRIDGE_PUBLISHERS) return session;

@@ -136,8 +136,10 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
 
 /**
  * Returns whether a topic may be removed automatically once its messages are gone. It must be auto-created,
- * and have no settings, retained message or idempotency key. A topic that never had a message stays, because
- * it was created explicitly or by a subscription in the first release.
+ * and have no retention settings, retained message or idempotency key.
+ *
+ * A topic that never had a message is kept. Either it was created explicitly, or the broker's first release
+ * created it for a subscription.
  */
 export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
   if (state.clusterVersion < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;

@@ -1,4 +1,7 @@
-/** Evaluates the conditions of a transaction, using only the replicated state and log time. */
+/**
+ * Evaluates the preconditions of a transaction: the versions of retained messages and the leases of jobs. It
+ * reads only replicated state, including the time, so all nodes get the same result.
+ */
 import type { CommandResult, StoredMessage } from "../../effects.js";
 import { tagAt } from "../../records/records.js";
 import type { State } from "../../state.js";

@@ -74,7 +74,10 @@ function checkTransaction(state: State, command: TransactionWithActor, needs: Ne
   );
 }
 
-/** Adds the resources that a transaction's writes need. `writes` must not contain replies. */
+/**
+ * Adds to `needs` the memory and other resources that a transaction's publishes would use. The caller must
+ * first filter out replies to requests, which are not stored.
+ */
 export function checkWrites(
   state: State,
   writes: readonly Write[],
@@ -99,8 +102,9 @@ export function checkWrites(
 }
 
 /**
- * Adds the resources that a merge patch needs. The retained message grows by at most the patch's length, but
- * the whole result is written to disk as a new message.
+ * Adds to `needs` the memory and disk space for applying a JSON merge patch to a retained message. The
+ * retained message grows by at most the patch's length, but the whole result is written to disk as a new
+ * message.
  */
 function checkPatch(state: State, write: ImmediateWrite, needs: Needs): void {
   const { topics, retained, timeMs } = state;
@@ -114,7 +118,8 @@ function checkPatch(state: State, write: ImmediateWrite, needs: Needs): void {
   for (const message of write.messages) {
     const more = bodyBytes(message);
     needs.causedBytes += retained.bytesOf(topic.id);
-    // Count the growth twice, as for any large message body. See `chargedBytesOf`.
+    // Count the added bytes twice, because the memory limit also reserves space for a checkpoint's copy of a
+    // large message body. See `chargedBytesOf`.
     needs.grow(more > JITTER_BYTES ? "lasting" : "passing", 2 * more + textCost(message.contentType));
     demandRetainedBytes(retained, more, true, needs);
   }

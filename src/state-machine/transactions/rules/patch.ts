@@ -15,9 +15,11 @@ import { retainedOf } from "./conditions.js";
  */
 const PATCHED_BYTES_PER_ENVELOPE_MAX = 8 * 1024 * 1024;
 /**
- * The total patch allowance per log entry from which user quotas are computed. It is sized so that a single
- * user still gets `PATCHED_BYTES_PER_ENVELOPE_MAX`. Users with little usage may exceed it, up to twice that
- * constant in total.
+ * The bytes that merge patches may copy per log entry, as a budget to divide among users.
+ *
+ * One user may take only a fraction of a budget, so it is scaled up to give a lone user the full
+ * `PATCHED_BYTES_PER_ENVELOPE_MAX`. Users who have copied little may exceed the budget, until the total is
+ * twice that constant.
  */
 const SHARED_BYTES = PATCHED_BYTES_PER_ENVELOPE_MAX / GROWTH_QUOTA.ofRest;
 

@@ -97,8 +97,8 @@ function transact(
 }
 
 /**
- * Stores one write of a transaction, and returns its first offset or, if it is delayed, its due time. The
- * caller has already checked the connection's epoch and QoS 2 packet identifier.
+ * Stores one publish of a transaction. Returns the offset of its first message in the topic, or the due time
+ * of a delayed publish. The caller has already ruled out a stale connection and a QoS 2 duplicate.
  */
 function store(state: State, command: TransactionWithActor, write: Write, effects: EffectList): number {
   const { actor } = command;
