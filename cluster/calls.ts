@@ -23,8 +23,8 @@ export interface CallsOptions {
   readonly group: GroupId;
   readonly send: (to: NodeId, frame: PeerFrame) => void;
   /**
-   * The number after which call ids start. It differs at each startup, so that a late response to a previous
-   * process matches no call.
+   * The initial value of the counter that assigns RPC ids. It differs at each startup, so that a late
+   * response to a request from before a restart is not matched to a new request.
    */
   readonly lastCall: number;
   /** Runs a task after the delay; returns a function that cancels it. */
@@ -56,7 +56,7 @@ const SHARED_CODES: readonly ClusterErrorCode[] = [
 const WAITING_MAX = 10_000;
 const NOTHING: CallResponse = { params: {}, bytes: new Uint8Array(0) };
 
-/** The exclusive upper bound of the random number at which a node's RPC call ids start. */
+/** A node numbers its RPCs from a random starting value, which is below this limit. */
 export const FIRST_CALL_MAX = 2 ** 40;
 
 export class Calls {

@@ -16,7 +16,10 @@ export interface MemberCatchUp {
    * after the snapshot.
    */
   readonly bytesLeft: number;
-  /** The highest value of `bytesLeft` since the catch-up began. */
+  /**
+   * The largest number of bytes by which the member has lagged since it began catching up. It is the total
+   * against which progress is measured.
+   */
   readonly bytesTotal: number;
   /** The estimated seconds until the member has caught up, or `null` while its lag is not shrinking. */
   readonly secondsLeft: number | null;
@@ -44,8 +47,8 @@ export class CatchUps {
   readonly #options: CatchUpsOptions;
   #states = new Map<NodeId, CatchUpState>();
   /**
-   * The commit index at the previous sample. Newer entries are normally still in transit, so they do not
-   * count as lag.
+   * The leader's commit index when it last measured its followers' lag. Only entries up to this index count
+   * as lag, because newer ones are normally still in transit.
    */
   #due: LogIndex = 0;
 
@@ -78,8 +81,8 @@ export class CatchUps {
       Math.max(0, log.bytes(index + 1) - log.bytes(this.#due + 1));
     const snapshot = sender.unsent(id);
     if (snapshot !== null) return this.#advanced(id, "snapshot", snapshot.bytes + dueAfter(snapshot.index));
-    // Keep the previous estimate while the member's match index is unknown, which happens after an election,
-    // and just before and after a snapshot transfer.
+    // The member's lag cannot be measured, because its match index is before the start of the log. Keep the
+    // previous measurement. This happens after an election, and just before and after a snapshot transfer.
     if (match + 1 < log.firstIndex()) return this.#states.get(id);
     const bytesLeft = dueAfter(match);
     return bytesLeft < BEHIND_BYTES_MIN ? undefined : this.#advanced(id, "log", bytesLeft);

@@ -1,7 +1,7 @@
 /**
- * Asks the members for the newest cluster version that they support. The cluster version identifies the state
- * machine's logic, and increases across releases. Releases that support only version 1 do not implement this
- * call.
+ * Finds the newest cluster version that all members support, by asking each one. The cluster version is a
+ * number that identifies the state machine's logic, and increases across releases. Releases that support only
+ * version 1 do not implement this RPC.
  */
 
 import type { NodeId } from "./base/types.js";
@@ -16,8 +16,8 @@ const TIMEOUT_MS = 1_000;
 
 export class ClusterVersions {
   /**
-   * The highest cluster version that this member allows the cluster to adopt. The member still follows a
-   * cluster that already uses a higher version.
+   * The highest version of the state machine's logic to which this member lets the cluster upgrade. It only
+   * blocks upgrades: if the cluster already uses a higher version, this member uses it too.
    */
   limit: number;
   readonly #id: NodeId;

@@ -8,18 +8,22 @@ import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.js";
 
 const WAIT_MS = 1;
 /**
- * The backoff limit, as a number of commit notices sent without delay. The backoff doubles each time a notice
- * is delayed and no append follows, so fewer than 1% of notices are delayed under light traffic.
+ * The leader briefly delays an empty append that only announces a commit, hoping that another append will
+ * replace it. If none does, it sends a number of them without delay before trying again. That number doubles
+ * up to this limit, so under light traffic fewer than 1% are delayed.
  */
 const PROMPT_MAX = 128;
 /**
- * The number of commit notices sent to a member without delay after it forwards a proposal. This is enough to
- * cover the commits that precede the proposal's own.
+ * After a follower forwards a proposal, the leader sends it this many commit index updates without the usual
+ * brief delay. One would not be enough, because other entries may commit before that proposal.
  */
 const PROMPT_AFTER_PROPOSAL = 16;
 
 interface Member {
-  /** Discards the member's delayed commit notice. It is `null` when no notice is being delayed. */
+  /**
+   * Cancels the delayed sending of an empty append that only tells this member the new commit index. It is
+   * `null` if no such append is waiting.
+   */
   cancel: (() => void) | null;
   promptLeft: number;
   promptAfterMiss: number;
@@ -39,16 +43,16 @@ export class CommitNotices {
   }
 
   /**
-   * Sends an outgoing Raft message immediately, unless it is a commit notice that should be delayed. Must be
-   * called for every outgoing message.
+   * Sends a Raft message. An empty append that only announces a new commit index may be delayed briefly, and
+   * is dropped if another append follows. Every outgoing message must pass through here.
    */
   send(message: PeerMessage): void {
     if (message.kind !== MSG_APPEND || !this.#delays(message)) this.#send(message);
   }
 
   /**
-   * Records that member `id` forwarded a proposal. Its next commit notices are not delayed, because its
-   * publishers are waiting for the commit.
+   * Records that follower `id` forwarded a proposal. Its clients are waiting for that proposal to commit, so
+   * the leader stops delaying the next few commit index updates to it.
    */
   proposed(id: NodeId): void {
     const member = this.#member(id);

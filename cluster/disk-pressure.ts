@@ -3,11 +3,12 @@
  * has no space for an append or a snapshot pauses: it still votes, but drops append messages. This is safe
  * because Raft tolerates message loss.
  *
- * The deletions that would free its disk come after entries that do not fit, so the member recovers by
- * installing a snapshot. If the snapshot fits only in place of the member's own data, the member first
- * deletes ("sheds") that data. It does so only when a majority has applied an entry beyond the end of its
- * log, and it appends nothing until the snapshot is installed. It can therefore never be elected without its
- * data.
+ * Later log entries may delete data, but the paused member cannot reach them without storing the earlier
+ * ones. It therefore recovers by installing a snapshot.
+ *
+ * To make room for the snapshot, the member may have to delete ("shed") its own data. It does so only once a
+ * majority has applied an entry beyond the end of its log. It then appends nothing until the snapshot is
+ * installed. Its log stays too short to win an election, so it never leads without its data.
  */
 import type { LogIndex, NodeId, PeerMessage } from "./base/types.js";
 import type { Calls } from "./calls.js";
@@ -32,15 +33,19 @@ export interface MemberDisk {
  */
 export interface MemberMemory {
   readonly limitBytes: number;
-  /** The memory used by the replicated state at `appliedIndex`. */
+  /**
+   * The bytes of memory that the replicated state used when the member had applied the log up to
+   * `appliedIndex`.
+   */
   readonly stateBytes: number;
   readonly clientBytes: number;
   readonly appliedIndex: LogIndex;
 }
 
 /**
- * A threshold of free disk space. A member pauses replication below "pause", and resumes above "resume". A
- * member that is needed for a quorum uses the lowest threshold, "last", instead.
+ * Names one of three levels of free disk space. A member stops accepting log entries below the "pause" level,
+ * and starts again above "resume". If the cluster has no quorum without it, it continues down to the lowest
+ * level, "last".
  */
 export type FreeSpaceThreshold = "resume" | "pause" | "last";
 
@@ -52,15 +57,21 @@ export interface Space {
   disk(): MemberDisk;
   memory?(): MemberMemory;
   /**
-   * Returns the free disk space in excess of the threshold `floor`. The result is negative below the
-   * threshold.
+   * Returns how many more bytes can be written before the free disk space drops to the level `floor`. The
+   * result is negative if it is already lower.
    */
   bytesAbove(floor: FreeSpaceThreshold): number;
-  /** Returns the maximum size of the Raft log while disk space is low, or `null` if space is not low. */
+  /**
+   * Returns the reduced size limit that applies to the Raft log because the disk is nearly full. Returns
+   * `null` if there is enough space.
+   */
   tightLogBytes(): number | null;
   /** Returns the disk space that a peer would need to install a snapshot taken now. */
   snapshotBytes(): number;
-  /** Returns the disk space that calling `shed` would free. */
+  /**
+   * Returns the disk space that `shed` would free by deleting the state machine's data to make room for a
+   * snapshot.
+   */
   sheddableBytes(): number;
   /**
    * Frees disk space by deleting most of the state machine's data, after durably recording that the state
@@ -68,8 +79,8 @@ export interface Space {
    */
   shed(): Promise<void>;
   /**
-   * Returns whether `shed` has deleted the local data and no snapshot from a peer has replaced it yet. The
-   * flag survives restarts.
+   * Returns whether this member has deleted its state machine's data to free disk space, and is still waiting
+   * for a peer's snapshot to replace it. The flag survives restarts.
    */
   needsSnapshot(): boolean;
   /**
@@ -109,8 +120,8 @@ const TIMEOUT_MS = 1_000;
 /** The number of ticks between disk reports to peers while the disk state is unchanged. */
 const REPORT_TICKS = 20;
 /**
- * The minimum number of ticks between retries of an action that is expensive for the leader: a leadership
- * transfer, a snapshot, or a probe of a paused member.
+ * The minimum number of Raft ticks between repeats of a costly reaction to a full disk. Examples are
+ * transferring leadership, taking a snapshot, and making the leader resend entries.
  */
 const RETRY_TICKS = 60;
 /**
@@ -119,13 +130,19 @@ const RETRY_TICKS = 60;
  */
 export const COPIES = 3;
 /**
- * The largest append that a member needed for a quorum accepts even when its disk is full, because the entry
- * may be the deletion that frees the disk.
+ * A member with a full disk still accepts appends up to this size if the cluster has no quorum without it.
+ * Such a small entry may be a delete command that frees the disk.
  */
 const SMALL_BYTES = 4096;
-/** An upper bound on the bytes that the state machine stores between two pauses (see `StateMachine.rest`). */
+/**
+ * An upper bound on the bytes that the state machine writes to disk in one uninterrupted run of applying
+ * entries. A run ends when it applies backpressure through `StateMachine.rest`.
+ */
 const STEP_BYTES = 32 * 1024 * 1024;
-/** The Raft message types that a member drops while paused by a full disk, by etcd's numbers. */
+/**
+ * The numbers that etcd's Raft gives to four message types. A member may drop these messages while its disk
+ * is full.
+ */
 const MSG = { append: 3, heartbeatResponse: 9, timeoutNow: 14, preVote: 17 } as const;
 
 export class DiskPressure {
@@ -177,29 +194,34 @@ export class DiskPressure {
   }
 
   /**
-   * Whether this member is paused while the other voters with free disk space do not form a majority. In that
-   * case, local retention may be the only way to free its disk.
+   * Whether a full disk has stopped this member from replicating, and the other voters with free space are no
+   * majority. No deletion can then be committed, so removing old messages locally may be the only way to free
+   * the disk.
    */
   get isPausedAndNeeded(): boolean {
     return this.#isPaused && !this.#isDispensable;
   }
 
   /**
-   * Whether so many disks are full that the voters with free space do not form a majority. The remaining
-   * space must then be reserved for deletions.
+   * Whether fewer than a majority of voters have free disk space. What little space remains must then be kept
+   * for log entries that delete data.
    */
   get isGroupFull(): boolean {
     return this.#isGroupFull;
   }
 
-  /** Whether applying committed entries is suspended until local retention or a snapshot frees disk space. */
+  /**
+   * Whether this member has stopped applying committed entries because its disk is nearly full. It resumes
+   * once space is freed, by removing old messages locally or by installing a snapshot.
+   */
   get holdsEntries(): boolean {
     return this.#holdsEntries;
   }
 
   /**
-   * The memory usage of each peer whose release reports it. A member that is down stays in the map with
-   * `clientBytes` set to 0, because the state must still fit in its memory when it returns.
+   * The memory usage that each peer last reported; older releases report none. A peer that is down stays
+   * listed, because the replicated state must still fit in its memory when it returns. Its memory for clients
+   * counts as 0.
    */
   get memories(): ReadonlyMap<NodeId, MemberMemory> {
     return this.#memories;
@@ -224,7 +246,11 @@ export class DiskPressure {
     return { state, freeBytes: disk.freeBytes, totalBytes: disk.totalBytes };
   }
 
-  /** Whether the leader should keep the entries that a member lacks. */
+  /**
+   * Returns whether the leader should postpone log compaction for a lagging `member`. Normally it should. If
+   * the member's disk is full, it should not once the member asks for a snapshot or the leader's own disk
+   * runs low.
+   */
   keepsLogFor(member: NodeId): boolean {
     const report = this.#reports.get(member);
     if (report?.dropsAppends !== true) return true;
@@ -232,29 +258,29 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether an incoming Raft message may be passed to the Raft core, given the free disk space.
-   * Reserves space for the message's entries, and may pause this member if they do not fit.
+   * Returns false if an incoming Raft message must be dropped for lack of disk space. Otherwise reserves
+   * space for its entries. If they do not fit, this member may stop accepting appends until space is freed.
    */
   admits(message: PeerMessage): boolean {
     const { kind, index, entries, snapshot } = message;
     if (this.#dropsAppends) {
       if (snapshot !== null) return !this.#isShedding && this.#isDue("offer");
-      // Let through only appends that start beyond the end of the log. Raft rejects them, and the rejection
-      // tells the leader this member's last index.
+      // The disk is full, so drop any append that Raft could store. An append that starts beyond the end of
+      // the log may pass: Raft rejects it, which tells the leader this member's last index.
       return kind === MSG.append ? index > this.#options.core.lastIndex : kind !== MSG.timeoutNow;
     }
     if (entries.length === 0 || index > this.#options.core.lastIndex) return true;
     const bytes = entries.reduce((sum, { data }) => sum + data.byteLength, 0);
     if (this.#reserve(index + entries.length, bytes, this.#floor("pause"), index)) return true;
-    // Pause only if no other entries have disk space reserved. Otherwise the append may fit when the leader
-    // resends it.
+    // The append does not fit on disk. Do not pause replication while earlier entries still have space
+    // reserved: once they are applied, the leader's retry may fit.
     if (this.#admitted.length === 0) this.#pause(COPIES * bytes);
     return false;
   }
 
   /**
-   * Reserves disk space for a batch that a follower forwarded. Returns false if the batch does not fit or
-   * this node is not the leader.
+   * On the leader, reserves disk space for a proposal that a follower forwarded. Returns false if the
+   * proposal does not fit or this node is not the leader.
    */
   admitsProposal({ byteLength }: Uint8Array): boolean {
     const { isLeader, lastIndex } = this.#options.core;
@@ -273,9 +299,9 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether an outgoing Raft message may be sent. A member that is paused by a full disk and not
-   * needed for a quorum starts no elections. It also responds to few heartbeats, because each response makes
-   * the leader send entries.
+   * Returns false if an outgoing Raft message should be dropped because this member's disk is full. Pre-votes
+   * are dropped, so that it starts no election. So are most heartbeat responses, because each makes the
+   * leader resend entries. Nothing is dropped if the cluster needs this member for a quorum.
    */
   maySend({ kind }: PeerMessage): boolean {
     if (!this.#dropsAppends || !this.#isDispensable) return true;
@@ -284,10 +310,12 @@ export class DiskPressure {
   }
 
   /**
-   * Called after each pause of the state machine. Stops applying entries if disk space has run low. Entries
-   * are accepted by their size in the log, so applying a backlog can store more than the disk holds. A member
-   * that the cluster needs keeps applying, because one of the entries may be the deletion that frees the
-   * disk.
+   * Stops applying committed entries if disk space has run low. Called each time the state machine's
+   * backpressure ends. The check is needed because applying an entry can write far more than its size in the
+   * log.
+   *
+   * The leader keeps applying, and so does every member if no majority has free space. One of the entries may
+   * be a delete command that frees the disk.
    */
   stepEnded(): void {
     const { space, core } = this.#options;
@@ -326,8 +354,9 @@ export class DiskPressure {
   }
 
   /**
-   * Reserves disk space for the entries up to `index`, replacing any reservations above index `after`.
-   * Returns false if the entries do not fit.
+   * Reserves disk space for new log entries that total `bytes` and end at `index`. Returns false if free
+   * space would drop below the level `floor`. The new entries overwrite the log beyond index `after`, so
+   * earlier reservations for that part are dropped.
    */
   #reserve(index: LogIndex, bytes: number, floor: FreeSpaceThreshold, after: LogIndex): boolean {
     const { space, core } = this.#options;
@@ -351,8 +380,9 @@ export class DiskPressure {
     if (this.#isShedding || isReceiving()) return;
     const spareBytes = space.bytesAbove(this.#floor("resume"));
     const isSmall = !this.#isDispensable && lackedBytes <= COPIES * SMALL_BYTES;
-    // Resume if the cluster needs this member. It may have stopped applying entries before it learned that
-    // its peers are full too, and must accept the deletion that frees all their disks.
+    // Accept appends again despite the full disk if this member is the leader. Also do so if it stopped
+    // applying entries and has since learned that no majority has free space. It must then help to commit a
+    // delete command that frees all the disks.
     const isNeeded = core.isLeader || (this.#holdsEntries && this.#isGroupFull);
     if (!space.needsSnapshot() && (lackedBytes <= spareBytes || isSmall || isNeeded)) {
       this.#lackedBytes = null;
@@ -371,8 +401,8 @@ export class DiskPressure {
   }
 
   /**
-   * Returns whether `peer` accepts appends and has applied entries beyond the end of this member's log, so
-   * that it has all of this member's data.
+   * Returns whether `peer` has all of this member's data: it has applied entries beyond the end of this
+   * member's log. Returns false if a full disk has stopped the peer from accepting appends.
    */
   #isAhead(peer: NodeId): boolean {
     const report = this.#reports.get(peer);
@@ -442,7 +472,8 @@ export class DiskPressure {
       else if (!isAlive(peer)) this.#memories.set(peer, { ...known, clientBytes: 0 });
     }
     for (const peer of peers) {
-      // Discard the report of a peer that is down, because it may come back with a different disk or release.
+      // Forget the disk usage that a peer reported once that peer is down. It may come back with a different
+      // disk or software release.
       if (!isAlive(peer)) this.#reports.delete(peer);
       else if (peer !== id)
         calls.call(peer, METHOD, { ...report, memory }, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);

@@ -1,24 +1,28 @@
 /**
- * Speeds up a follower's election timeout after the leader closes its connection. A silent leader may only be
- * paused, but a closed connection usually means that its process has exited. A wrong guess is harmless:
- * heartbeats still reset the timeout, and members in contact with the leader ignore pre-votes.
+ * Shortens a follower's election timeout after the leader closes its connection, which usually means that the
+ * leader's process has exited. If the leader is alive after all, no harm is done. Its heartbeats still reset
+ * the timeout, and members in contact with it ignore pre-votes.
  *
- * The timeout counts ticks, and missed ticks are not made up. A pause of this process therefore never makes
- * it suspect its leader or its followers.
+ * The timeout counts timer ticks, not elapsed time. If this process freezes for a while, it therefore does
+ * not conclude that its peers have failed.
  */
 import type { NodeId, Term } from "./base/types.js";
 import type { Engine } from "./engine.js";
 
 const SPEEDUP = 4;
 /**
- * How long the election timer runs fast, in normal election timeouts. This covers several split votes.
- * Afterwards the full timeout applies again, in case an election needs more time.
+ * After the leader's connection closes, a follower's election timer runs faster for this many normal election
+ * timeouts. That is enough for several split votes. The timer then returns to normal speed, in case an
+ * election needs more time.
  */
 const SPEEDUP_TIMEOUTS = 2;
 
 export class ElectionClock {
   #fastTicks = 0;
-  /** The term of the leader that closed its connection. */
+  /**
+   * The Raft term in which the leader last closed its connection. The election timer stops running fast once
+   * a later term has a leader.
+   */
   #term: Term = 0;
 
   hungUp({ raft }: Engine, peer: NodeId): void {

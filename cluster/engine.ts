@@ -1,9 +1,9 @@
 /**
- * Loads the Raft engine (a TypeScript port of etcd's Raft), and patches how it measures entries, reads the
- * log and draws random numbers. Also converts between the engine's classes and the values of types.ts.
+ * Loads the Raft engine, a TypeScript port of etcd's Raft. Patches how it measures entries, reads the log and
+ * draws random numbers. Also converts between the engine's classes and this project's plain types.
  *
- * Only raft-core.ts, which lists the rules for using the engine, and its helpers election-clock.ts,
- * log-sender.ts and own-removal.ts import this file.
+ * Use the engine through raft-core.ts, which documents how to call it safely. Only that file and its helpers
+ * election-clock.ts, log-sender.ts and own-removal.ts import this one.
  */
 
 import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
@@ -53,8 +53,9 @@ type EngineLog = InstanceType<typeof engineLog.RaftLog>;
 type EngineMessage = InstanceType<typeof pb.Message>;
 
 /**
- * The random source of the Raft engine that is being constructed. The constructor draws an election timeout
- * before the instance can be registered in `randomOfCore`.
+ * The random number generator for the Raft engine that is being constructed. Each engine's generator is
+ * normally looked up in `randomOfCore`. The constructor, however, picks an election timeout before the engine
+ * can be added to that map.
  */
 let randomOfNewCore: () => number = () => 0;
 const randomOfCore = new WeakMap<EngineRaft, () => number>();
@@ -77,8 +78,8 @@ engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSee
 const APPEND_ENTRIES_MAX = 8_192;
 
 /**
- * Limit the number of entries in an append message. The Raft engine fills the message with this method, and
- * the original limits only the bytes.
+ * Replaces the method with which the Raft engine selects the entries for an append message. The original
+ * limits only their total size, and this version also limits their number.
  */
 engineLog.RaftLog.prototype.entries = function forOneAppend(this: EngineLog, from, bytesMax) {
   const end = Math.min(this.lastIndex() + 1, from + APPEND_ENTRIES_MAX);
@@ -86,9 +87,9 @@ engineLog.RaftLog.prototype.entries = function forOneAppend(this: EngineLog, fro
 };
 
 /**
- * The Raft engine's original `slice`, which is wrapped below. It joins stored and unwritten entries with a
- * spread, which can overflow the stack, because a follower with a slow disk may have any number of unwritten
- * entries.
+ * The Raft engine's original method for reading a range of log entries. It can overflow the stack, because it
+ * spreads the entries that are not yet on disk, and a slow disk can leave any number of them. The replacement
+ * below uses `concat` instead.
  */
 const portedSlice = engineLog.RaftLog.prototype.slice;
 engineLog.RaftLog.prototype.slice = function withoutSpread(this: EngineLog, lo, hi, bytesMax) {
@@ -142,7 +143,10 @@ export function toEngineChange(change: MembershipChange): InstanceType<typeof pb
 
 type EngineConfState = InstanceType<typeof pb.ConfState>;
 
-/** Returns a copy of the voters and learners. Omits the roster, which the Raft engine does not use. */
+/**
+ * Copies a Raft membership configuration into a plain object. It copies only the fields that the Raft engine
+ * uses, so the members' addresses (`roster`) are left out.
+ */
 export function fromEngineConfState(
   state: EngineConfState | ConfState,
 ): NonNullable<ConstructorParameters<typeof pb.ConfState>[0]> & ConfState {
@@ -231,8 +235,8 @@ export class LogStorage {
   }
 
   /**
-   * Runs `task` while the Raft engine's log reads return `entries` instead of reading the log. The entries
-   * must start at the index that the engine requests.
+   * Supplies already loaded log entries to the Raft engine. While `task` runs, the engine receives `entries`
+   * whenever it reads the log. They must start at the index that the engine will ask for.
    */
   serving<Result>(entries: readonly RaftEntry[], task: () => Result): Result {
     this.#served = entries;
@@ -338,9 +342,9 @@ export function createEngine(options: EngineOptions, storage: LogStorage, applie
 }
 
 /**
- * Patches the Raft engine to withhold committed entries while `isHeld` returns true: they neither appear in a
- * Ready nor trigger one. The engine limits committed entries only by their size, however much work they
- * cause, so the caller must be able to defer them.
+ * Lets the caller postpone applying entries. While `isHeld` returns true, the Raft engine reports no
+ * committed entries to apply. The engine's own limit is not enough, because it counts bytes, and a small
+ * entry can cause a lot of work.
  */
 export function holdCommitted({ raft: { raftLog } }: Engine, isHeld: () => boolean): void {
   const { hasNextEnts, nextEnts } = raftLog;

@@ -15,8 +15,8 @@ export interface ForwardedProposalsOptions {
 }
 
 /**
- * The maximum size of the queue of forwarded batches. The queue grows when this node's disk stalls and
- * followers keep resending.
+ * The maximum bytes of followers' proposals that the leader queues before appending them to its log. The
+ * queue grows when the leader's disk stalls and followers keep resending.
  */
 const RECEIVED_BYTES_MAX = 64 * 1024 * 1024;
 /**
@@ -27,7 +27,10 @@ const APPEND_ENTRIES_MAX = 1_000;
 
 export class ForwardedProposals {
   readonly #options: ForwardedProposalsOptions;
-  /** The batches received from followers and not yet appended to the log. */
+  /**
+   * The proposals that followers have forwarded to this leader, and that it has not yet appended to the Raft
+   * log.
+   */
   #received: Uint8Array[] = [];
   #receivedBytes = 0;
 
@@ -55,13 +58,16 @@ export class ForwardedProposals {
     this.#receivedBytes += payload.byteLength;
   }
 
-  /** Appends the queued batches together, which is far cheaper than one by one. */
+  /**
+   * Appends all queued proposals from followers to the Raft log together, which is far cheaper than one by
+   * one.
+   */
   flush(): void {
     const { core } = this.#options;
     const payloads = this.#received;
     if (payloads.length === 0) return;
-    // Keep the queue while a new leader cannot append yet. It is usually ready long before the followers
-    // would resend their batches.
+    // A new leader cannot append until it has applied its predecessors' entries. Keep the followers'
+    // proposals meanwhile, because it is usually ready long before they would be resent.
     if (core.isLeader && !core.canAppend) return;
     this.#received = [];
     this.#receivedBytes = 0;

@@ -18,8 +18,8 @@ const SKIPPED_MAX = 3;
 
 interface Member {
   /**
-   * Whether entries were sent to the member since the last heartbeat was due. `hasAcknowledged` is whether it
-   * acknowledged an append in the same period.
+   * Whether the leader sent this follower entries during the current heartbeat interval. If the follower also
+   * acknowledged an append (`hasAcknowledged`), the next heartbeat may be skipped.
    */
   wasSentEntries: boolean;
   hasAcknowledged: boolean;

@@ -22,8 +22,8 @@ export class KnownPeers {
   }
 
   /**
-   * Records peer addresses that were learned indirectly. They are needed before the membership is known, and
-   * after members change address.
+   * Records peer addresses that come from the configuration or from other members. They let this node connect
+   * before it knows the membership, and after members have changed address.
    */
   expect(contacts: ReadonlyMap<NodeId, string>): void {
     for (const [id, address] of contacts) this.#contacts.set(id, address);
@@ -36,8 +36,9 @@ export class KnownPeers {
     if (roster.removed.includes(id)) return "member_removed";
     const known = roster.members[id];
     if (known === undefined) {
-      // Accept an unknown peer of the same cluster. An entry that this node has not applied yet may have
-      // added the peer, which may even be the leader that must send that entry.
+      // Accept a peer that has this cluster's id, even though it is not a known member. This node may not
+      // have applied the log entry that added it yet. The peer may even be the leader that has to send that
+      // entry.
       const isOurs = roster.clusterId === "" || clusterId === roster.clusterId;
       return isOurs || this.#contacts.has(id) ? null : "member_unknown";
     }
@@ -46,18 +47,19 @@ export class KnownPeers {
   }
 
   /**
-   * Records a node's address and data directory tag, from an inbound or outbound handshake or for this node
-   * itself.
+   * Remembers a node's address and the random id (`tag`) of its data directory. Called after each handshake
+   * with a peer, and for this node itself.
    */
   meet({ id, tag, address }: PeerIdentity): void {
     this.#met.set(id, { peer: address, tag });
   }
 
   /**
-   * Returns the peers to dial and their addresses. Besides `members`, this includes accepted peers that are
-   * not in the roster yet, because this node could not respond to them otherwise. All known addresses of a
-   * peer are listed, starting with the one from its handshake, because a stale roster can only be updated
-   * once a majority has connected.
+   * Returns the peers that this node should connect to, with the addresses to try for each.
+   *
+   * Besides `members`, it lists peers that have connected but are not known as members yet, so that this node
+   * can respond to them. The address from a peer's latest handshake comes first. The one in the Raft
+   * membership may be outdated, and cannot be corrected until a majority has connected.
    */
   reachable(members: ReadonlyMap<NodeId, string>): ReadonlyMap<NodeId, readonly string[]> {
     const { members: known, removed } = this.#roster();

@@ -14,8 +14,8 @@ export interface LogSenderOptions extends Pick<EngineOptions, "messageBytesMax" 
   readonly storage: LogStorage;
   readonly log: LogStore;
   /**
-   * Runs a task like any other input to the Raft core: the task is skipped if the core has stopped, and an
-   * error in it stops the node.
+   * Runs a `task` that uses the Raft engine after an asynchronous log read. The task is skipped if Raft has
+   * stopped in the meantime. If it throws, the node stops.
    */
   readonly input: (task: () => void) => void;
 }
@@ -39,7 +39,10 @@ export class LogSender {
     raft.maybeSendAppend = (to, sendIfEmpty) => this.#append(to, sendIfEmpty);
   }
 
-  /** Frees the entries read from disk that no longer need to be sent. */
+  /**
+   * Frees the log entries that were loaded from disk for lagging followers, once they have been sent or the
+   * term has changed.
+   */
   release(): void {
     for (const to of this.#loaded.keys()) if (this.#unsent(to).length === 0) this.#loaded.delete(to);
   }
@@ -54,11 +57,11 @@ export class LogSender {
     if (progress === undefined || !this.#isOnlyOnDisk(progress.next) || progress.IsPaused())
       return this.#engineAppend(to, sendIfEmpty);
     const { state, match, next } = progress;
-    // Count the bytes in flight. The Raft engine counts only messages, but one entry can be far larger than
-    // `messageBytesMax`.
+    // Count the bytes sent to this follower but not yet acknowledged. The Raft engine limits only the number
+    // of messages, and a message with one large entry can far exceed `messageBytesMax`.
     const inflightBytes = state === StateReplicate ? log.bytes(match + 1) - log.bytes(next) : 0;
-    // When the in-flight limit is reached, still allow an empty append. If the member rejects it, the leader
-    // learns that an earlier append was lost.
+    // If the follower has too many unacknowledged bytes, send no more entries, but still allow an empty
+    // append. If the follower rejects it, the leader learns that an earlier append was lost.
     const isFull = inflightBytes >= messageBytesMax * inflightMessagesMax;
     const entries = isFull ? [] : this.#unsent(to);
     if (isFull || entries.length > 0)
@@ -90,8 +93,8 @@ export class LogSender {
     this.#reading.delete(to);
     input(() => {
       if (read.status === "rejected") {
-        // Ignore a corrupt log file that compaction removes. The member gets the entries from the next leader
-        // or in a snapshot.
+        // A corrupt log file need not stop this node if compaction has removed it or is going to. The lagging
+        // follower gets those entries from the next leader or in a snapshot.
         if (isDamage(read.reason) && (from < log.firstIndex() || log.repairs?.damaged().length)) return;
         throw read.reason;
       }

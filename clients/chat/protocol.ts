@@ -26,8 +26,9 @@ export const GRACE_SECONDS = 3;
 /** The number of recent messages that each kind of client shows when a user enters a room. */
 export const LAST_MESSAGES = { terminal: 20, page: 100 } as const;
 /**
- * Matches the payload `here SECONDS`, which marks a user as present for that long. It is sent by clients that
- * have neither a presence nor a last will. The six-digit limit keeps the value within the range of a timer.
+ * Matches a payload such as `here 30`, which shows a user as in the room for 30 seconds. A chat client sends
+ * it if it cannot have the broker announce its departure, for example with an MQTT will. The six-digit limit
+ * keeps the value within the range of a timer.
  */
 const HERE_FOR = /^here (\d{1,6})$/;
 
@@ -51,7 +52,10 @@ const IDS_MAX = 10_000;
 export class DuplicateFilter {
   readonly #ids = new Set<string>();
 
-  /** Records the id, and returns whether it was not among the last 10,000. */
+  /**
+   * Returns false if the message's id is among the last 10,000 ids seen. Otherwise remembers the id and
+   * returns true.
+   */
   isNew({ id }: ChatMessage): boolean {
     if (this.#ids.has(id)) return false;
     this.#ids.add(id);
@@ -78,7 +82,10 @@ export class People {
     return [...this.#expiries.keys()].sort();
   }
 
-  /** Adds, refreshes or removes a user, according to the payload received on that user's `hereTopic`. */
+  /**
+   * Updates whether the user `name` is in the room, given the payload received on `chat/ROOM/here/NAME`. An
+   * empty payload removes the user. Any other payload adds the user, and `here 30` does so for 30 seconds.
+   */
   hear(name: string, payload: string): void {
     const isKnown = this.#expiries.has(name);
     clearTimeout(this.#expiries.get(name));

@@ -39,7 +39,8 @@ async function showIdentity(): Promise<void> {
   document.getElementById("login")?.toggleAttribute("hidden", open !== false);
 }
 
-// Refresh the displayed user, ignoring errors because the reference is usable without it.
+// Refresh the line that says who is logged in. Ignore errors, because the API reference page is usable
+// without it.
 const look = (): Promise<void> => showIdentity().catch(() => undefined);
 addEventListener("focus", look);
 void look();

@@ -46,7 +46,10 @@ export interface HardState {
   readonly commit: LogIndex;
 }
 
-/** A cluster member's address, data directory tag and intended role, as stored in the `Roster`. */
+/**
+ * What the cluster records about each member: its address, the random id of its data directory, and whether
+ * it should be a voter.
+ */
 export interface RosterMember {
   /** The `host:port` that peers dial; "" for a node without a peer port. */
   readonly peer: string;
@@ -176,8 +179,8 @@ export interface EngineLimits {
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
   /**
-   * The maximum payload bytes in one append message to a peer. `applyBytesMax` is the same limit for the
-   * entries applied from one Raft Ready.
+   * The maximum payload bytes in one append message to a peer. `applyBytesMax` limits the committed entries
+   * that the Raft engine hands over for applying in one batch.
    */
   readonly messageBytesMax: number;
   readonly applyBytesMax: number;

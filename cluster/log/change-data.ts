@@ -27,7 +27,10 @@ export function changeOf(entry: RaftEntry): MembershipChange | null {
   return typeof context === "string" ? JSON.parse(context) : null;
 }
 
-/** Whether the data of an entry of kind `ConfChange` has the form that engine.ts writes. */
+/**
+ * Returns whether `data` is a well-formed payload for a log entry that changes the membership: JSON with
+ * valid change types, node ids and member details.
+ */
 export function isChangeData(data: Uint8Array): boolean {
   const { changes, context } = objectFields(parseJson(DECODER.decode(data)));
   if (!Array.isArray(changes) || !changes.every(isEngineChange)) return false;

@@ -54,8 +54,9 @@ const LOCK_FILE = "lock";
 const O_EXLOCK = 0x20;
 
 /**
- * The state of a process that is still trying to acquire the lock. A process sends `TRYING` or `HELD` on each
- * connection to its lock socket, and again when its state changes.
+ * Tells other processes that this one is still trying to lock the data directory. Each competing process
+ * listens on a Unix socket. It sends its state, `TRYING` or `HELD`, to whoever connects, and again when the
+ * state changes.
  */
 const TRYING = "t";
 const HELD = "h";
@@ -103,8 +104,9 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
 }
 
 /**
- * Returns whether a process holds the directory's lock, judging only by the lock sockets. The check modifies
- * nothing, so a node can acquire the lock concurrently.
+ * Returns whether a running process has locked the data directory, by connecting to the `lock-*.sock` sockets
+ * in it. A lock taken with the flock fallback is not detected. The check changes nothing, so it cannot
+ * disturb a node that is starting.
  */
 export async function isLocked(directory: string): Promise<boolean> {
   const names = (await readdir(directory).catch(() => [])).filter((name) => VISIBLE.test(name));
@@ -120,9 +122,9 @@ export async function isLocked(directory: string): Promise<boolean> {
 }
 
 /**
- * Throws `directory_locked` if the directory contains a lock socket. Used on file systems without socket
- * support, where the socket must have been created through another mount of a shared folder. Such a socket
- * refuses connections even while its owner is running.
+ * Throws `directory_locked` if the data directory contains any `lock-*.sock` file. Used on file systems
+ * without Unix sockets, where another node must have created that file through a different mount. Connecting
+ * to it always fails, so there is no way to tell whether that node still runs.
  */
 async function refuseSockets(directory: string): Promise<void> {
   const name = (await readdir(directory)).find((each) => VISIBLE.test(each));
@@ -242,7 +244,8 @@ class Contender {
   }
 
   /**
-   * Listens on a new lock socket, then renames it so that other processes can find it. Returns false if the
+   * Creates the Unix socket with which this process claims the data directory. The socket gets its final name
+   * only once it is listening, so that other processes never mistake it for a stale one. Returns false if the
    * file system does not support sockets.
    */
   async listen(): Promise<boolean> {
@@ -268,14 +271,17 @@ class Contender {
     return true;
   }
 
-  /** Acquires the lock and returns true, unless another process holds it or has priority. */
+  /**
+   * Tries to lock the data directory, and returns whether it succeeded. It fails if another process holds the
+   * lock. If two processes try at once, the one whose socket name sorts first wins.
+   */
   async tryAcquire(): Promise<boolean> {
     const { directory } = this.#addresses;
     for (const name of await readdir(directory)) {
       if (!VISIBLE.test(name) || name === this.#name) continue;
       let outcome = await this.ask(name);
-      // Retry if the connection was closed, because a lock holder that is out of file descriptors drops
-      // connections. Only a refused connection proves that the owner is gone.
+      // If the other process closed the connection ("left"), ask it again. It may still hold the directory
+      // lock and merely be out of file descriptors. Only a refused connection proves that it has exited.
       for (let again = 0; outcome === "left" && again < ASK_AGAIN_MAX; again += 1)
         outcome = await this.ask(name);
       if (outcome !== "dead") return false;
@@ -299,8 +305,9 @@ class Contender {
   }
 
   /**
-   * Asks the process behind the lock socket `name` for its state. If that process is still trying to acquire
-   * the lock and has the higher socket name, waits for its outcome.
+   * Connects to another process's socket `name` to learn whether that process has locked the data directory.
+   * If both are still trying, the socket name that sorts first wins. If that is this process's, it waits
+   * until the other has withdrawn or reports that it has the lock.
    */
   ask(name: string): Promise<ProbeResult> {
     return new Promise((resolveOutcome) => {

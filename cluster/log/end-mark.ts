@@ -17,17 +17,26 @@ import { ClusterError } from "../base/errors.js";
 
 export const END_MARK_NAME = "end.mark";
 
-/** The format version of the end mark file that this release writes, and the newest that it can read. */
+/**
+ * The format version of `end.mark`, the file that records how far the Raft log is completely written. This
+ * release writes this version, and rejects newer ones.
+ */
 const END_MARK_VERSION = 1;
 
-/** The magic number at the start of each slot of the end mark file. */
+/**
+ * The magic number that starts each of the two records in `end.mark`, the file that says how far the Raft log
+ * is completely written.
+ */
 const MAGIC_NUMBER = Buffer.from("JNGE", "latin1").readUInt32LE(0);
 const SLOT_BYTES = 20;
 const CHECKED_BYTES = 16;
 const SLOT_STEP = 4096;
 const FILE_BYTES = 2 * SLOT_STEP;
 
-/** Encodes one slot of the end mark file, recording that the log is complete up to frame `sequence`. */
+/**
+ * Encodes a record for the `end.mark` file. It states that the Raft log is completely written up to and
+ * including the frame numbered `sequence`.
+ */
 export function encodeEndMark(sequence: number, version: number = END_MARK_VERSION): Buffer {
   const slot = Buffer.alloc(SLOT_BYTES);
   slot.writeUInt32LE(MAGIC_NUMBER, 0);
@@ -38,8 +47,9 @@ export function encodeEndMark(sequence: number, version: number = END_MARK_VERSI
 }
 
 /**
- * Returns the frame sequence number in a slot of the end mark file, or 0 if the slot is unwritten, torn or
- * corrupt. Throws `log_version` if the format is too new.
+ * Decodes one record of the `end.mark` file, and returns the number of the Raft log's last completely written
+ * frame. Returns 0 if the record is unwritten, torn or corrupt. Throws `log_version` if its format is too
+ * new.
  */
 export function decodeEndMark(slot: Buffer, path: string): number {
   if (slot.byteLength < SLOT_BYTES || slot.readUInt32LE(0) !== MAGIC_NUMBER) return 0;
@@ -63,8 +73,8 @@ async function readSlots(file: DiskFile, path: string): Promise<readonly [number
 }
 
 /**
- * Reads the end mark file without modifying it. Returns the sequence number of the last log frame known to
- * have been completely written, or 0 if there is none.
+ * Returns the sequence number of the Raft log's last completely written frame, as recorded in the `end.mark`
+ * file, or 0 if none is recorded. Does not modify the file.
  */
 export async function readEndMark(disk: Disk, directory: string): Promise<number> {
   const path = join(directory, END_MARK_NAME);
@@ -79,7 +89,10 @@ export async function readEndMark(disk: Disk, directory: string): Promise<number
 export class EndMark {
   readonly #file: DiskFile;
   #sequence: number;
-  /** The slot of the file to write next. It is never the slot that holds the newest valid mark. */
+  /**
+   * Which of the two records in `end.mark` to overwrite next. It is never the newest valid one, so that one
+   * survives a torn write.
+   */
   #slot: 0 | 1;
   #turn: Promise<void> = Promise.resolve();
 
@@ -89,7 +102,10 @@ export class EndMark {
     this.#slot = slots[0] === this.#sequence ? 1 : 0;
   }
 
-  /** Opens the log's end mark file. Creates the file first if `exists` is false. */
+  /**
+   * Opens `end.mark`, the file that records how far the Raft log is completely written. Creates the file
+   * first if `exists` is false.
+   */
   static async open(disk: Disk, directory: string, exists: boolean): Promise<EndMark> {
     const path = join(directory, END_MARK_NAME);
     if (!exists) {

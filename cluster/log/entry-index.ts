@@ -8,8 +8,8 @@ import type { LogIndex, Term } from "../base/types.js";
 
 const CHUNK_ENTRIES = 4096;
 /**
- * The unit of stored file offsets, in bytes. Frames are aligned to 8 bytes, so 32 bits can address 32 GiB of
- * a segment.
+ * File offsets are divided by 8 before they are stored in the in-memory index. Log records are aligned to 8
+ * bytes, so nothing is lost, and 32 bits can address a 32 GiB file.
  */
 const OFFSET_UNIT = 8;
 
@@ -29,7 +29,10 @@ function newChunk(): Chunk {
 
 export class EntryIndex {
   #chunks: Chunk[] = [];
-  /** The log index that corresponds to slot 0 of the first chunk. It is never greater than `#first`. */
+  /**
+   * The log index of the entry at the very start of `#chunks[0]`. It can be lower than `#first`, because
+   * compaction frees only whole chunks.
+   */
   #origin: LogIndex;
   #first: LogIndex;
   #next: LogIndex;
@@ -59,8 +62,8 @@ export class EntryIndex {
   }
 
   /**
-   * Adds the next entry, which is stored in the frame at `offset` (a multiple of 8) in segment number
-   * `segment`.
+   * Records the term and disk location of the next log entry. `segment` is the number of its log file.
+   * `offset`, a multiple of 8, is where the record that contains it starts.
    */
   push(term: Term, segment: number, offset: number): void {
     const slot = this.#next - this.#origin;

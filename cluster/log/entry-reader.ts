@@ -26,7 +26,10 @@ export class ByteBudget {
     this.#left = bytesMax;
   }
 
-  /** Deducts `bytes` from the budget. Returns false, and deducts nothing, if they do not fit. */
+  /**
+   * Counts a log entry of size `bytes` against the size limit of one read. Returns false, and counts nothing,
+   * if it would exceed the limit. The first entry always fits.
+   */
   take(bytes: number): boolean {
     if (!this.#empty && bytes > this.#left) return false;
     this.#empty = false;
@@ -36,8 +39,9 @@ export class ByteBudget {
 }
 
 /**
- * Reads the entries in [`lo`, `hi`) from disk into `out`, as far as `budget` allows. Returns whether all of
- * them fit. The entries' data are views of newly allocated buffers. Throws `log_corrupt`.
+ * Reads the Raft log entries in [`lo`, `hi`) from disk and appends them to `out`. Returns false if it stopped
+ * early at the size limit `budget`. The payloads stay valid, because their buffers are not reused. Throws
+ * `log_corrupt`.
  */
 export function readEntries(
   index: EntryIndex,
@@ -74,8 +78,8 @@ export function openSegment(segments: readonly SegmentFile[], number: number): S
 }
 
 /**
- * Asynchronously reads the entries from index `lo` onwards. Reads every frame of `segment` that starts within
- * `bytes` of the frame containing `lo`. Rejects with `log_corrupt`.
+ * Asynchronously reads about `bytes` of Raft log entries from the file `segment`, starting at index `lo`. It
+ * may read more, because it never splits an on-disk record. Rejects with `log_corrupt`.
  */
 export async function loadEntries(
   index: EntryIndex,
@@ -85,7 +89,8 @@ export async function loadEntries(
 ): Promise<RaftEntry[]> {
   const start = index.offset(lo);
   let { end } = segment;
-  // Collect the frame locations first, because the entry index may change during the read.
+  // Look up the file offsets of all wanted entries before the asynchronous read, because the log's in-memory
+  // index may change while it runs.
   const frames: { readonly offset: number; readonly lo: LogIndex; hi: LogIndex }[] = [];
   for (let at = lo; at < index.next && index.segment(at) === segment.number; at += 1) {
     const offset = index.offset(at);
@@ -124,8 +129,9 @@ function recordAt(reader: FrameReader, segment: SegmentFile, offset: number): Re
 }
 
 /**
- * Returns the exclusive end of the range of entries that starts at `from` and is stored in the same frame.
- * The frame may contain further entries that have since been replaced.
+ * Returns the first log index after `from` that is not stored in the same on-disk `record`, or `hi` if that
+ * is lower. The record's own entry count is not enough, because Raft may since have overwritten its last
+ * entries.
  */
 function endOfFrame(index: EntryIndex, record: RecordView, from: LogIndex, hi: LogIndex): LogIndex {
   const limit = Math.min(hi, record.firstIndex + record.count);

@@ -59,7 +59,10 @@ export class FileSnapshotStore implements SnapshotStore {
   #onDamaged: (() => void) | null = null;
   #creating = false;
   #isDistrusted = false;
-  /** The number of readers of each held snapshot, by directory name. */
+  /**
+   * How many readers are using each snapshot, by directory name. An outdated snapshot is deleted only when
+   * its last reader has finished.
+   */
   readonly #readers = new Map<string, number>();
 
   constructor(options: FileSnapshotStoreOptions) {
@@ -178,7 +181,10 @@ export class FileSnapshotStore implements SnapshotStore {
     return this.#latest;
   }
 
-  /** Writes the manifest and durably renames the temporary directory, which makes it the newest snapshot. */
+  /**
+   * Completes the snapshot in the temporary directory `aside`. Writes the manifest that lists its files, then
+   * durably renames the directory, which makes it the newest snapshot.
+   */
   async #finish(aside: string, manifest: SnapshotManifest): Promise<FileSnapshot> {
     const name = directoryName(this.#serial);
     const file = await this.#disk.open(join(this.#dir, aside, MANIFEST_NAME), "create");
@@ -248,8 +254,8 @@ class FileSnapshot implements SnapshotSource {
   async linkTo(name: string, path: string): Promise<boolean> {
     const known = this.files.find((file) => file.name === name);
     assertInvariant(known !== undefined, `the snapshot has no file ${name}`);
-    // Do not link a file that has grown beyond its size in the snapshot, which a hard link to a live file can
-    // do.
+    // A snapshot's file may be a hard link to a file that is still being appended to. If it has grown since
+    // the snapshot was taken, a new link would include the extra data, so refuse.
     if ((await this.#with(known, (file) => file.size())) !== known.bytes) return false;
     try {
       return await tryLink(this.#disk, join(this.directory, name), path);
@@ -259,7 +265,8 @@ class FileSnapshot implements SnapshotSource {
   }
 
   async verify(pace?: Pace): Promise<void> {
-    // Verify the manifest on disk although it is cached in memory, because the next startup reads it again.
+    // Check the snapshot's manifest file for corruption too. This process has a copy in memory, but the next
+    // startup depends on the file.
     await readManifest(this.#disk, this.directory, this.#group).catch((error: unknown) => {
       throw toDiskError(error, `reading ${this.directory}`);
     });
@@ -356,9 +363,9 @@ async function checksumOf(
 }
 
 /**
- * Writes the files of one snapshot to a temporary directory, computing their checksums 1 MiB at a time. If
- * the previous snapshot contains the same hard-linked file, its checksum is extended, so only the appended
- * bytes are read.
+ * Writes the files of one snapshot to a temporary directory, and computes their checksums 1 MiB at a time. An
+ * append-only file may be hard-linked into the previous snapshot too. Its old checksum is then reused, so
+ * that only the newly appended bytes are read.
  */
 class SnapshotWriter implements SnapshotSink {
   readonly #disk: Disk;
@@ -476,8 +483,9 @@ class SnapshotWriter implements SnapshotSink {
   }
 
   /**
-   * Returns the previous snapshot's size and checksum for the same file, if it has that file. Linked files
-   * are append-only, so the checksum is still valid for that prefix.
+   * Returns the size and checksum that the file at `path` had in the previous snapshot, or `undefined` if it
+   * was not part of it. Hard-linked files only grow, so only the bytes beyond that size still need
+   * checksumming.
    */
   async #knownPart(name: string, path: string, bytes: number): Promise<SnapshotFile | undefined> {
     const known = this.#previous?.files.find((file) => file.name === name);

@@ -87,7 +87,8 @@ async function trackPresence(room: string, name: string, people: People, signal:
       for await (const list of jangada.presences(hereTopic(room, "+"), { ...own, signal })) {
         people.keep(new Set(list.map(nameOf)));
         for (const one of list) {
-          // Apply each presence only once, because applying it again would restart its expiry timer.
+          // Each list of online users repeats the unchanged entries. Skip those, because handling an entry
+          // again would restart the timer that removes its user from the room.
           if (!heard.has(one)) people.hear(nameOf(one), one.info || "here");
           heard.add(one);
         }

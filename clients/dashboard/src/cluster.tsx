@@ -1,6 +1,6 @@
 /**
- * The tables of cluster members and edges, with their roles, lag and statistics, and a button to transfer
- * leadership.
+ * The dashboard's tables of cluster members and edge nodes, which serve clients without being Raft members.
+ * They show roles, lag and statistics, and have a button to transfer leadership.
  */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
@@ -12,7 +12,10 @@ import { useRunAction } from "./notice.js";
 import type { Point, Report } from "./overview/use-report.js";
 import { usePolled } from "./use-polled.js";
 
-/** The statistics of each member and edge. `now` is `null` for a node that did not respond. */
+/**
+ * The current statistics (`now`) and software build of each node. `now` is `null` for a node that did not
+ * respond.
+ */
 type NodeStatistics = readonly Pick<Report["nodes"][number], "id" | "now" | "build">[];
 
 interface MembersProps {
@@ -148,8 +151,8 @@ function columnsOf(
   nodes: NodeStatistics,
   lead: (id: string) => unknown,
 ): readonly Column<Member>[] {
-  // Show a dash if a member's progress is unknown. A new leader does not know the progress of a member that
-  // is down.
+  // Formats a number of log entries for a member's row, or shows a dash if the member's match index is
+  // unknown. Even the leader does not know it for a member that has been down since the election.
   const known = ({ alive, matchIndex }: Member, entries: number): string =>
     knowsAll && (alive || matchIndex !== 0) ? formatNumber(entries) : "-";
   return [

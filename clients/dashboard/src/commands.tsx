@@ -1,4 +1,7 @@
-/** Shows commands that reproduce the current view, each with a copy button. */
+/**
+ * Shows shell commands and code snippets that do the same as the current dashboard page, each with a copy
+ * button.
+ */
 import type { VNode } from "preact";
 import type { CommandLine } from "./command-lines.js";
 import { useRunAction } from "./notice.js";

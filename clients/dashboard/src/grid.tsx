@@ -18,8 +18,8 @@ export interface Column<Row> {
 }
 
 /**
- * A table's current sort key, and the view that its headings link to. The node does the sorting, because the
- * browser has only the first rows.
+ * How a table is sorted. `by` is the current sort key. Column headings are links that open the dashboard page
+ * `view` with another key. The node does the sorting, because the browser has only the first rows.
  */
 interface Sorting {
   readonly by: string;
@@ -67,8 +67,8 @@ export function Grid<Row>({ caption, columns, rows, keyOf, empty, sorting }: Gri
   const frame = useRef<HTMLDivElement>(null);
   const isStacked = useIsTooNarrow(frame);
   const shown = useRef(rows);
-  // Freeze the rows while one has an open dialog, and keep their order while one has keyboard focus. Moving a
-  // row in the DOM would lose both.
+  // Moving a table row in the DOM would close its dialog and drop its keyboard focus. So do not update the
+  // rows while a dialog is open, and do not reorder them while one has the focus.
   if (!body.current?.querySelector("dialog[open]")) {
     shown.current = body.current?.querySelector(":focus-visible")
       ? inOrderOf(shown.current, rows, keyOf)

@@ -9,7 +9,10 @@ interface StatusMessage {
   readonly isFailure: boolean;
 }
 
-/** Runs a task and shows `done` or the failure. Resolves with whether the task succeeded. */
+/**
+ * Runs `task` and shows its outcome in the status line: the text `done` on success, and the error otherwise.
+ * Resolves with whether the task succeeded.
+ */
 export type RunAction = (task: () => Promise<unknown>, done: string) => Promise<boolean>;
 
 const RunActionContext = createContext<RunAction>(async () => false);
@@ -17,7 +20,10 @@ const RunActionContext = createContext<RunAction>(async () => false);
 export const useRunAction = (): RunAction => useContext(RunActionContext);
 
 interface NoticeProps {
-  /** The current user. The status line is cleared when this user is logged out. */
+  /**
+   * The name of the logged-in user. When this user is logged out, the result of their last action is removed
+   * from the page.
+   */
   readonly user: string | null | undefined;
   readonly children: ComponentChildren;
 }

@@ -24,8 +24,8 @@ export interface ChartSpec {
 }
 
 /**
- * Matches the `#?kind=…&unit=…` suffix of an encoded chart. It cannot match the end of a field path, because
- * a key that contains `#` is written in brackets and quotes.
+ * Matches the options at the end of a chart encoded as `topic#field#?kind=…&unit=…`. A JSON key that contains
+ * `#?` cannot match by accident, because the field part writes such a key as `["key"]`.
  */
 const OPTIONS = /#\?([\w%&=+.*-]*)$/;
 

@@ -60,8 +60,8 @@ const BAR_STEPS = {
 };
 
 /**
- * Returns the duration of one bar in a counter chart that covers `spanMs`. The durations follow common
- * billing periods, such as hours, days and months.
+ * Returns how much time each bar represents in a bar chart that spans `spanMs`, for example
+ * `["1h", 3600000]`. The choices follow common billing periods, such as hours, days and months.
  */
 export function barStepFor(spanMs: number): readonly [step: string, ms: number] {
   return Object.entries(BAR_STEPS).find(([, ms]) => spanMs / ms <= BARS_MAX) ?? ["1mo", 31 * DAY];
@@ -72,9 +72,15 @@ export interface Span {
   readonly endMs: number;
 }
 
-/** The time information that each chart contributes to the shared time axis. */
+/**
+ * One chart's default time range, current time and first timestamp. The time axis that all charts share is
+ * computed from these.
+ */
 export interface ChartExtent {
-  /** The longest time range that the chart loads unless the user selects one. */
+  /**
+   * The chart's default time range, such as "24h". The chart loads no more than this unless the user selects
+   * a range.
+   */
   readonly opening: Range;
   readonly nowMs: number;
   /** The timestamp of the chart's first point, or `undefined` if it has no points. */
@@ -94,7 +100,8 @@ export function sharedTimeAxis(
   all: readonly ChartExtent[],
 ): Span & { readonly range: Range } {
   const range = chosen ?? all.map(({ opening }) => opening).reduce(shorter, "all");
-  // Add a second, because the node reports its time in whole seconds.
+  // Take the latest server time that any chart has received. Add a second, because the node reports its time
+  // in whole seconds.
   const nowMs = Math.max(0, ...all.map((reach) => reach.nowMs)) + SECOND;
   const firstMs = Math.min(nowMs - SPAN_MS_MIN, ...all.flatMap((reach) => reach.firstMs ?? []));
   const unitMs = Math.max(SECOND, stepFor(range === "all" ? nowMs - firstMs : RANGES[range].ms));

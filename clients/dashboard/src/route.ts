@@ -36,8 +36,8 @@ export interface Route {
   /** The payload field that the topic's chart plots. */
   readonly field: string;
   /**
-   * The chart's options: `kind` is the kind of value, `unit` is its unit, and `lines` is a filter that adds
-   * one line per matching topic.
+   * The options of the topic's chart. `kind` is "reading", "counter" or "state". `unit` is shown after each
+   * value. `lines` is a topic filter, for which the chart draws one line per matching topic.
    */
   readonly kind: string;
   readonly unit: string;

@@ -29,8 +29,8 @@ and goes on with the next word. The last message is marked as the end, and there
 async function write(job) {
   const { topic, question } = JSON.parse(job.text());
   console.log(`Worker ${process.pid} begins attempt ${job.attempt}`);
-  // The "start" event makes the page discard the words of earlier attempts. Those attempts cannot publish any
-  // more words, because `job.publish` requires the current lease.
+  // This job may be a retry, so publish "start" to make the web page clear any partial answer. A worker from
+  // an earlier attempt cannot add to that answer, because `job.publish` requires the job's current lease.
   await job.publish(topic, job.attempt, { event: "start" });
   for await (const word of model(question, job.signal)) await job.publish(topic, word);
   // Publish the end marker and acknowledge the job in one transaction, so that a completed answer is never
@@ -39,8 +39,8 @@ async function write(job) {
 }
 
 /**
- * Publishes an end marker for a question whose attempts have all failed. Otherwise the page would wait
- * forever.
+ * Ends a question's answer stream with an error message, after every attempt to answer it has failed.
+ * Otherwise the web page would wait forever.
  * @param {import("jangada").Job} job
  */
 async function giveUp(job) {

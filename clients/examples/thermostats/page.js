@@ -46,7 +46,7 @@ async function follow(user) {
     onConnection: ({ state }) => tell(state === "open" ? `You are ${user}.` : "Reconnecting…"),
   });
   for await (const message of messages) {
-    // Use the last three levels. This also works for an alarm, whose topic ends with the monitored topic.
+    // Every topic ends in CUSTOMER/ROOM/KIND. So does an alarm's, which ends with the topic that it monitors.
     const [customer, room = "", kind = ""] = message.topic.split("/").slice(-3);
     const path = `customers/${customer}/${room}`;
     const show = cards.get(path) ?? addCard(path, room);
@@ -88,7 +88,8 @@ function addCard(path, room) {
     field.value = "";
     edited = undefined;
   };
-  // `update` retries if another tab changed the target first, so no click is lost.
+  // Changes the target temperature by `by` degrees. `update` retries if another browser tab changed the
+  // temperature first, so no click is lost.
   /** @type {(by: number) => Promise<string>} */
   const step = (by) =>
     jangada
@@ -121,7 +122,8 @@ function addCard(path, room) {
       write(".celsius", degrees(celsius));
       write(".heating", heating ? "heating" : "");
     }
-    // Only a retained message changes the stored target. An empty retained message clears it.
+    // The target temperature is the topic's retained message, so ignore messages without the retain flag. An
+    // empty retained message clears the temperature.
     if (kind === "target" && message.retain) {
       write(".target", degrees(celsius));
       shown = message.version ?? null;

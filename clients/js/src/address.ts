@@ -20,8 +20,9 @@ export function addressAt(node: URL, path: string, query: Query = {}): URL {
 }
 
 /**
- * Returns the path `topics/NAME` followed by `rest`. A topic name with slashes is repeated in the query,
- * because many proxies decode the path and merge its slashes. Throws `invalid_request` if the name is empty.
+ * Returns a topic's URL path, `topics/NAME`, plus the suffix `rest`, such as "/messages". A name with slashes
+ * is also sent as `?topic=NAME`, because many proxies decode the path and merge its slashes. Throws
+ * `invalid_request` if the name is empty.
  */
 export function topicPath(topic: string, rest = ""): string {
   // Also reject a missing name, which in plain JavaScript would become the topic "undefined".

@@ -55,7 +55,7 @@ export interface SetAlarmOptions extends Cancellable {
 }
 
 export interface ListAlarmOptions extends Cancellable {
-  /** The maximum number of topics to list for each rule. */
+  /** The maximum length of each alarm rule's `topics` list in the result. */
   readonly limit?: number | undefined;
 }
 
@@ -130,7 +130,10 @@ export class Alarms {
     return shaped<Alarm>(response, ALARM);
   }
 
-  /** Clears the alarm of a topic, and stops watching it until its next message. Throws `topic_not_found`. */
+  /**
+   * Clears the alarm that the rule `name` raised for `topic`. The rule then ignores that topic until its next
+   * message. Throws `topic_not_found`.
+   */
   async forget(name: string, topic: string, options: Cancellable = {}): Promise<void> {
     const signal = signalOf("alarms.forget", options, "removes");
     const request = { path: `${pathOf(name)}/forget`, ...json({ topic }), signal };

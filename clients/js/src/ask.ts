@@ -15,16 +15,21 @@ const USER_LIMITS: ReadonlySet<string> = new Set(["rate_limited", "quota_exceede
 export interface FailoverOptions {
   readonly signal?: AbortSignal | undefined;
   readonly pauseMsMax?: number;
-  /** Returns true to stop retrying after an error that would normally be retried. */
+  /**
+   * Called when a request fails with a retryable error. If it returns true, the error is thrown instead of
+   * retried.
+   */
   readonly isFinal?: (failure: JangadaError) => boolean;
   /** An additional error code to treat as retryable for this request. */
   readonly temporaryCode?: string;
 }
 
 /**
- * Sends a request with retries and failover. Returns the parsed JSON of the first successful response, or
- * `undefined` if its body is empty. No attempt starts after `timeoutMs`. Throws the signal's reason on abort,
- * and otherwise a `JangadaError` whose `mayBeDone` covers all attempts.
+ * Sends a request, retrying on one node after another. No attempt starts after `timeoutMs`. Returns the
+ * parsed JSON response, or `undefined` for an empty body.
+ *
+ * Throws the signal's reason on abort, and otherwise a `JangadaError`. Its `mayBeDone` flag is set if any
+ * attempt may have taken effect.
  */
 export function ask(
   nodes: Nodes,
@@ -51,8 +56,8 @@ export function withFailover<Result>(
     return attemptAt(node);
   };
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
-    // Honor Retry-After only once all nodes have been tried, or if the user's own rate limit or quota caused
-    // the error.
+    // Ignore one node's Retry-After header while there are other nodes left to try. Always obey it if the
+    // user has exceeded their own rate limit or quota.
     const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
     const wantedMs = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
     const ms = Math.min(wantedMs, pauseMsMax ?? wantedMs);

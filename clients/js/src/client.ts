@@ -321,8 +321,8 @@ export class Jangada {
 
   /**
    * Cancels a delayed message or a schedule. Resolves with `false` if nothing is pending for this topic and
-   * key. Throws `JangadaError`. Its `mayBeDone` is set if the message is gone but a response was lost, so
-   * that it is unknown whether this call removed it.
+   * key. Throws `JangadaError`. If a response was lost and the retry finds nothing to cancel, the outcome is
+   * unknown, and the error has `mayBeDone` set.
    */
   async cancelDelayed(topic: string, key: string, options: Cancellable = {}): Promise<boolean> {
     const signal = signalOf("cancelDelayed", options, "removes");
@@ -387,8 +387,8 @@ export class Jangada {
    * on a non-retryable error.
    */
   presences(filters: Subscribed, options: PresencesOptions = {}): PendingSubscription<readonly Presence[]> {
-    // Read up to two items ahead when awaited, because the connection that registers the client's own
-    // presence opens only after the first list has been yielded.
+    // Awaiting the subscription must advance its generator twice. The first step yields the initial list of
+    // who is online. Only the second opens the connection that announces this client as online.
     const steps = 2;
     return subscription(
       (own) => this.#presences(filters, { ...options, ...own }),
@@ -615,7 +615,8 @@ export class Jangada {
     handler: RequestHandler<never>,
     options: RespondOptions & RequestSchemas = {},
   ): Responder {
-    // Subscribe without the schema, so that an invalid request gets an error reply instead of being skipped.
+    // Remove `schema` from the subscription's options. The subscription would skip a request that fails
+    // validation, but the requester should get an error reply.
     const { schema: _, ...subscribing } = options;
     const topicOf = (request: TopicMessage): Promise<string> => this.#replyTopics.of(request, options);
     return respond(
@@ -678,8 +679,9 @@ export class Jangada {
   }
 
   /**
-   * Throws `unsupported` if `event` or `end` is set and the cluster is too old and would ignore it. Both
-   * options were introduced together with delayed messages, so the same feature probe covers them.
+   * Throws `unsupported` if a publish uses the `event` or `end` option and the cluster is so old that it
+   * would ignore them. The test is whether the cluster supports delayed messages, which arrived in the same
+   * release.
    */
   async #checkEventSupport(topic: string, { event, end, signal, timeoutMs }: BatchOptions): Promise<void> {
     if (this.#supportsDelays || (event === undefined && end !== true)) return;
@@ -705,7 +707,10 @@ export class Jangada {
     return this.#lifetime.run(options.signal, (signal) => call({ ...options, signal }));
   }
 
-  /** Validates the options of a call that modifies state, and then runs the call with `#run`. */
+  /**
+   * Runs `call`, the body of a client method that changes data, as an operation that `close` waits for. First
+   * checks `options` against the types in `declared`. `name` is the method's name, for error messages.
+   */
   async #change<Options extends Cancellable, Result>(
     name: string,
     options: Options,

@@ -38,9 +38,12 @@ export interface ConsumeOptions {
    * throughput, but prefetched jobs are unavailable to other workers.
    */
   readonly max?: number;
-  /** Stops the loop before the next job. The current job keeps its lease and can still be acknowledged. */
+  /**
+   * Aborting this signal ends the `consume` loop before its next job. The job being processed keeps its lease
+   * and can still be acknowledged.
+   */
   readonly signal?: AbortSignal;
-  /** Called when the loop connects to a node or loses its connection. The loop reconnects automatically. */
+  /** Called when `consume` connects to a node or loses its connection. It reconnects automatically. */
   readonly onConnection?: (state: ConnectionState) => void;
 }
 
@@ -171,8 +174,8 @@ function textOf(reason: unknown): string | undefined {
 }
 
 /**
- * The objects that coordinate concurrent `consume` loops, keyed by the client's node list and then by
- * consumer name.
+ * One `PullCoordinator` for each client and consumer name. It pauses the client's other `consume` loops while
+ * a job suspected of crashing workers runs. A client is identified by its `Nodes` object.
  */
 const COORDINATORS = new WeakMap<Nodes, Map<string, PullCoordinator>>();
 
@@ -197,8 +200,9 @@ export function consume(
   options: ConsumeOptions & AnySchema & InvalidOptions,
 ): AsyncGenerator<Job, void, void> {
   const all = jobs(worker, name, options, worker.lifetime.isClosing);
-  // Validate under the job's signal, not the loop's. The loop's signal should take effect only between jobs,
-  // and interrupting validation would drop the job's lease.
+  // Let only the loss of a job's lease (`job.signal`) abort the schema validation of its payload. The
+  // caller's `options.signal` must take effect between jobs, because an interrupted validation would abandon
+  // the job.
   const checking = { ...options, signalOf: (job: Job) => job.signal };
   // Dead-letter a job whose payload is invalid, because it would fail again. Retry if the validator itself
   // failed, because it may work next time.

@@ -8,26 +8,26 @@ import { pause } from "./retry.js";
 const WINDOW_MS_MIN = 20;
 const WINDOW_MS_MAX = 10_000;
 /**
- * The factors that scale the backoff window after a conflict and after a success. With these values, the
- * window settles where about one attempt in three fails.
+ * The maximum backoff delay of compare-and-swap updates is multiplied by 1.25 after a conflict, and by 0.9
+ * after a success. With these factors, it settles where about one attempt in three conflicts.
  */
 const AFTER_LOSS = 1.25;
 const AFTER_WIN = 0.9;
 /**
- * The half-life with which the backoff window decays. A writer that waits longer sees more decay, so the
- * windows of competing writers converge.
+ * The maximum backoff delay of compare-and-swap updates halves in this time. It shrinks most for the client
+ * that waits longest, so competing clients converge on similar delays.
  */
 const HALF_LIFE_MS = 3_000;
 /**
- * The minimum backoff window after a successful update of a contended topic, as a multiple of that attempt's
- * duration. On average, the writer then waits twice as long as its attempt took.
+ * Makes a client that wins a contended compare-and-swap leave time for other writers. Its next random backoff
+ * ranges up to at least 4 times the duration of the winning attempt, so it averages twice that duration.
  */
 const TRIES_IN_WINDOW_MIN = 4;
 /** How long a topic's backoff state is kept after its last conflict. */
 const MEMORY_MS = 5_000;
 /**
- * The longest time for which one update blocks the client's next update of the same topic. Without this
- * limit, a `change` callback that hangs, or awaits another update of the topic, would stall the queue.
+ * A client runs its `update` calls for a topic one at a time, but starts the next anyway after this long.
+ * Otherwise a callback that hangs, or awaits another update of the same topic, would block them all.
  */
 const TURN_MS_MAX = 1_000;
 
@@ -44,8 +44,8 @@ export class ContentionBackoff {
   readonly #topics = new Map<string, TopicBackoff>();
 
   /**
-   * Maps each topic to a promise that resolves when its most recently queued update stops blocking the next
-   * one.
+   * For each topic, the promise that the client's next `update` call waits for. It resolves when the previous
+   * call has finished or has run for `TURN_MS_MAX`.
    */
   readonly #turns = new Map<string, Promise<void>>();
 
@@ -73,8 +73,9 @@ export class ContentionBackoff {
   }
 
   /**
-   * Returns the delay before an update's next attempt, in milliseconds. The more conflicts (`losses`) the
-   * update has had, the shorter the delay.
+   * Returns a random delay in milliseconds before the next compare-and-swap attempt on `topic`. `losses`
+   * counts this update's conflicts so far. More conflicts give a shorter delay, which favours updates that
+   * keep losing.
    */
   waitMs(topic: string, losses: number): number {
     for (const [name, { lostAtMs }] of this.#topics) {
@@ -91,8 +92,8 @@ export class ContentionBackoff {
   }
 
   /**
-   * Adjusts a topic's backoff window after a successful update. `tookMs` is the time from the start of the
-   * read to the acknowledgement of the write.
+   * Adjusts a topic's maximum backoff delay after a compare-and-swap has succeeded. `tookMs` is how long that
+   * attempt's read and write took together.
    */
   won(topic: string, tookMs: number): void {
     const backoff = this.#topics.get(topic);

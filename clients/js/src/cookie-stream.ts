@@ -15,8 +15,8 @@ import { type Cursor, endsRetained, isLast, type StreamItem } from "./stream-ite
 import { streamName, type Tabs } from "./tabs.js";
 
 /**
- * The maximum random delay before resubscribing after an identity change. The delay is needed because nodes
- * behind one address may briefly disagree about the identity.
+ * The maximum random delay before resubscribing after the logged-in user or their permissions have changed.
+ * Nodes behind a load balancer may briefly disagree about such a change.
  */
 const RESTART_MS_MAX = 1_000;
 
@@ -76,8 +76,8 @@ async function* followUnderOneIdentity(
 ): AsyncGenerator<StreamItem, void, void> {
   const { nodes, tabs, onConnection } = stream;
   if (tabs === undefined) return yield* follow(nodes, stream, start, onConnection);
-  // If the identity lookup fails, do not share the stream with other tabs. This happens when the node is down
-  // or a proxy forwards only stream requests.
+  // Ask the node who is logged in, because browser tabs share a stream only if their user is the same. If
+  // that fails, use an unshared stream. The node may be down, or a proxy may forward only stream requests.
   const identity = await fetchIdentityKey(nodes.current, stream).catch(() => undefined);
   const readFrom: ReadFrom = (cursor, signal, onState, retained = false) => {
     const request = { ...stream, signal, retained };
@@ -94,8 +94,9 @@ async function* followUnderOneIdentity(
 }
 
 /**
- * Fetches the client's identity, and returns a key that is equal for identities that receive the same
- * messages. Returns `null` if the cluster has no access control.
+ * Asks the node for the client's user name and read permissions, and returns them as one string. Browser tabs
+ * with the same string receive the same messages, so they can share a stream. Returns `null` if the cluster
+ * has no access control.
  */
 async function fetchIdentityKey(node: URL, { credentials, signal }: StreamRequest): Promise<string | null> {
   const { open, user, admin, read } = await identityAt(new Nodes([node]), { credentials, signal }, 0);

@@ -41,8 +41,8 @@ type Schedule =
 type Without<Options> = { readonly [Name in keyof Options & string]?: undefined };
 
 /**
- * The options for a delayed or recurring publish. Combined with `every` or `cron`, `delay` or `at` sets the
- * earliest time of the first occurrence.
+ * The options for publishing later. `delay` or `at` publishes once, and `every` or `cron` publishes
+ * repeatedly. If both kinds are given, the repetitions start no earlier than `delay` or `at`.
  */
 export type DelayOptions = (
   | (Start & Without<Schedule>)
@@ -70,8 +70,8 @@ export type NoDelay = Without<Start> & Without<Schedule>;
 export interface Delayed extends Wire.Delayed {}
 
 /**
- * Returns whether the options describe a recurring schedule. A `zone` without `cron` counts too, so that the
- * call is rejected instead of publishing the message immediately.
+ * Returns whether the publish options ask for a recurring message. A time `zone` alone also counts. That
+ * mistake is then rejected by the schedule's validation, instead of causing an immediate publish.
  */
 export function isScheduled({
   every,
@@ -108,16 +108,18 @@ function durationOf(time: number | string | undefined): string | undefined {
 }
 
 /**
- * The number of random bytes in the key that `checkDelaySupport` probes with, which must not match any
- * pending message.
+ * The client tests a cluster's support for delayed messages by cancelling one with a random key. The key has
+ * this many bytes, so that it matches no real message.
  */
 const UNUSED_KEY_BYTES = 16;
 
 /**
- * Checks that the cluster supports delayed messages, because an older node ignores `?delay=` and publishes
- * immediately. The check cancels a key that does not exist. Only a cluster whose nodes all support delays
- * responds with `delayed_not_found`, so the result holds for whichever node a proxy picks next. Throws
- * `delay_unsupported`, or the error of `cancel`.
+ * Throws `delay_unsupported` if a node is too old for delayed messages. Such a node would ignore `?delay=`
+ * and publish immediately.
+ *
+ * The test is to `cancel` a delayed message that does not exist. The response is `delayed_not_found` only if
+ * all nodes support delays, so it does not matter which node a proxy picks next. Other errors of `cancel` are
+ * rethrown.
  */
 export async function checkDelaySupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
   const key = crypto.getRandomValues(new Uint8Array(UNUSED_KEY_BYTES)).join("-");
@@ -127,7 +129,8 @@ export async function checkDelaySupport(cancel: (key: string) => Promise<unknown
     if (!(failure instanceof JangadaError)) throw failure;
     const { code, message, status, retryAfterMs, cause } = failure;
     if (code === "delayed_not_found") return;
-    // Rethrow without `mayBeDone`, because this request was only a probe and nothing was published.
+    // Copy the error without its "outcome unknown" flag (`mayBeDone`). Only the test for delay support
+    // failed, so the caller's message was certainly not published.
     if (code !== "not_found") throw new JangadaError(code, message, { status, retryAfterMs, cause });
     const advice = "the node does not know delays, so nothing was published: upgrade all nodes";
     throw new JangadaError("delay_unsupported", advice, { status });
@@ -135,8 +138,9 @@ export async function checkDelaySupport(cancel: (key: string) => Promise<unknown
 }
 
 /**
- * Checks that the cluster supports the `event` and `end` publish options. Every node that supports delays
- * supports them too, so this reuses `checkDelaySupport`. Throws `unsupported`.
+ * Throws `unsupported` if the cluster is too old for the publish options `event` and `end`. Every node that
+ * supports delayed messages supports them too, so this tests for delays. `cancel` sends the test request,
+ * which cancels a nonexistent delayed message.
  */
 export function checkEventSupport(cancel: (key: string) => Promise<unknown>): Promise<void> {
   return checkDelaySupport(cancel).catch((failure: unknown) => {

@@ -20,9 +20,15 @@ export type ClientErrorCode =
   | "delay_unsupported"
   /** The node is too old for an option or a call, and would give a wrong result. Nothing was published. */
   | "unsupported"
-  /** The delay was ignored, and the message was published immediately. */
+  /**
+   * A message that should have been delayed was published immediately, because an older node received it or a
+   * proxy dropped the query string.
+   */
   | "delay_ignored"
-  /** A retried patch was already applied, but retention has removed the resulting message. */
+  /**
+   * A `patch` call succeeded, but its result cannot be returned. The request had to be retried, and by then
+   * retention had removed the patched message.
+   */
   | "no_longer_kept"
   /** The reply to a request reports an error. */
   | "responder_failed"
@@ -37,7 +43,11 @@ export type ClientErrorCode =
   /** The arguments cannot be sent as a request. */
   | "invalid_request";
 
-/** The fields of an error response that identify the failed condition or transaction part. */
+/**
+ * The fields of an error response that say why a conditional write or a transaction failed. `topic` and
+ * `version` give the topic whose precondition failed and its current version. `part` names an element of the
+ * transaction, such as `if[1]`.
+ */
 interface FailedPart {
   readonly topic?: string | undefined;
   readonly version?: string | null | undefined;

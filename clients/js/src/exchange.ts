@@ -142,8 +142,9 @@ export class Exchange {
       const fail = (cause: unknown): void => {
         clearTimeout(timer);
         const isTicket = this.#request.credentials?.isTicket;
-        // Keep the original error if the request for a new ticket was rejected or its result is not a ticket.
-        // Retrying would fail in the same way.
+        // If fetching a ticket (a signed stream URL) failed with a `JangadaError`, pass that error on instead
+        // of the retryable `unreachable`. A rejected request or a malformed ticket would fail in the same way
+        // again.
         if (isTicket && cause instanceof JangadaError) reject(cause);
         else
           reject(

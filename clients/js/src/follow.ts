@@ -13,10 +13,13 @@ export type ConnectionState =
 const FIRST_WAIT_MS_MAX = 1_000;
 
 /**
- * Yields every stream item from `start` on, exactly once and in order, reconnecting as needed. Ends when the
- * request's signal is aborted, the caller stops iterating, the only topic is deleted, or `until` is reached.
- * Throws `JangadaError` on a non-retryable error. An error from `beforeConnecting` is treated as a connection
- * error.
+ * Yields the events of an SSE subscription from `start` on, exactly once and in order, reconnecting as
+ * needed. Throws `JangadaError` on a non-retryable error.
+ *
+ * It ends when the request is aborted or the caller stops iterating. It also ends when a single subscribed
+ * topic is deleted, or when the `until` option is met.
+ *
+ * `beforeConnecting` runs before each connection, and its errors count as connection errors.
  */
 export function follow(
   nodes: Nodes,
@@ -42,8 +45,9 @@ export function follow(
       attempt,
       failure = new JangadaError("unreachable", `the node at ${node.origin} ended the stream`),
     ) {
-      // During a rolling upgrade, only some nodes are too old. Retry `unsupported` if there are nodes left to
-      // try, or if a node has served this stream before and may come back.
+      // `unsupported` means that this node is too old for the subscription, but during a rolling upgrade
+      // others may be newer. Retry if some nodes are untried, or if one has served this subscription before
+      // and may come back.
       const isOneOld = failure.code === "unsupported" && (wasOpen || tooOld.add(node).size < nodes.count);
       if (!isOneOld && !isRetryable(failure)) throw failure;
       nodes.leave(node);
@@ -59,20 +63,23 @@ export function follow(
  * with its own authentication and TLS settings.
  */
 export interface StreamSource {
-  /** Opens one connection and returns its items. The first item is `open`. */
+  /**
+   * Opens an SSE connection that starts at `cursor`, and returns its events, beginning with one of kind
+   * `open`. If `retained` is set, the node sends the retained messages before any others.
+   */
   connect(cursor: Cursor, retained: boolean): Promise<AsyncIterable<StreamItem>>;
   onOpen(): void;
   /**
-   * Returns the delay before reconnecting in milliseconds, or throws to give up. `attempt` counts the
-   * connections since the last one that delivered an item. `failure` is `undefined` if the node closed the
-   * stream normally.
+   * Called when a stream's connection ends. Returns the milliseconds to wait before reconnecting, or throws
+   * to give up. `attempt` counts the tries since an event was last received. `failure` is `undefined` if the
+   * node closed the stream normally.
    */
   onLost(attempt: number, failure: JangadaError | undefined): number;
 }
 
 /**
- * Yields the items of a connection, and reconnects whenever the node asks for a renewal. It reconnects
- * without a timer, because timers in a background tab can fire a minute late.
+ * Yields the events of an SSE connection, and reconnects when the node closes it to test that the client is
+ * still alive. It reconnects at once, because a timer in a background tab can fire a minute late.
  */
 async function* renewing(
   connect: () => Promise<AsyncIterable<StreamItem>>,

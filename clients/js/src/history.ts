@@ -48,10 +48,11 @@ export async function* historyRecords(
 ): AsyncGenerator<MessageRecord, void, void> {
   let { after } = options;
   const before = timeInQuery(options.before);
-  // If only `before` is set, start at time 0. Otherwise the node would return only the newest page.
+  // If the caller gave an end (`before`) but no start, ask for the history since time 0. Without a start, the
+  // node would return only the newest page.
   const first = before === undefined || isReplay(options) ? replayQuery(options) : { since: 0 };
-  // Use the single-topic route only without `last` and `since`, which an older node would silently ignore
-  // there. An older node lacks the `/messages` route, so that route fails with a clear error.
+  // With the `last` or `since` option, use `/messages` even for a single topic. An older node would silently
+  // ignore those options on `/topics/NAME/messages`, but it lacks `/messages` and so returns a clear error.
   const isOneTopic = typeof filters === "string" && !/[+#]/.test(filters) && !isReplay(options);
   // Yield at most `last` messages, even if more are published while the pages are being read.
   let left = (after === undefined ? options.last : undefined) ?? Number.POSITIVE_INFINITY;
@@ -64,8 +65,8 @@ export async function* historyRecords(
             orUnsupported('filters, "last" and "since" in history'),
           )),
     );
-    // Detect an older node, which ignores `before` and omits `previous`. Check every page, because each may
-    // come from a different node.
+    // An older node ignores the `before` parameter, and can be recognized because its response has no
+    // `previous` field. Check every page, because each may come from a different node.
     if (before !== undefined && !("previous" in page)) throw unsupported('"before"');
     if (page.gap !== undefined) options.onGap?.(page.gap);
     for (const record of page.messages.slice(0, left)) yield checkedRecord(record);

@@ -1,6 +1,6 @@
 /**
- * Sends a worker's requests for one job in call order: the publishes that require the job's lease, and the
- * acknowledgement.
+ * Sends the requests of one job's methods, such as `job.publish` and `job.done`, one at a time and in the
+ * order in which the worker called them.
  */
 import type { Delayed } from "./delays.js";
 import { hasCode, JangadaError } from "./errors.js";
@@ -23,7 +23,10 @@ export class JobCalls {
   readonly #receipt: Receipt;
   readonly #ask: Ask;
   readonly #stopping: AbortSignal | undefined;
-  /** The most recent call, or `undefined` once it has settled. The next call waits for it. */
+  /**
+   * The job's latest publish or acknowledgement, or `undefined` once it has settled. The job's next request
+   * waits for it.
+   */
   #last: Promise<unknown> | undefined;
   #isAcknowledged = false;
   #isLeft = false;
@@ -43,8 +46,8 @@ export class JobCalls {
   }
 
   /**
-   * Acknowledges the job as done in one transaction with `parts`. If the transaction is rejected, the job
-   * remains unacknowledged.
+   * Acknowledges the job as done, in one transaction with the conditions and publishes in `parts`. If the
+   * transaction is rejected, the job remains unacknowledged.
    */
   finish(parts: Omit<Transaction, "done">): Promise<boolean> {
     const isOver = (): boolean => this.#isLeft || this.#stopping?.aborted === true;
@@ -68,15 +71,15 @@ export class JobCalls {
       return this.#held.acknowledge(ack);
     };
     if (this.#last === undefined) return send();
-    // If the preceding publish fails, do not acknowledge the job as done. It may still be retried or
-    // dead-lettered.
+    // An earlier `job.publish` is still in flight. If it fails, a "done" acknowledgement must not be sent.
+    // Other acknowledgements, such as "retry" and "dead", are sent either way.
     const onFailure = ack.outcome === "done" ? undefined : send;
     return this.#asLast(this.#last.then(send, onFailure)).catch(this.#falseIfLost);
   }
 
   /**
-   * Called when the `consume` loop moves past this job. Waits for calls that the user did not await, because
-   * they still need the lease.
+   * Waits for this job's unfinished publishes and acknowledgement, which the application may not have
+   * awaited. Called before `consume` moves to the next job, because they still need this job's lease.
    */
   async leave(): Promise<void> {
     this.#isLeft = true;
@@ -84,12 +87,13 @@ export class JobCalls {
   }
 
   /**
-   * Sends a transaction that is conditional on the job's lease, after all earlier calls. Marks the lease as
-   * lost if the node rejects the job's receipt or the consumer no longer exists.
+   * Sends a transaction that succeeds only while this worker holds the job's lease. It first waits for the
+   * job's earlier requests. Marks the lease as lost if the node says that it has ended or the consumer is
+   * gone.
    *
-   * `receiptPart` is the transaction part that contains the receipt, such as `if[0]`. `namesOthers` means
-   * that the transaction also refers to other consumers, so `consumer_not_found` may be unrelated to this
-   * job.
+   * `receiptPart` names the element of the transaction that checks the lease, such as `if[0]`. `namesOthers`
+   * means that the transaction also refers to other consumers, so `consumer_not_found` may be unrelated to
+   * this job.
    */
   #fenced<Result>(
     request: Promise<Request>,
@@ -100,7 +104,8 @@ export class JobCalls {
     // Prevent an unhandled rejection. The error is reported when `request` is awaited below.
     request.catch(() => undefined);
     const inTurn = async (): Promise<Result> => {
-      // Wait for the previous call, and fail if it fails, so that the job's published messages have no gaps.
+      // Wait for this job's previous request. If it failed, fail this one too, so that subscribers never see
+      // a job's later messages with an earlier one missing.
       await this.#last;
       this.#held.lost.throwIfAborted();
       if (this.#isAcknowledged)

@@ -23,20 +23,21 @@ export const RELEASE: JobAck = { outcome: "release" };
 export type Acks = Partial<Record<keyof Wire.Acknowledgement, unknown[]>>;
 
 /**
- * Sends acknowledgements or lease extensions, and resolves with the node's response. If `extension` is given,
- * the function should stop retrying when its signal is aborted.
+ * Sends job acknowledgements or lease extensions to a node, and resolves with its response. For lease
+ * extensions, `extension` gives the request's timeouts and a signal that should stop its retries.
  */
 export type SendAcks = (acks: Acks, extension?: Extension) => Promise<unknown>;
 
 export interface Extension {
   readonly signal: AbortSignal;
   /**
-   * The response timeout in milliseconds. It must leave time to try another node before the lease expires.
+   * The response timeout of a request that extends job leases, in milliseconds. It must leave time to try
+   * another node before the leases expire.
    */
   readonly responseMsMax: number;
   /**
-   * The maximum delay between retries, in milliseconds. It must be shorter than the lease, which resumes
-   * counting down as soon as the cluster recovers.
+   * The maximum delay between attempts to extend a job's lease, in milliseconds. It must be shorter than the
+   * lease: leases are frozen during a cluster outage, but count down again as soon as it ends.
    */
   readonly pauseMsMax: number;
 }
@@ -47,10 +48,11 @@ export interface Lease {
   readonly receipt: string;
   readonly attempt: number;
   /**
-   * Whether the job must run in isolation. Its lease has expired before, so it may be what crashes workers.
+   * Whether the worker must run no other job alongside this one. An earlier attempt let its lease expire, so
+   * the job may have crashed that worker.
    */
   readonly isAlone: boolean;
-  /** The controller that is aborted when an extension or a transaction reveals that the lease is lost. */
+  /** Aborted when a node's response shows that this worker no longer holds the job's lease. */
   readonly lost: AbortController;
   /**
    * The result of the job's first acknowledgement: true if it was accepted, false if the lease was already
@@ -58,15 +60,18 @@ export interface Lease {
    */
   counted?: Promise<boolean>;
   /**
-   * Whether a transaction that acknowledges the job is in flight. During that time, a stale receipt may just
-   * mean that the transaction succeeded.
+   * Whether a transaction that acknowledges the job is in flight. If the node meanwhile refuses to extend the
+   * lease, it is not treated as lost, because the transaction may just have completed the job.
    */
   isFinishing?: boolean;
 }
 
 interface Batch {
   readonly acks: Acks;
-  /** Resolves with the receipts in this batch that the node rejected because their leases had ended. */
+  /**
+   * Resolves when the node has responded to this batch of job acknowledgements. The set holds the lease ids
+   * (receipts) of those that it rejected because the lease had already ended.
+   */
   readonly stale: Promise<ReadonlySet<unknown>>;
   size: number;
 }
@@ -78,7 +83,10 @@ interface Batch {
 const BATCH_ACKS_MAX = 250;
 /** The length to which a job's failure reason is truncated, because a node stores no more than this. */
 const REASON_LENGTH_MAX = 500;
-/** The number of extensions sent per lease period, so that a lease expires only after two have failed. */
+/**
+ * How many times a worker extends a job's lease within one lease duration. With three, the lease expires only
+ * after two extensions in a row have failed.
+ */
 export const EXTENSIONS_PER_LEASE = 3;
 /**
  * The maximum interval between lease extensions. Even long leases are extended this often, so that the worker
@@ -92,7 +100,10 @@ export class Leases {
   readonly #send: SendAcks;
   readonly #isOver: () => boolean;
   readonly #held = new Set<Lease>();
-  /** Aborts the in-flight extension request once no leases are held. */
+  /**
+   * Aborted when the worker holds no more jobs. This cancels any request that is still trying to extend their
+   * leases.
+   */
   #holding = new AbortController();
   #everyMs = EXTEND_MS_MAX;
   #extendAtMs = 0;
@@ -103,8 +114,8 @@ export class Leases {
   #sent: Promise<unknown> = Promise.resolve();
 
   /**
-   * Acknowledgements are sent with `send`, and retried through an outage of any length until `isOver` reports
-   * that the worker is stopping.
+   * Creates the tracker of a worker's job leases. `send` sends acknowledgements and lease extensions to a
+   * node. During an outage, acknowledgements are retried until `isOver` reports that the worker is stopping.
    */
   constructor(send: SendAcks, isOver: () => boolean) {
     this.#isOver = isOver;
@@ -112,8 +123,9 @@ export class Leases {
   }
 
   /**
-   * Starts extending the leases of one pull. All leases of the previous pull must have been acknowledged or
-   * dropped. Resolves when no lease is held any more and all acknowledgements have completed or failed.
+   * Keeps extending the leases of newly fetched jobs, which would otherwise expire after `ackWaitSeconds`. No
+   * earlier jobs may still be held. Resolves when every job has been acknowledged or dropped, and no
+   * acknowledgement is in flight.
    */
   async hold(leases: readonly Lease[], ackWaitSeconds: number): Promise<void> {
     for (const lease of leases) this.#held.add(lease);
@@ -160,8 +172,8 @@ export class Leases {
   }
 
   /**
-   * Acknowledges a job through the transaction that `commit` sends. The lease is extended in the meantime,
-   * and stays held if `commit` throws.
+   * Runs `commit`, which must send a transaction that acknowledges the job, and then stops extending the
+   * job's lease. If `commit` throws, the worker keeps the lease.
    */
   async finish(lease: Lease, commit: () => Promise<unknown>): Promise<void> {
     lease.isFinishing = true;
@@ -246,8 +258,8 @@ export class Leases {
     const extend = leases.map(({ receipt }) => receipt);
     const stale = await this.#send({ extend }, extension)
       .then(staleIn)
-      // If the consumer was deleted, all leases are lost. After any other error they may still be valid, and
-      // the next extension tries again.
+      // The request to extend the leases failed. If the consumer was deleted, they are all lost. After any
+      // other error they may still be valid, so keep them and try again at the next interval.
       .catch((failure: unknown) => new Set<unknown>(hasCode(failure, "consumer_not_found") ? extend : []));
     for (const lease of leases)
       if (stale.has(lease.receipt) && this.#held.has(lease) && !lease.isFinishing) this.lose(lease);

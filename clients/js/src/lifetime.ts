@@ -1,6 +1,6 @@
 /**
- * Tracks a client's loops and in-flight calls, so that closing the client leaves no connections or timers
- * behind.
+ * Tracks a client's subscriptions, `consume` loops and in-flight requests, so that closing the client leaves
+ * no connections or timers behind.
  */
 import { JangadaError } from "./errors.js";
 import { pause } from "./retry.js";
@@ -19,7 +19,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1;
 interface Work {
   readonly cut: AbortController;
   /**
-   * Sends a final cleanup request, such as releasing jobs, if `close` times out waiting for the operation.
+   * Called if the client is closing and this operation does not finish in time. It sends a last cleanup
+   * request, for example to return unfinished jobs to their queue.
    */
   readonly giveUp: (() => Promise<void>) | undefined;
 }
@@ -70,7 +71,8 @@ export class Lifetime {
   }
 
   /**
-   * Stops all loops, waits up to `timeoutMs` for in-flight operations, and aborts the rest. Never rejects.
+   * Closes the client. Ends its subscriptions and `consume` loops, gives in-flight operations `timeoutMs` to
+   * finish, and then aborts them. Never rejects.
    */
   close({ timeoutMs = CLOSE_MS }: CloseOptions): Promise<void> {
     if (this.#isClosing) return Promise.resolve().then(() => this.#closed);

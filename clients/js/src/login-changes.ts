@@ -17,7 +17,8 @@ function join(): Channel | undefined {
   try {
     return channel("jangada login", tellListeners);
   } catch {
-    // The browser blocks site storage. It then blocks cookies too, so there are no logins to report.
+    // Creating a BroadcastChannel throws if the browser blocks site storage. Cookies are then blocked too, so
+    // there are no logins to announce to other tabs.
     return undefined;
   }
 }

@@ -31,8 +31,8 @@ export function signalOf(
 }
 
 /**
- * Matches the settings that accept `Infinity`. It is sent as `null`, which means "unlimited" for these
- * settings but "default" for all others.
+ * Matches the names of the settings that a caller may set to `Infinity`. JSON encodes it as `null`, which a
+ * node reads as "unlimited" only for these settings. For all others, `null` means "use the default".
  */
 const MAY_BE_INFINITE = /^(?:last|maxRate|bytes)$/;
 

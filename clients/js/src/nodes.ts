@@ -8,14 +8,17 @@ export class Nodes {
   readonly #urls: readonly URL[];
   #place: number;
 
-  /** Starts at a random node, so that clients spread out. Throws `invalid_request` for an invalid address. */
+  /**
+   * Creates a client's list of nodes. The first node to use is picked at random, so that clients spread
+   * across the cluster. Throws `invalid_request` for an invalid address.
+   */
   constructor(addresses: readonly (string | URL)[]) {
     if (addresses.length === 0) throw new JangadaError("invalid_request", "no node address was given");
     this.#urls = addresses.map(nodeUrl);
     this.#place = Math.floor(Math.random() * addresses.length);
   }
 
-  /** The node in use. */
+  /** The base URL of the node to which the client currently sends its requests. */
   get current(): URL {
     const url = this.#urls[this.#place];
     if (url === undefined) throw new RangeError(`there is no node ${this.#place}`);
@@ -26,7 +29,10 @@ export class Nodes {
     return this.#urls.length;
   }
 
-  /** Moves to the next node if `failed` is still current, so that concurrent failures move only one step. */
+  /**
+   * Fails over to the next node after a request to `failed` has failed. Does nothing if the client has
+   * already switched, so that concurrent failures do not skip nodes.
+   */
   leave(failed: URL): void {
     if (failed === this.current) this.#place = (this.#place + 1) % this.#urls.length;
   }

@@ -1,7 +1,7 @@
 /**
- * Validates the options of calls that modify state. In plain JavaScript, a mistake such as `{ expires: 30 }`
- * for `expiresSeconds` would otherwise go unnoticed and create a lock that never expires. Unknown names that
- * do not look like such mistakes are allowed, because programs spread their own settings into the options.
+ * Validates the options of client methods that change data. In plain JavaScript, writing `{ expires: 30 }`
+ * for `expiresSeconds` would otherwise silently publish a message that never expires. Other unknown names are
+ * allowed, because programs spread their own settings into the options.
  */
 import { JangadaError } from "./errors.js";
 import { warn } from "./warnings.js";
@@ -25,9 +25,9 @@ const KINDS = {
 } satisfies Record<string, (value: unknown) => boolean>;
 
 /**
- * Returns whether a value converts to a meaningless string: `[object ...]` or the empty string. Different
- * values would then be sent as the same text. Objects with their own `toString`, such as database ids, are
- * not opaque.
+ * Returns whether `String(value)` is `[object ...]` or empty. Such an object is useless as a text option,
+ * because different values would be sent as the same text. Returns false for objects with a useful
+ * `toString`, such as database ids.
  */
 function isOpaque(value: unknown): boolean {
   return /^(?:\[object |$)/.test(String(value));
@@ -42,26 +42,35 @@ export type OptionChecks<Options> = {
 };
 
 /**
- * The kind of operation that a call performs, which determines what an unknown option may have been meant to
- * do. `"takes many"` is a bulk operation.
+ * What a client method does: write data, remove it, or act on many items at once ("takes many"). This decides
+ * which unknown options are treated as mistakes. For example, `ttl` is one only in a write.
  */
 export type OperationKind = "writes" | "removes" | "takes many";
 
 /**
- * A group of option names that mean the same thing here or in other libraries, used to detect mistaken names.
- * The patterns match lowercase names without `-` and `_`.
+ * A rule that recognizes wrong names for an option, such as `ttl` for `expiresSeconds`. Its patterns are
+ * tested against the caller's option name in lowercase, without `-` and `_`.
  */
 interface Meaning {
-  /** Matches the unknown option names that are certainly mistakes, and so are rejected. */
+  /**
+   * Matches option names that are certainly mistakes, such as `ttl` for `expiresSeconds`. A call that uses
+   * one is rejected.
+   */
   readonly sure?: RegExp;
   /**
-   * Matches the unknown option names that a program may use for its own purposes, and so normally cause only
-   * a warning.
+   * Matches option names that are only possibly mistakes, such as `version` for `ifVersion`. The application
+   * may have its own use for such a name, so it normally causes only a warning.
    */
   readonly maybe?: RegExp;
-  /** The correct option names for this meaning. The error message suggests the one that the call supports. */
+  /**
+   * The real options that the caller may have meant by a wrong option name. The error message suggests the
+   * first one that the called method supports.
+   */
   readonly options?: readonly string[];
-  /** The kinds of operation that this entry applies to. Defaults to all. */
+  /**
+   * Limits this check for wrong option names to some kinds of client method, such as writes. By default it
+   * applies to all.
+   */
   readonly of?: readonly OperationKind[];
 }
 
@@ -146,7 +155,8 @@ function checkUnknown(
   known: readonly string[],
   effect: OperationKind,
 ): void {
-  // Allow `version` and `expiresAt` if the caller spread a received message into the options to forward it.
+  // A caller may forward a received message by passing `{ ...message }` as the publish options. Its `version`
+  // and `expiresAt` fields are then not misspelt options.
   if ("id" in given && "offset" in given && /^(version|expiresAt)$/.test(name)) return;
   const misspelt = known.find((option) => letters(option) === letters(name));
   const word = plain(misspelt ?? name);
@@ -155,8 +165,8 @@ function checkUnknown(
   );
   const intended = misspelt ?? meaning?.options?.find((option) => known.includes(option));
   if (meaning === undefined && intended === undefined) return;
-  // Ignore an unknown option that is `null`, unless it looks like a precondition, where `null` means "only if
-  // absent".
+  // An unknown option set to `null` is harmless, unless it resembles `ifVersion` (`MEANINGS[0]`). There,
+  // `null` means "write only if no value exists", which must not be silently ignored.
   if (given[name] === null && meaning !== MEANINGS[0]) return;
   const remedy = intended === undefined ? `it takes ${known.join(", ")}` : `use ${intended}`;
   if (meaning?.sure?.test(word) || isMeant(intended, given[name], given))
@@ -165,8 +175,9 @@ function checkUnknown(
 }
 
 /**
- * Returns whether the value and the other options show that an ambiguous option name is a mistake for the
- * option named by `intended`.
+ * Returns whether the caller clearly meant the option `intended` by a similar, unknown name. It judges by
+ * that option's `value` and the other options `given`. For example, `version` must mean `ifVersion` if its
+ * value is an event id.
  */
 function isMeant(
   intended: string | undefined,

@@ -18,8 +18,8 @@ import {
 export interface PositionOptions extends ReplayOptions, Cancellable {}
 
 /**
- * The response timeout when asking for the newest position. It is short because a node has that position in
- * memory: a slower node is stalled, and a subscriber is waiting.
+ * The response timeout when asking a node for its newest event id. It is short because a subscriber is
+ * waiting, and a healthy node responds from memory.
  */
 const NEWEST_MS_MAX = 3_000;
 
@@ -40,8 +40,9 @@ export function position(
     signal,
   };
   const attemptAt = async (node: URL): Promise<string> => {
-    // Prefer HEAD, which leaves the connection reusable. Use GET for `last` and `since`, which HEAD does not
-    // evaluate, and after an error status, because a HEAD response has no body that explains the error.
+    // Only a response header is needed, so prefer HEAD, which leaves the connection reusable. The `last` and
+    // `since` options need GET, because HEAD ignores them. After an error status, repeat with GET to receive
+    // the body that explains it.
     if (isReplay(options)) return positionAt(node, get);
     return positionAt(node, { ...get, method: "HEAD", responseMsMax: NEWEST_MS_MAX }).catch(
       (failure: unknown) => {

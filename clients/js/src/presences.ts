@@ -14,16 +14,16 @@ export interface Presence {
   readonly user: string;
   readonly since: Date;
   /**
-   * The `info` that the client attached to its presence. If a client published the retained message itself,
-   * such as a device with a last will, this is the payload as text.
+   * The data that the online client passed in its subscription's `info` option. If a device announced itself
+   * by publishing its own retained message, this is that message's payload as text.
    */
   readonly info: string | null;
 }
 
 export interface PresenceSource {
   /**
-   * Passes each retained message to `onRetained`, and resolves with the cursor that follows them, or with
-   * `undefined` if aborted.
+   * Reads the retained messages that show who is online, and passes each to `onRetained`. Resolves with the
+   * cursor from which to subscribe to later changes, or with `undefined` if aborted.
    */
   snapshot(onRetained: (record: MessageRecord) => void, onOpen: () => void): Promise<Cursor | undefined>;
   changes(
@@ -84,8 +84,8 @@ function presenceIn(message: TopicMessage): Presence {
     if (typeof user === "string" && typeof since === "number" && (typeof info === "string" || info === null))
       return { topic, user, since: new Date(since), info };
   } catch {
-    // Any client with write permission can publish to this topic, so fall back to treating the payload as
-    // text.
+    // The payload is not the JSON with which the broker announces an online client. Any client with write
+    // permission may have published it, so treat it as plain text.
   }
   return { topic, user: "", since: message.publishedAt, info: message.text() };
 }

@@ -48,7 +48,10 @@ export interface MessageOptions {
   readonly retain?: boolean;
   /** The SSE event name, which an `EventSource` can listen for. */
   readonly event?: string;
-  /** Whether this message, or the last message of a batch, ends subscriptions that use `until: "end"`. */
+  /**
+   * Marks the message as the end of its stream: subscriptions opened with `until: "end"` close after
+   * receiving it. In a batch, only the last message is marked.
+   */
   readonly end?: boolean;
   /** The message's time to live (TTL) in seconds, after which it is no longer delivered. */
   readonly expiresSeconds?: number;
@@ -189,13 +192,15 @@ export function keyHeader({ idempotencyKey }: CallOptions): Record<string, strin
 
 interface EncodedPayload {
   readonly bytes: Uint8Array<ArrayBuffer>;
-  /** The payload's default media type. */
+  /**
+   * The media type to send if the caller sets no `contentType`, such as `application/json` for a JSON value.
+   */
   readonly type?: string;
 }
 
 /**
- * Serializes a payload as text. With a schema, a string that subscribers would parse as another value, such
- * as "12", is JSON-encoded.
+ * Serializes a payload: a string as it is, and anything else as JSON. With a schema, subscribers parse the
+ * text, so a string such as "12" is JSON-quoted to keep it from becoming a number.
  */
 function textOf(payload: unknown, schema: Schema | undefined): string {
   if (schema !== undefined && payload === undefined) return "";
@@ -204,9 +209,9 @@ function textOf(payload: unknown, schema: Schema | undefined): string {
 }
 
 /**
- * Encodes a payload as bytes, and validates it if there is a schema. The schema checks the serialized form
- * that subscribers will receive, in which a `Date` is a string. The schema's output is not sent, because
- * subscribers would transform it a second time.
+ * Encodes a payload as bytes, and validates it if there is a schema. Validation sees the payload as
+ * subscribers will, after serialization, so a `Date` is a string. The schema's transformations are not
+ * applied to what is sent, because subscribers apply them.
  */
 export async function encodePayload(
   payload: unknown,

@@ -1,22 +1,31 @@
 /**
- * Coordinates a worker's concurrent pull loops. A job whose lease has expired before may be what crashes
- * workers, so it runs in isolation while the other loops wait. If it crashes the worker again, no other job
- * loses an attempt.
+ * Makes a worker's concurrent `consume` loops wait while one of them runs a suspect job. A job is suspect if
+ * an earlier attempt let its lease expire, because it may have crashed that worker. If it crashes this worker
+ * too, no other job uses up an attempt.
  */
 import { Condition } from "./condition.js";
 import { pause } from "./retry.js";
 
 /**
- * How long a job that must run in isolation waits for in-flight pulls. A pull that takes longer is
- * long-polling for new jobs, so it holds none that a crash could affect.
+ * Before a job suspected of crashing workers runs alone, it waits this long for the worker's other requests
+ * for jobs to return. A slower request is just long-polling, so it holds no jobs that a crash could affect.
  */
 const PULL_MS_MAX = 500;
 
-/** Tracks the jobs of one pull, from their arrival until their acknowledgements are sent. */
+/**
+ * Represents the jobs that a worker fetched in one request, until their acknowledgements are sent. It tells
+ * the worker when they may run, because a job suspected of crashing workers must run alone.
+ */
 export interface PullTurn {
-  /** Whether these jobs must be released, because another loop has a job that runs in isolation. */
+  /**
+   * Whether the jobs just fetched must be returned to the queue unprocessed. This happens while the worker is
+   * reserved for one job that is suspected of causing crashes.
+   */
   readonly mustRelease: boolean;
-  /** Resolves when the jobs may start, when `end` has been called, or when `signal` is aborted. */
+  /**
+   * Waits until the fetched jobs may start. Only a job suspected of crashing workers has to wait, for the
+   * worker's other jobs to finish. Calling `end` or aborting `signal` also ends the wait.
+   */
   ready(signal?: AbortSignal): Promise<void>;
   end(): void;
 }
@@ -28,8 +37,8 @@ export class PullCoordinator {
   #alone: PullTurn | undefined;
 
   /**
-   * Waits until no job is running in isolation, and then calls `request` to pull jobs. Throws the error of
-   * `request`, or the signal's reason on abort.
+   * Fetches jobs by calling `request`. If the worker is running a job suspected of causing crashes, waits for
+   * that job to finish first. Throws the error of `request`, or the signal's reason on abort.
    */
   async pull(request: () => Promise<unknown>, signal?: AbortSignal): Promise<unknown> {
     await this.#until(() => this.#alone === undefined, signal);

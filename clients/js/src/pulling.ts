@@ -12,29 +12,29 @@ import { shaped } from "./shape.js";
 import type * as Wire from "./wire.js";
 
 /**
- * The requests and callbacks that the pull loop uses. The CLI has its own implementation, with its own
- * authentication and TLS settings.
+ * The interface through which a worker fetches and acknowledges a consumer's jobs, and reports connection
+ * changes. The CLI implements it separately, with its own authentication and TLS settings.
  */
 export interface JobSource {
   /** Long-polls for jobs for up to `waitSeconds`. Resolves with the parsed JSON response. */
   pull(waitSeconds: number): Promise<unknown>;
   readonly ack: SendAcks;
   /**
-   * The coordinator that all pull loops of one worker share, so that a job suspected of causing crashes can
-   * run in isolation.
+   * Shared by a worker's concurrent job loops. It pauses the others while one runs a job that is suspected of
+   * crashing workers.
    */
   readonly coordinator?: PullCoordinator;
   onOpen(): void;
   /**
-   * Called when a pull returns jobs. Their leases are held until `held` resolves, and `abandon` releases them
-   * early.
+   * Called when the worker has fetched some jobs. `held` resolves once it no longer holds any of them.
+   * Calling `abandon` returns the unfinished ones to the queue.
    */
   onHold?(held: Promise<void>, abandon: () => Promise<void>): void;
   /** Called when a pull returns no jobs. */
   onEmpty?(): void;
   /**
-   * Called when a pull fails. Returns the delay before the next pull in milliseconds, or throws to give up.
-   * `attempt` counts consecutive failures.
+   * Called when a request for jobs fails. Returns the milliseconds to wait before retrying, or throws to give
+   * up. `attempt` counts consecutive failures.
    */
   onLost(attempt: number, failure: JangadaError): number;
 }
@@ -44,13 +44,19 @@ export interface HeldJob extends Pick<Lease, "record" | "receipt" | "attempt"> {
   readonly lost: AbortSignal;
   /** Acknowledges the job. Resolves with false if the lease was already lost. */
   acknowledge(answer: JobAck): Promise<boolean>;
-  /** Acknowledges the job through the transaction that `commit` sends. */
+  /**
+   * Runs `commit`, which must send a transaction that acknowledges this job. On success, stops extending the
+   * job's lease.
+   */
   finish(commit: () => Promise<unknown>): Promise<void>;
-  /** Marks the lease as lost. Called when a node has rejected the job's receipt. */
+  /**
+   * Stops extending the job's lease and aborts its `lost` signal. Called when a node reports that this worker
+   * no longer holds the lease.
+   */
   lose(): void;
   /**
-   * Marks the job as not being processed, so that the worker's other loops need not wait for it. The job
-   * keeps its lease.
+   * Declares that the worker is not actively processing this job, although it keeps the lease. A job that has
+   * to run alone in the worker then need not wait for this one.
    */
   setAside(): void;
 }
@@ -128,8 +134,8 @@ interface Pull {
 }
 
 /**
- * Releases the pulled jobs that cannot run now because another job must run in isolation, and waits until the
- * remaining jobs may start.
+ * Waits until newly fetched jobs may start. A job suspected of crashing workers must run alone. If the worker
+ * has such a job, in `pulled` or from another request, the other fetched jobs are returned to the queue.
  */
 async function admit(
   pulled: readonly Lease[],
@@ -189,9 +195,9 @@ async function* pulls(
 }
 
 /**
- * Returns how long a pull may long-poll. If a worker stalls, its pending pulls must time out before its
- * leases expire. Otherwise the job would be redelivered to each of its idle loops in turn, using up the
- * attempts while a healthy worker waits.
+ * Returns the long-poll timeout for fetching jobs, which is kept below the lease duration (`ackWaitSeconds`).
+ * If a worker freezes, its open polls must end before its job's lease expires. Otherwise the job would be
+ * redelivered to those polls, using up its attempts while a healthy worker waits.
  */
 function waitSecondsFor({ ackWaitSeconds }: Pull): number {
   const leftAtExtension = ackWaitSeconds - ackWaitSeconds / EXTENSIONS_PER_LEASE;

@@ -19,24 +19,27 @@ import {
 export interface StreamRequest {
   /** The topics to subscribe to, or topic filters with the wildcards `+` and `#`. */
   readonly filters: readonly string[];
-  /** Whether matching retained messages come first. */
+  /** Whether the stream begins with the retained messages of the subscribed topics. */
   readonly retained: boolean;
   readonly more?: StreamOptions;
-  /** Whether to also yield `place` items, which advance the cursor without carrying a message. */
+  /**
+   * Whether to also report SSE `id:` lines that come without a message, as items of kind `place`. They
+   * advance the event id from which the stream can be resumed.
+   */
   readonly tellsPlaces?: boolean;
   readonly credentials: Credentials;
   readonly signal: AbortSignal | undefined;
 }
 
 /**
- * The `Accept` header of stream requests. A node reports temporary errors only to clients that accept
- * `application/problem+json`, which `EventSource` does not.
+ * The `Accept` header of SSE requests. Listing `application/problem+json` asks the node to report temporary
+ * failures as error responses. It does not do so for a browser's `EventSource`, which lacks that type.
  */
 export const STREAM_TYPES = "text/event-stream, application/problem+json";
 /**
- * The `Accept` header of stream requests from browsers. `renew=true` lets a node periodically close a stream
- * that has a presence, to check that the client is alive and reconnects. Other programs do not opt in,
- * because one that spends a long time on a message would reconnect too late.
+ * The `Accept` header of SSE requests from browsers. `renew=true` affects streams that show their client as
+ * online: the node may close them periodically, and the reconnect proves that the client is alive. Other
+ * programs omit it, because one that is busy with a message would reconnect too late.
  */
 const RENEWED_STREAM_TYPES = "text/event-stream;renew=true, application/problem+json";
 /**
@@ -45,11 +48,14 @@ const RENEWED_STREAM_TYPES = "text/event-stream;renew=true, application/problem+
  */
 const RENEWAL_RETRY_MS = 250;
 /**
- * The response header with the newest event id at the time the stream opens. With `last` or `since`, it has
- * the id after which the stream starts.
+ * The header of an SSE response that gives the node's newest event id. If the request asks for past messages
+ * with `last` or `since`, it gives the event id just before those messages instead.
  */
 export const POSITION_HEADER = "jangada-position";
-/** The HTTP status that a node returns if a stream with `until` would start after its end marker. */
+/**
+ * The HTTP status of a subscription with `until: "end"` that has nothing to deliver, because it starts after
+ * the message that was published with `end`.
+ */
 export const STREAM_ENDED_STATUS = 204;
 /**
  * The idle timeout of a stream. A node sends a heartbeat comment every 15 s, and three missed heartbeats mean
@@ -95,22 +101,24 @@ export function ticketFailure(failure: unknown): unknown {
 }
 
 /**
- * Matches an SSE `id:` line at the end of a block. A node sends this to advance the cursor without an event.
+ * Matches an SSE `id:` line followed by a blank line. A node sends an id without data to advance the point
+ * from which the client would resume.
  */
 const PLACE = /\nid: ([^\n]+)\n\n$/;
 const PLACE_LENGTH_MAX = 200;
 
 /**
- * Returns an incremental SSE parser: a function that accepts a chunk of text and returns the items that the
- * chunk completes. The parser throws `bad_answer` on malformed events.
+ * Returns an incremental SSE parser: a function that takes the next chunk of text and returns the events
+ * completed so far. It throws `bad_answer` on a malformed event. With `tellsPlaces`, it also reports `id:`
+ * lines that come without an event.
  */
 export function streamParser(tellsPlaces = false): (text: string) => StreamItem[] {
   const ready: StreamItem[] = [];
   const parser = createParser({
     maxBufferSize: EVENT_LENGTH_MAX,
     onError: refuseEndless,
-    // Skip the empty SSE comment that opens the stream. Later comments are heartbeats, which mean that the
-    // node has nothing more to send, including retained messages.
+    // An SSE comment with an event id is a heartbeat: the node has sent everything up to that id, including
+    // retained messages. Ignore the empty comment with which every stream opens.
     onComment: (upTo) => {
       if (upTo !== "") ready.push({ kind: "idle", upTo });
     },
@@ -119,7 +127,8 @@ export function streamParser(tellsPlaces = false): (text: string) => StreamItem[
     },
     onEvent: (event) => ready.push(...itemsOf(event)),
   });
-  // Keep the most recent text to detect ids without an event, which the SSE parser does not report.
+  // The last characters received. They are searched for `id:` lines that come without data, which the SSE
+  // parser library does not report.
   let recent = "\n";
   const feedLine = (line: string): void => {
     parser.feed(line);
@@ -154,8 +163,9 @@ function httpRequest(
 }
 
 /**
- * Returns the event id after which a stream starts. A live stream uses the id that the node announced
- * (`newest`), so that it can resume there if it is disconnected before its first event.
+ * Returns the event id from which to resume a stream that is disconnected before its first event. A
+ * subscription to new messages only ("live") has no id of its own, so it uses `newest`, from the node's
+ * response header.
  */
 export function startOf(
   { retained }: Pick<StreamRequest, "retained">,

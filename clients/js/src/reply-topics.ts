@@ -10,8 +10,8 @@ import { shaped } from "./shape.js";
 
 export interface ReplyTopicOptions {
   /**
-   * The response topics to allow in addition to those under `$reply/` and `_response/`: topic filters, or a
-   * predicate function.
+   * Further topics on which a requester may ask for its reply, as topic filters or a predicate. Topics under
+   * `$reply/` and `_response/` are always allowed.
    */
   readonly replyTopics?: string | readonly string[] | ((topic: string, request: TopicMessage) => boolean);
 }
@@ -52,7 +52,8 @@ export class ReplyTopics {
    */
   async #isOpen(): Promise<boolean> {
     if (this.#isClosed) return false;
-    // Assume that access control is on after a 404, because a proxy may simply be hiding the route.
+    // `GET /login` reports whether the cluster has access control. After a 404, assume that it has, because a
+    // proxy may simply be hiding that route.
     const identity = await this.#send({ method: "GET", path: "login" }).catch((failure: unknown) => {
       if (hasCode(failure, "not_found", "http_404")) return {};
       throw failure;

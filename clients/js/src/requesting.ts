@@ -47,8 +47,8 @@ export interface RequestSchemas<
 const { expiresSeconds: _, ...OF_MESSAGES } = MESSAGE_OPTIONS;
 
 /**
- * The type checks for the options of `request`. Message options are passed on to the node, which rejects any
- * that are not valid for a request.
+ * The expected type of each option of `Jangada.request`. Publish options such as `retain` pass this check,
+ * and the node rejects those that are not valid for a request.
  */
 export const REQUEST_OPTIONS: OptionChecks<
   RequestOptions & RequestSchemas & Pick<CallOptions, "idempotencyKey">
@@ -143,7 +143,8 @@ export async function request(
       return await replyAt(node, { ...publish, path: "topic/requests", query, responseMsMax, credentials });
     } catch (failure) {
       if (!(failure instanceof JangadaError && mayBePublished(failure))) throw failure;
-      // This request is not retried, but switch nodes so that the next call avoids the failed one.
+      // The request may already have been published, so it is not retried. Unless the responder was at fault,
+      // switch nodes so that the client's next call avoids this one.
       if (!hasCode(failure, "no_reply", "responder_failed")) nodes.leave(node);
       throw withUnknownOutcome(failure);
     }
@@ -153,7 +154,8 @@ export async function request(
     orUnsupported("requests"),
   );
   return checked(received, { schema: replySchema, signal }, "the reply").catch((failure: unknown) => {
-    // Set `mayBeDone`: the reply is invalid, but the responder may have processed the request.
+    // The reply failed schema validation, but the responder may have acted on the request. Mark the error's
+    // outcome as unknown (`mayBeDone`).
     throw failure instanceof JangadaError ? withUnknownOutcome(failure) : failure;
   });
 }

@@ -78,8 +78,9 @@ export function respond(
   checkSchema(options.replySchema);
   const ended = lifetime.run(undefined, () => replyToAll(requests, handler, replier, options, lifetime));
   const ready = async (): Promise<void> => {
-    // If the subscription fails to open, `ready` reports the error, so mark the rejection of `ended` as
-    // handled. Later failures are not marked, so that they do not go unnoticed.
+    // If subscribing fails, two promises reject: `ready` and the responder itself (`ended`). The caller sees
+    // the first, so suppress the unhandled rejection of the second. Later failures are not suppressed, so
+    // that they get noticed.
     const opening = Promise.resolve(requests);
     opening.catch(() => ended.catch(() => undefined));
     await opening;
@@ -119,8 +120,8 @@ async function replyToAll(
       await replier.send(topic, request, payload, { schema: replySchema });
     } catch (error) {
       onError(error, request);
-      // Send the error message only if the request itself failed validation. Other errors may contain details
-      // that the requester must not see.
+      // Tell the requester the real error only if its request failed schema validation. Other errors may
+      // contain details that it must not see, so it gets a generic text.
       const isCallers = !isChecked && error instanceof JangadaError && error.issues !== undefined;
       await fail(request, isCallers ? error.message : "the responder failed; its log has the cause");
     }

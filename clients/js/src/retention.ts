@@ -32,8 +32,8 @@ export interface RuleChangeOptions extends Cancellable {
 const RULE_CHANGE: OptionChecks<RuleChangeOptions> = { ...CANCELLABLE, dryRun: "true or false" };
 
 /**
- * The response timeout for listing and changing rules. It is long because the node scans all its files to
- * count what a rule keeps or removes.
+ * The response timeout for listing and changing retention rules. It is long because the node scans all its
+ * files to count the messages that a rule keeps or removes.
  */
 const SURVEY_MS_MAX = 120_000;
 

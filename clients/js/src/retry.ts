@@ -10,8 +10,8 @@ export interface RetryPolicy {
    */
   readonly waitMs: (failure: JangadaError, attempt: number) => number | undefined;
   /**
-   * Returns the error to throw if the `last` attempt certainly had no effect, but an `earlier` attempt may
-   * have succeeded.
+   * Builds the error to throw when retrying ends with an unknown outcome. `last` is the error of the final
+   * attempt, which had no effect. `earlier` is the error of an attempt that may have succeeded.
    */
   readonly unknownOutcome?: (last: JangadaError, earlier: JangadaError) => JangadaError;
 }

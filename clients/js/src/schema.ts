@@ -38,9 +38,9 @@ export type Written<Of, Otherwise> = [Of] extends [Schema] ? InputOf<Of> : Other
 export type Read<Message, Of> = [Of] extends [Schema] ? Checked<Message, OutputOf<Of>> : Message;
 
 /**
- * A deeply read-only version of a schema's input type, used as the return type of callbacks. TypeScript
- * infers a callback before the schema argument that follows it, so a literal such as "on" keeps its type only
- * in a `const` type parameter, whose arrays are read-only.
+ * A deeply read-only version of `Input`, for the return value of a callback that a schema validates. Such
+ * callbacks use a `const` type parameter, so that TypeScript does not widen "on" to `string` before it sees
+ * the schema. `const` also makes arrays read-only, which this type must accept.
  */
 export type Returned<Input> = Input extends string | number | boolean | Date
   ? Input
@@ -152,15 +152,15 @@ export async function checked<Message extends { text(): string; id?: string; top
 interface Checking<Message> extends AnySchema, InvalidOptions, Cancellable {
   readonly signalOf?: (message: Message) => AbortSignal;
   /**
-   * Whether an abort during validation throws. Set for finite results such as history, which would otherwise
-   * end as if they were complete.
+   * Whether to throw if `signal` is aborted while a message is being validated, instead of skipping that
+   * message. Set when reading history, where a result that was cut short would look complete.
    */
   readonly throwsOnAbort?: boolean;
 }
 
 /**
- * Yields the messages that pass schema validation. Each invalid message is passed to `setAside` and then to
- * `onInvalid`.
+ * Yields the messages that pass schema validation. For each invalid one, first awaits `setAside`, which can
+ * dead-letter a job for example, and then calls `options.onInvalid`.
  */
 export function onlyValid<Message extends TopicMessage>(
   messages: AsyncGenerator<Message, void, void>,
@@ -175,8 +175,8 @@ export function onlyValid<Message extends TopicMessage>(
         await checked(message, { schema, signal: options.signalOf?.(message) ?? options.signal });
       } catch (error) {
         if (options.throwsOnAbort) options.signal?.throwIfAborted();
-        // Any error other than `invalid_payload` is the signal's abort reason. Skip the message, and let the
-        // source generator handle the abort.
+        // Any error other than `invalid_payload` means that validation was aborted. Skip the message, and
+        // leave it to the `messages` generator to react to the abort.
         if (!(error instanceof JangadaError && error.code === "invalid_payload")) continue;
         await setAside?.(error, message);
         onInvalid(error, message);

@@ -14,8 +14,9 @@ export interface SeriesOptions extends RangeOptions, Cancellable {
    */
   readonly field?: string | undefined;
   /**
-   * How to interpret the values. `counter` adds `increase` to each point. `state` treats each value as valid
-   * until the next one, and adds `integral`.
+   * What the topic's numbers represent. A `reading` is a plain measurement. A `counter` is a running total,
+   * and each result point reports its `increase`. A `state` lasts until the next value, and each point
+   * reports its `integral` over time.
    */
   readonly kind?: "reading" | "counter" | "state" | undefined;
   /**
@@ -29,9 +30,15 @@ export interface SeriesOptions extends RangeOptions, Cancellable {
   readonly time?: string | undefined;
   /** Conditions such as `"temperature < 80"`. Only messages that meet all conditions are included. */
   readonly where?: string | readonly string[] | undefined;
-  /** The maximum time for which a value stays valid, such as `"1h"`. Applies only to the kind `state`. */
+  /**
+   * With `kind: "state"`, each value is assumed to last until the next message. This limits how long it may
+   * last, such as `"1h"`.
+   */
   readonly hold?: string | undefined;
-  /** Whether to add `sum` to each point. Applies only to plain readings. */
+  /**
+   * Whether each point of the time series also reports the `sum` of its values. Applies only to
+   * `kind: "reading"`.
+   */
   readonly sum?: boolean | undefined;
   /** Whether to include messages that have expired but are still stored. */
   readonly expired?: boolean | undefined;
@@ -57,8 +64,8 @@ type Ask = (request: Request) => Promise<unknown>;
 const SERIES_MS_MAX = 300_000;
 
 /**
- * Returns the query parameters that older nodes ignore. A response from an older node can be recognized by
- * its missing `kind` field.
+ * Picks out the time series options that older nodes silently ignore. Such a node can be recognized because
+ * its response has no `kind` field.
  */
 function newerOf({ kind, zone, time, where, hold, sum, expired }: SeriesListOptions): Query {
   return { kind, zone, time, where, hold, sum, expired };

@@ -15,9 +15,15 @@ import { TabElection } from "./tab-election.js";
 import { isAtOrBefore, type Mark, Tail } from "./tail.js";
 
 type TabMessage =
-  /** Sent by a tab that has just joined, to request the leader tab's buffered items. */
+  /**
+   * Sent by a browser tab that starts using a shared stream. It asks the tab that holds the connection for
+   * the stream's recent events.
+   */
   | { readonly kind: "hello" }
-  /** The leader tab's buffered items and connection state, sent in response to `hello`. */
+  /**
+   * The reply to a new browser tab's `hello`. The tab that holds the shared connection sends its recent
+   * events and the connection's state.
+   */
   | {
       readonly kind: "content";
       readonly begins: Mark;
@@ -28,12 +34,15 @@ type TabMessage =
   | { readonly kind: "item"; readonly after: Mark; readonly item: StreamItem }
   | { readonly kind: "state"; readonly state: ConnectionState }
   /**
-   * The leader tab's heartbeat, sent at least every 15 s. It confirms that there is no item between `after`
-   * and `upTo`.
+   * A heartbeat from the browser tab that holds the shared connection, sent at least every 15 s. It confirms
+   * that the stream has no events between the event ids `after` and `upTo`.
    */
   | { readonly kind: "idle"; readonly after: Mark; readonly upTo: Mark };
 
-/** Reads the stream from a node; with `retained`, matching retained messages come first. */
+/**
+ * Opens a subscription's connection to a node, and yields its events from `cursor` on. If `retained` is set,
+ * the retained messages of the subscribed topics come first.
+ */
 export type ReadFrom = (
   cursor: Cursor,
   signal: AbortSignal,
@@ -47,31 +56,40 @@ export interface TabPorts {
   readonly channel: (name: string, receive: (message: unknown) => void) => Channel;
 }
 
-/** How long a subscriber waits for the leader tab's buffered items before opening its own connection. */
+/**
+ * How long a browser tab waits for another tab to send it the recent events of their shared stream. After
+ * this time, it connects to a node itself.
+ */
 const HELLO_MS_MAX = 1_000;
-/** How long the leader tab may be silent before it is considered frozen and another tab takes over. */
+/**
+ * If the browser tab that holds the shared connection sends nothing for this long, it is considered frozen,
+ * and another tab takes over.
+ */
 const SILENCE_MS_MAX = 40_000;
 const SILENCE_CHECK_MS = 5_000;
 
-/** The state of one subscriber to the shared stream in this tab. */
+/** One subscription in this browser tab that reads from a stream shared by all tabs. */
 interface Reader {
   /**
-   * The reader's position in the stream. A `live` cursor is replaced once the reader receives an item or
-   * starts reading the shared buffer.
+   * Where this subscriber continues reading. An initial "live" (new messages only) is replaced by an event id
+   * once the subscriber receives an event or starts reading the buffer of shared events.
    */
   cursor: Cursor;
   /**
-   * Whether the reader still needs its retained messages. They are not shared, so each reader fetches them
-   * over its own connection.
+   * Whether this subscriber has yet to receive the retained messages that it asked for. Browser tabs do not
+   * share those, so it fetches them over its own connection.
    */
   retained: boolean;
   reads: "nothing yet" | "tail" | "node";
-  /** The non-retryable error to throw to this reader, if the stream has failed. */
+  /**
+   * Set when the connection shared between tabs has failed with a non-retryable error. This subscriber's
+   * iterator then throws it.
+   */
   refusal?: unknown;
   readonly onConnection: (state: ConnectionState) => void;
   /**
-   * Called with the cursor at which a `live` reader starts, so that the caller can resume on another stream
-   * even before the first message.
+   * Reports the event id at which a subscription to new messages actually starts. The caller can then
+   * resubscribe without loss, even if no message has arrived yet.
    */
   readonly onStart: ((place: Cursor) => void) | undefined;
 }
@@ -88,12 +106,16 @@ export class SharedStream {
   #tail: Tail | undefined;
   #state: ConnectionState | undefined;
   #heardAtMs = performance.now();
-  /** This tab's participation in the leader election. It is set once the tab has requested the lock. */
+  /**
+   * This browser tab's request for the Web Lock that decides which tab holds the shared connection. It is
+   * `undefined` until the tab has asked for the lock.
+   */
   #turn: Promise<void> | undefined;
 
   /**
-   * `name` identifies the stream across tabs. `onEnd` is called when the last reader has left or the stream
-   * has ended. After that, the stream accepts no new readers.
+   * Joins the stream that browser tabs share under `name`. `readFrom` opens a connection when this tab needs
+   * one. `onEnd` is called when this tab's last subscriber has left or the stream has ended, after which this
+   * object must not be used.
    */
   constructor(name: string, { locks, channel }: TabPorts, readFrom: ReadFrom, onEnd: () => void) {
     this.#readFrom = readFrom;
@@ -105,8 +127,8 @@ export class SharedStream {
   }
 
   /**
-   * Yields the stream's items from `cursor` on. Uses the shared buffer where possible, and a dedicated
-   * connection otherwise.
+   * Yields a subscription's events from `cursor` on. They come from the buffer of recent events that browser
+   * tabs share. If `cursor` is outside that buffer, a separate connection is used to catch up.
    */
   async *read(
     cursor: Cursor,
@@ -139,8 +161,8 @@ export class SharedStream {
   }
 
   /**
-   * Joins the leader election and waits until the shared buffer exists. If another tab is the leader, waits
-   * at most `HELLO_MS_MAX`.
+   * Offers this browser tab as the holder of the shared connection, then waits until its buffer of recent
+   * events has been initialized. If another tab holds the connection, stops waiting after `HELLO_MS_MAX`.
    */
   async #awaitTail(reader: Reader, signal: AbortSignal): Promise<void> {
     this.#turn ??= this.#election.take(this.#over.signal);
@@ -157,15 +179,15 @@ export class SharedStream {
   }
 
   /**
-   * Returns the index of the reader's next item in the shared buffer, or `undefined` if the reader must first
-   * catch up from a node.
+   * Returns the index of a subscriber's next event in the buffer of recent events that tabs share. Returns
+   * `undefined` if the subscriber must first catch up over its own connection.
    */
   #placeOf(reader: Reader): number | undefined {
     if (this.#tail === undefined || reader.retained) return undefined;
     if (reader.cursor === "live") {
       if (!this.#tail.isPresent) return undefined;
-      // Replace `live` with a concrete cursor, so that the reader can resume without loss if it later falls
-      // behind the buffer.
+      // Replace "live" (new messages only) with the id of the newest buffered event. If the subscriber later
+      // falls behind, it can resume from that id without losing messages.
       reader.cursor = cursorAt(this.#tail.ends);
       reader.onStart?.(reader.cursor);
     }
@@ -173,7 +195,10 @@ export class SharedStream {
     return this.#tail.placeAfter(mark) ?? (isFresh(reader.cursor) ? this.#tail.placeBefore(mark) : undefined);
   }
 
-  /** Yields items from a dedicated connection until the reader can switch to the shared buffer. */
+  /**
+   * Yields a subscriber's events from its own connection to a node. Stops once it has caught up with the
+   * events that browser tabs share.
+   */
   async *#readFromNode(reader: Reader, signal: AbortSignal): AsyncGenerator<StreamItem, void, void> {
     reader.reads = "node";
     for await (const item of this.#readFrom(reader.cursor, signal, reader.onConnection, reader.retained)) {
@@ -191,18 +216,20 @@ export class SharedStream {
   }
 
   /**
-   * Returns whether a reader that has read up to `id` can close its dedicated connection, because the shared
-   * buffer contains `id`. Also true if this tab has not requested the lock yet: the reader has received its
-   * retained messages, and requests the lock next.
+   * Returns whether a subscriber that has read up to event `id` can close its own connection and use the one
+   * that tabs share. It can if `id` is among the buffered shared events.
+   *
+   * Also returns true if this tab has not yet offered to hold the shared connection. The subscriber then
+   * connected only to fetch retained messages.
    */
   #canJoinAfter(id: Mark): boolean {
     return this.#turn === undefined || this.#tail?.placeAfter(id) !== undefined;
   }
 
   /**
-   * Tries to move an idle reader from its dedicated connection to the shared buffer, and returns whether it
-   * succeeded. The stream has no items between the reader's cursor and `upTo`, so the reader may join
-   * anywhere in that range.
+   * Tries to switch a subscriber from its own connection to the one that tabs share, and returns whether it
+   * did. Called when a heartbeat confirms that the subscriber has every event up to the id `upTo`. The switch
+   * happens only if it skips no event and repeats none.
    */
   #joinWhenIdle(reader: Reader, upTo: Mark): boolean {
     if (this.#turn === undefined) {
@@ -215,7 +242,10 @@ export class SharedStream {
     return true;
   }
 
-  /** Yields items from the shared buffer until the reader falls behind it or the stream fails. */
+  /**
+   * Yields the events that browser tabs share, starting at buffer index `from`. Ends if the shared stream
+   * fails, or if the subscriber is so slow that its next event has been evicted.
+   */
   async *#readFromTail(
     reader: Reader,
     from: number,
@@ -231,8 +261,9 @@ export class SharedStream {
   }
 
   /**
-   * Reads from a node on behalf of all tabs, while this tab is the leader. Starts at the end of the shared
-   * buffer, or at a local reader's cursor if there is no buffer yet.
+   * Reads the stream from a node and broadcasts it to all browser tabs. Runs in the tab that holds the Web
+   * Lock. It resumes after the newest buffered event or, if there is no buffer yet, at the cursor of one of
+   * this tab's subscribers.
    */
   async #lead(signal: AbortSignal): Promise<void> {
     for (const first of this.#readers) {
@@ -240,15 +271,16 @@ export class SharedStream {
         await this.#leadFrom(this.#tail === undefined ? first.cursor : cursorAt(this.#tail.ends), signal);
         return;
       } catch (refusal) {
-        // If there is no buffer yet, the request used only this reader's cursor, so fail only this reader.
+        // The shared connection failed permanently. If it never opened, the cause may be the cursor of the
+        // subscriber `first`, so fail only that one. Otherwise fail all subscribers in this tab.
         this.#refuse(refusal, this.#tail === undefined ? [first] : [...this.#readers]);
       }
     }
   }
 
   async #leadFrom(start: Cursor, signal: AbortSignal): Promise<void> {
-    // Track the position separately from the buffer, because a former leader tab that was frozen may still
-    // broadcast stale items.
+    // The id of the last event received on this connection. It is not taken from the buffer, because a frozen
+    // tab that held the connection before may wake up and broadcast stale events into it.
     let after = markOf(start);
     const items = this.#readFrom(start, signal, (state) => this.#broadcast({ kind: "state", state }));
     for await (const item of items) {
@@ -279,7 +311,7 @@ export class SharedStream {
     this.#changed.notify();
   }
 
-  /** Sends to all tabs, including this one. */
+  /** Sends a message to every browser tab that shares this stream, including this tab. */
   #broadcast(message: TabMessage): void {
     if (this.#over.signal.aborted) return;
     this.#channel.postMessage(message);
@@ -293,8 +325,9 @@ export class SharedStream {
         this.#sendTail();
         break;
       case "content":
-        // Also apply the connection state if the buffer exists but the state is unknown. An `item` message,
-        // which carries no state, may have arrived first and created the buffer.
+        // Adopt the connection state that the other tab reports, unless this tab is fully initialized. Having
+        // a buffer is not enough: a broadcast event may have created it, and events carry no connection
+        // state.
         if (message.state !== undefined && (this.#tail === undefined || this.#state === undefined))
           this.#show(message.state);
         if (this.#tail !== undefined) break;
@@ -316,14 +349,15 @@ export class SharedStream {
   #show(state: ConnectionState): void {
     this.#state = state;
     for (const { onConnection, reads } of this.#readers) {
-      // Report "open" only to readers of the shared buffer, because the others may still need to open their
-      // own connection.
+      // Report the shared connection's state to the subscribers that use it. Those that have not started
+      // reading hear only of a loss. "Open" could be premature, as they may still need their own connection.
       if (reads === "tail" || (reads === "nothing yet" && state.state === "lost")) onConnection(state);
     }
   }
 
   /**
-   * Broadcasts the buffered items if this tab is the leader, so that new tabs can initialize their buffers.
+   * Sends the stream's recent events to the other browser tabs, so that new tabs can fill their buffers. Does
+   * nothing unless this tab holds the shared connection.
    */
   #sendTail(): void {
     if (!this.#election.isLeader || this.#tail === undefined) return;
@@ -349,8 +383,9 @@ export class SharedStream {
 }
 
 /**
- * Returns whether the cursor was just obtained from a node. A reader with a fresh cursor needs no dedicated
- * connection: it may join the shared buffer even if the buffer's last item is older than the cursor.
+ * Returns whether a node has only just supplied the cursor's event id. Such an id may be newer than any event
+ * that the browser tabs have buffered. The subscriber can still use their shared connection, by skipping
+ * events up to that id.
  */
 function isFresh(cursor: Cursor): boolean {
   return typeof cursor === "object" && cursor.isFresh === true;

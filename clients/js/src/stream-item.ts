@@ -8,46 +8,53 @@ import type * as Wire from "./wire.js";
  */
 export interface Gap extends Wire.Gap {
   /**
-   * Whether the topic has no messages after the gap, so that its end marker may have been removed too. Set
-   * only with `until: "end"`.
+   * Whether retention has removed all of the topic's remaining messages. Set only for a subscription with
+   * `until: "end"`, because the final message that it waits for may have been among them.
    */
   readonly nothingLeft?: boolean;
 }
 
 /**
- * A message or control event in a stream. `id`, if present, is the reader's cursor after the item. Items are
- * plain data, so they can be posted to other tabs.
+ * One event of a subscription: a message, or a notice such as a heartbeat. `id`, if present, is the event id
+ * from which to resume after it. Events are plain data, so they can be posted to other browser tabs.
  */
 export type StreamItem =
-  /** A connection has opened, and the stream starts after `id`. */
+  /** The SSE connection has opened. It will deliver the messages that follow the event id `id`. */
   | { readonly kind: "open"; readonly id: string | undefined }
   | { readonly kind: "message"; readonly id: string | undefined; readonly record: MessageRecord }
   | { readonly kind: "gap"; readonly id: string | undefined; readonly gap: Gap }
   /**
-   * A heartbeat: everything up to the event id `upTo` has been sent, and the stream has been idle for several
-   * seconds.
+   * A heartbeat, which the node sends after several seconds without messages. It confirms that every message
+   * up to the event id `upTo` has been sent.
    */
   | { readonly kind: "idle"; readonly id?: undefined; readonly upTo: string }
   /**
-   * A cursor update without a message. It is yielded only on request, because these items are not shared
-   * between tabs.
+   * An SSE `id:` line without a message, which advances the point from which to resume. It is reported only
+   * if the request sets `tellsPlaces`, because browser tabs do not share these events.
    */
   | { readonly kind: "place"; readonly id: string }
   /**
-   * The node is closing the connection to check that the client is alive. `resuming` reconnects, and does not
-   * yield this item.
+   * The node is closing the connection, and expects the client to prove that it is alive by reconnecting. The
+   * reconnect logic consumes this event, so subscribers never see it.
    */
   | { readonly kind: "renewal"; readonly id?: undefined }
-  /** The final item: the stream's only topic was deleted, or the `until` condition was met. */
+  /**
+   * The last event of a subscription. "deleted" means that its one topic was deleted. "end" means that a
+   * subscription with `until: "end"` has reached the message published with `end`.
+   */
   | { readonly kind: "deleted" | "end"; readonly id?: undefined };
 
 /**
- * The event id suffix which means that the retained messages have yet to be delivered. Retained messages
- * published after that id arrive as normal stream messages instead, so none is delivered twice.
+ * A suffix for the event id from which a subscription resumes. It tells the node that the client still needs
+ * the retained messages. Those published after that id are sent only as ordinary messages, so none arrives
+ * twice.
  */
 export const RETAINED_PENDING = "~retained";
 
-/** Returns whether the item shows that all retained messages have been delivered. */
+/**
+ * Returns whether this event proves that the node has finished sending a subscription's initial retained
+ * messages. A heartbeat does, for example, and so does a message with an SSE id.
+ */
 export function endsRetained({ kind, id }: StreamItem): boolean {
   if (kind === "place") return !id.includes(RETAINED_PENDING);
   return kind === "idle" || (kind === "message" && id !== undefined);
@@ -67,7 +74,8 @@ export function positionIn(id: string): number {
 
 /**
  * Where a subscriber starts: at the next published message (`live`), at the oldest stored message
- * (`earliest`), or after an event id. `isFresh` means that the id was just obtained from a node.
+ * (`earliest`), or after an event id. `isFresh` marks an id that a node has only just supplied, as opposed to
+ * one saved earlier.
  */
 export type Cursor = "live" | "earliest" | { readonly after: string; readonly isFresh?: true };
 

@@ -1,6 +1,6 @@
 /**
- * The stream options for replay, presence and `until`, and the checks that detect older nodes that ignore
- * them.
+ * The subscription options that replay past messages, show the client as online, or stop at a final message.
+ * Also detects older nodes, which silently ignore these options.
  */
 import type { Query } from "./address.js";
 import { hasCode, JangadaError } from "./errors.js";
@@ -8,8 +8,8 @@ import type { Gap } from "./stream-item.js";
 
 export interface ReplayOptions {
   /**
-   * The number of most recent stored messages to start with, oldest first. An event id to start after takes
-   * precedence.
+   * Starts with this many of the most recent stored messages, delivered oldest first. Ignored if the call
+   * also gives an event id to start after.
    */
   readonly last?: number | undefined;
   /**
@@ -28,8 +28,8 @@ export interface PresenceOptions {
   /** Data to include in the presence message, up to 1 KiB. An object is sent as JSON. */
   readonly info?: string | object | undefined;
   /**
-   * How long the presence remains after its last connection closes: a number of seconds, or a duration such
-   * as `"2m"`. Defaults to 10 seconds.
+   * How long the client is still shown as online on its `presence` topic after its last connection closes. It
+   * is a number of seconds, or a duration such as `"2m"`. Defaults to 10 seconds.
    */
   readonly grace?: number | string | undefined;
 }
@@ -43,7 +43,8 @@ export interface StreamOptions extends ReplayOptions, PresenceOptions {
 }
 
 /**
- * The response header in which a node lists the stream parameters that it applied, out of those in `CHECKED`.
+ * The SSE response header in which a node confirms which of the parameters `last`, `since`, `presence` and
+ * `until` it applied. It lets the client detect an older node that ignores them.
  */
 export const APPLIED_HEADER = "jangada-applied";
 const CHECKED = ["last", "since", "presence", "until"] as const;
@@ -77,16 +78,17 @@ export function checkPresence({ presence, info, grace }: PresenceOptions): void 
 }
 
 /**
- * Returns the query parameters for the stream options. `last` and `since` are sent only on the first
- * connection, because a reconnect resumes from its cursor.
+ * Converts subscription options to query parameters. `last` and `since`, which replay past messages, are sent
+ * only on the first connection. A reconnect resumes from the last event id instead.
  */
 export function streamQuery(options: StreamOptions, isFirst: boolean): Query {
   return { ...(isFirst && replayQuery(options)), ...presenceFields(options), until: options.until };
 }
 
 /**
- * Throws `unsupported` if the node did not confirm a parameter of the query. An older node ignores unknown
- * parameters, so it would silently skip the replay, register no presence, or never end the stream.
+ * Throws `unsupported` if the node ignored a subscription parameter in `query`, such as `last` or `until`.
+ * Older nodes do so silently. `header` is the `jangada-applied` response header, which lists the parameters
+ * that took effect.
  */
 export function checkApplied(query: Query, header: string | null | undefined): void {
   const applied = header?.split(/, */) ?? [];
@@ -98,8 +100,9 @@ export const NO_LONGER_KEPT =
   "retention has removed the topic's messages, and its end may have been among them; waiting for new ones";
 
 /**
- * The default `onGap` handler. Warns if retention may have removed the end marker that the subscription is
- * waiting for. It does not throw, because a reused topic may receive new messages at any moment.
+ * Warns that a subscription with `until: "end"` may wait forever, because retention may have removed its
+ * final message. This is the default `onGap` handler. It does not throw, because a reused topic may still
+ * receive new messages.
  */
 export function warnOfEndlessWait({ nothingLeft }: Gap): void {
   // biome-ignore lint/suspicious/noConsole: a loop without `onGap` would otherwise wait in silence.

@@ -1,6 +1,6 @@
 /**
- * Chooses how a subscription connects: with a ticket, a cookie or other credentials, and over a dedicated
- * connection or one shared between tabs.
+ * Sets up a subscription's connection. Chooses how to authenticate: with a ticket (a signed URL), a cookie, a
+ * token or a password. Also decides whether browser tabs share the connection.
  */
 import { followWithCookie } from "./cookie-stream.js";
 import { type Credentials, type Token, usesCookie } from "./credentials.js";
@@ -24,7 +24,10 @@ import type { LoopOptions } from "./subscription.js";
 import { streamName, type Tabs, tabs } from "./tabs.js";
 import { type TicketSource, ticketCredentials } from "./tickets.js";
 
-/** What to subscribe to: one or more topics or filters, or the topics of a ticket. */
+/**
+ * What to subscribe to: one or more topics or filters, or a ticket, which is a signed URL that names its own
+ * topics.
+ */
 export type Subscribed = string | readonly string[] | { readonly ticket: TicketSource };
 
 export interface SubscribeOptions extends StreamOptions, LoopOptions {
@@ -47,8 +50,8 @@ export interface SubscribeOptions extends StreamOptions, LoopOptions {
   /** A token to use for this subscription instead of the client's credentials. */
   readonly token?: Token;
   /**
-   * Called when retention removed messages before they could be read. The call happens at the gap's position
-   * in the message order.
+   * Called when retention has removed messages before this subscription could read them. The call comes after
+   * the messages that precede the gap, and before those that follow it.
    */
   readonly onGap?: (gap: Gap) => void;
 }
@@ -80,8 +83,9 @@ export class Subscriber {
   };
 
   /**
-   * `hasAddresses` is false if the client was created without node URLs. A ticket subscription then connects
-   * to the node in the ticket's URL.
+   * Prepares one subscription, without connecting yet. `client.hasAddresses` is false if the client was
+   * created without node URLs. A subscription with a ticket (a signed URL) then connects to the node in that
+   * URL.
    */
   constructor(
     client: { readonly nodes: Nodes; readonly credentials: Credentials; readonly hasAddresses: boolean },
@@ -97,8 +101,8 @@ export class Subscriber {
       this.#nodes = hasAddresses ? nodes : new Nodes([nodes.current]);
       this.#filters = [];
       const onNode = (node: URL): void => {
-        // Mutate the URL in place, because the request that is waiting for this ticket already has a
-        // reference to it.
+        // Connect to the node named in the newly fetched ticket. Modify the URL object instead of replacing
+        // it, because the request that is waiting for the ticket already holds that object.
         if (!hasAddresses) this.#nodes.current.href = node.href;
       };
       const isOutdated = (): boolean => !hasAddresses && this.#failuresInRow >= TICKET_FAILURES_MAX;
@@ -109,9 +113,9 @@ export class Subscriber {
     this.#nodes = nodes;
     this.#filters = [subscribed].flat();
     this.#credentials = token === undefined ? credentials : { token, withCredentials, fetch };
-    // Share between tabs only with a cookie or a fixed token, because the identity is part of the Web Lock's
-    // name. A token function may return another user's token next time, and a password must not appear in a
-    // lock name.
+    // Browser tabs share a connection under a Web Lock whose name identifies the user. That works only with a
+    // cookie or a fixed token. A token function may return another user's token next time, and a password
+    // must not appear in a lock name.
     const isNamed = usesCookie(this.#credentials) || typeof this.#credentials.token === "string";
     this.#tabs = isShared && isNamed && until === undefined ? tabs : undefined;
   }
@@ -124,18 +128,19 @@ export class Subscriber {
       this.#read(cursor, { retained, signal: this.#signal, more }, this.#onConnection);
     if (!wantsReplay) return yield* read(cursorOf(from));
     if (this.#tabs === undefined) return yield* read("live", { last, since });
-    // A shared stream needs a cursor, so first resolve `last` and `since` to one with a short-lived
-    // connection.
+    // A stream shared between tabs cannot take the `last` and `since` options. Open a short-lived connection
+    // to convert them to the event id at which to start.
     const start = await this.#place({ retained: false, more: { last, since } });
     if (typeof start !== "object") return;
-    // Mark the cursor so that a retained message within the replayed range is delivered only once, in stream
-    // order.
+    // A retained message may also be among the past messages being replayed. The suffix on the event id makes
+    // the node send it only once, as part of the replay.
     yield* read(retained ? { after: start.after + RETAINED_PENDING } : start);
   }
 
   presences(): AsyncGenerator<readonly Presence[], void, void> {
-    // With a ticket, send the presence options on the snapshot connection too. Every connection of a ticket
-    // registers its presence, and the first one sets `info`.
+    // A ticket (a signed URL) can announce its client as online on every connection, and the first connection
+    // sets the announced `info`. So send these options even on the brief first connection, which only reads
+    // who is online.
     const more = this.#credentials.isTicket ? presenceFields(this.#options) : {};
     return presenceLists(
       {
@@ -149,8 +154,8 @@ export class Subscriber {
   }
 
   /**
-   * Opens a temporary stream, reads its retained messages if requested, and returns the cursor that follows
-   * them. Returns `undefined` if aborted.
+   * Connects briefly to learn the event id at which a subscription with the options `asked` would start. Any
+   * retained messages that it asks for are passed to `onRetained` first. Returns `undefined` if aborted.
    */
   async #place(
     asked: Pick<StreamRequest, "retained" | "more">,

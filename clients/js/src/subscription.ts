@@ -45,12 +45,15 @@ class Loop<Item> {
   readonly #options: LoopOptions;
   readonly #lifetime: Lifetime;
   /**
-   * Whether the subscription was created after the client started closing. That is a usage error and throws
-   * `client_closed`, whereas an earlier subscription just ends.
+   * Whether the subscription was created after the client's `close()` was called. Such a subscription throws
+   * `client_closed`. One created before `close()` ends without an error.
    */
   readonly #isTooLate: boolean;
   readonly #over = new AbortController();
-  /** The results of `next()` that `open` has prefetched and the caller has not consumed yet. */
+  /**
+   * Results that were read ahead to make the subscription's generator connect. `next()` returns these before
+   * it reads any more.
+   */
   readonly #ahead: Step<Item>[] = [];
   #items: AsyncGenerator<Item, void, void> | undefined;
   #last: Step<Item> | undefined;
@@ -71,8 +74,8 @@ class Loop<Item> {
   }
 
   /**
-   * Waits until the subscription is connected. A generator runs only while it is being read, so this
-   * prefetches up to `steps` items.
+   * Waits until the subscription is connected. Its generator connects only while it is being read, so this
+   * calls `next()` up to `steps` times and saves the results for the caller.
    */
   async open(steps: number): Promise<void> {
     const { timeoutMs = Number.POSITIVE_INFINITY } = this.#options;
@@ -83,7 +86,8 @@ class Loop<Item> {
       if (timeoutMs < 2 ** 31) timer = setTimeout(() => reject(this.#giveUp()), timeoutMs);
     });
     try {
-      // If the caller is already iterating, the generator is running, so wait without prefetching.
+      // If the application has already called `next()`, that call is opening the connection. Just wait for
+      // it, instead of reading ahead.
       if (this.#last !== undefined && !this.#isOpen) return void (await Promise.race([opened, this.#last]));
       for (let left = steps; left > 0 && !this.#isOpen; left -= 1) {
         const step = this.#step();
@@ -163,14 +167,16 @@ function asObservable<Item>(items: Subscription<Item>): object {
     feed(observer).catch((failure: unknown) => observer.error(failure));
     return { unsubscribe: () => void items.close().catch(ignore) };
   };
-  // Define both keys, because a polyfill may add `Symbol.observable` after RxJS has chosen the string key.
+  // RxJS looks for an Observable under `Symbol.observable`, or under "@@observable" if that symbol did not
+  // exist when it loaded. Define both, because a polyfill may have added the symbol since.
   const keys = ["@@observable", Reflect.get(Symbol, "observable") ?? []].flat();
   return Object.fromEntries(keys.map((key) => [key, () => ({ subscribe })]));
 }
 
 /**
- * Creates a subscription that lazily reads from `source`. `source` must not throw before its first `next()`,
- * and must report an open connection within its first `steps` items.
+ * Wraps the generator function `source` in a subscription that starts when first awaited or iterated.
+ * Awaiting it reads up to `steps` items ahead, by which time `source` must have reported that it is
+ * connected. `source` may throw only from `next()`, not when it is called.
  */
 export function subscription<Item>(
   source: Source<Item>,

@@ -13,8 +13,8 @@ export class TabElection {
   #queue = new AbortController();
 
   /**
-   * `work` runs while this tab holds the lock called `name`. It must stop when its signal is aborted, and
-   * must not throw.
+   * Prepares an election among browser tabs, decided by the Web Lock `name`. The winning tab runs `work`,
+   * which must stop when its signal is aborted and must not throw.
    */
   constructor(locks: Locks, name: string, work: (signal: AbortSignal) => Promise<void>) {
     this.#locks = locks;
@@ -22,14 +22,15 @@ export class TabElection {
     this.#work = work;
   }
 
-  /** Whether this tab holds the lock. */
+  /** Whether this browser tab holds the Web Lock, which makes it the elected leader of the site's tabs. */
   get isLeader(): boolean {
     return this.#isLeader;
   }
 
   /**
-   * Queues for the lock and runs `work` while holding it. Queues again if the lock is stolen, until the work
-   * completes or `signal` is aborted.
+   * Waits until this browser tab gets the Web Lock, then runs the `work` function given to the constructor.
+   * If another tab steals the lock, waits for it again. Resolves when `work` has completed or `signal` is
+   * aborted.
    */
   async take(signal: AbortSignal): Promise<void> {
     let isDone = false;
@@ -48,7 +49,8 @@ export class TabElection {
         await this.#work(turn.signal);
         isDone = !turn.signal.aborted;
       };
-      // The request rejects when it is aborted, and when another tab steals the lock.
+      // Ignore a rejected Web Lock request. That is expected when this tab stops waiting, and when another
+      // tab steals the lock.
       await this.#locks.request(this.#name, how, work).catch(() => undefined);
       signal.removeEventListener("abort", end);
       turn.abort();
@@ -58,7 +60,9 @@ export class TabElection {
     }
   }
 
-  /** Steals the lock from its holder. */
+  /**
+   * Makes this browser tab the leader by stealing the Web Lock. Used when the tab that holds it seems frozen.
+   */
   takeOver(): void {
     this.#stealsNext = true;
     this.#queue.abort();

@@ -16,8 +16,8 @@ export function streamName(
   filters: readonly string[],
   { presence, info, grace }: PresenceOptions = {},
 ): string {
-  // Include the presence options in the name, because the leader tab's connection registers the presence for
-  // all tabs.
+  // Tabs may share a stream only if they also agree on the options that show the user as online, because the
+  // one shared connection does that for all of them.
   const held = (presence ?? info ?? grace) === undefined ? [] : [presence, info, grace];
   return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held]);
 }

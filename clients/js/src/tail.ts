@@ -1,16 +1,23 @@
 /**
- * A bounded buffer of a stream's newest items. Each reader has its own index into it. A reader that falls
- * behind the buffer reads from a node instead, so a slow reader never blocks the others.
+ * A bounded buffer of the newest events of a stream that browser tabs share. Each subscriber reads it at its
+ * own pace. One whose next event has been evicted fetches it from a node, so a slow subscriber never blocks
+ * the others.
  */
 
 import { Condition } from "./condition.js";
 import { positionIn, type StreamItem } from "./stream-item.js";
 
-/** The buffer's limits: the number of items, and the total length of their payloads. */
+/**
+ * How many recent events of a shared stream each browser tab buffers. `CHARACTERS_MAX` limits the total
+ * length of their payloads.
+ */
 const ITEMS_MAX = 1_000;
 const CHARACTERS_MAX = 1_000_000;
 
-/** A point in a stream: an event id, `earliest` for the start, or `live` if the node gave no id. */
+/**
+ * A position in a subscription's stream, normally an SSE event id. It is "earliest" before the first stored
+ * message, and "live" for the current end if the node has not sent its id.
+ */
 export type Mark = string;
 
 export class Tail {
@@ -20,7 +27,10 @@ export class Tail {
   #characters = 0;
   #begins: Mark;
   #ends: Mark;
-  /** The event id up to which the stream is known to have no items beyond the buffered ones. */
+  /**
+   * The buffer is known to be up to date as of this event id. Heartbeats advance it past the newest buffered
+   * event, by confirming that no others followed.
+   */
   #quietUpTo: Mark;
   #isPresent: boolean;
   readonly #changed = new Condition();
@@ -34,12 +44,18 @@ export class Tail {
     for (const item of items) this.append(this.#ends, item);
   }
 
-  /** The event id at the end of the buffer, from which the stream resumes. */
+  /**
+   * The id of the newest event added to the buffer. A browser tab that takes over the shared connection
+   * resumes from it.
+   */
   get ends(): Mark {
     return this.#ends;
   }
 
-  /** Whether the buffer has caught up with the live stream. */
+  /**
+   * Whether this buffer is receiving messages as they are published, as opposed to still replaying older
+   * ones.
+   */
   get isPresent(): boolean {
     return this.#isPresent;
   }
@@ -49,7 +65,7 @@ export class Tail {
     return this.#first + this.#items.length;
   }
 
-  /** The stream position just before the first buffered item. */
+  /** The event id that immediately precedes the oldest event in the buffer. */
   get begins(): Mark {
     return this.#begins;
   }
@@ -59,8 +75,8 @@ export class Tail {
   }
 
   /**
-   * Returns the index of the item that follows the stream position `mark`, or `undefined` if `mark` is not in
-   * the buffer.
+   * Returns the buffer index at which to continue reading after the event id `mark`, or `undefined` if the
+   * buffer does not cover that id.
    */
   placeAfter(mark: Mark): number | undefined {
     const index = this.#items.findLastIndex(({ id }) => id === mark);
@@ -69,16 +85,18 @@ export class Tail {
   }
 
   /**
-   * Returns the index of the first buffered item if the buffer starts at or before `mark`, and `undefined`
-   * otherwise. The caller must skip the items up to `mark`.
+   * Finds where to start reading for an event id (`mark`) that need not match any buffered event. Returns the
+   * index of the oldest buffered event, so the caller must skip those up to `mark`. Returns `undefined` if
+   * the buffer does not reach back to `mark`.
    */
   placeBefore(mark: Mark): number | undefined {
     return isAtOrBefore(this.#begins, mark) ? this.#first : undefined;
   }
 
   /**
-   * Appends the item that follows the stream position `mark`, unless it is a duplicate. If `mark` is not the
-   * end of the buffer, items were missed, so the buffer is reset and all readers' indexes become invalid.
+   * Adds an event to the buffer, unless it is already there. `mark` is the id of the event before it in the
+   * stream. If that is not the newest buffered event, some were missed. The buffer is then emptied first,
+   * which invalidates its readers' indexes.
    */
   append(mark: Mark, item: StreamItem): void {
     if (item.id !== undefined && this.placeAfter(item.id) !== undefined) return;
@@ -91,7 +109,10 @@ export class Tail {
     this.#changed.notify();
   }
 
-  /** Records a heartbeat: the stream has no items between `mark` and the newest event id, `upTo`. */
+  /**
+   * Records a heartbeat, which says that no event followed the event id `mark`, up to the node's newest id
+   * `upTo`. If `mark` is the newest buffered event, this proves that the buffer is up to date.
+   */
   recordIdle(mark: Mark, upTo: Mark): void {
     if (mark !== this.#ends) return;
     this.#isPresent = true;
@@ -103,16 +124,16 @@ export class Tail {
   }
 
   /**
-   * Returns whether the stream is known to have no items between the end of the buffer and `mark`. `live`
-   * stands for the newest position.
+   * Returns whether this buffer is known to be up to date as of the event id `mark`. For "live", returns
+   * whether it has caught up with newly published messages.
    */
   isQuietAfter(mark: Mark): boolean {
     return mark === "live" ? this.#isPresent : positionIn(mark) <= positionIn(this.#quietUpTo);
   }
 
   /**
-   * Waits for the item at index `place`. Returns `undefined` if the item was evicted, `signal` is aborted or
-   * the buffer is closed.
+   * Returns the buffered event at index `place`, waiting for it if it has not arrived yet. Returns
+   * `undefined` if it has been evicted, `signal` is aborted, or the buffer is closed before it arrives.
    */
   async at(place: number, signal: AbortSignal): Promise<StreamItem | undefined> {
     while (place === this.end && !signal.aborted && !this.#isClosed) await this.#changed.wait(signal);
@@ -126,7 +147,8 @@ export class Tail {
   }
 
   #restart(begins: Mark): void {
-    // Skip one index, so that readers waiting at the end of the old buffer are invalidated too.
+    // Events were missed, so every subscriber's index into this buffer must become invalid. Add 1, because an
+    // up-to-date subscriber is waiting for the index `end`.
     this.#first = this.end + 1;
     this.#items = [];
     this.#characters = 0;
@@ -143,8 +165,9 @@ export class Tail {
 }
 
 /**
- * Returns whether event id `one` is at or before `other`. Returns false if the ids differ in anything but
- * their position, because ids from before and after a restore are not comparable.
+ * Returns whether event id `one` is at or before `other`, by comparing their leading sequence numbers.
+ * Returns false if the rest of the ids differs, because ids from before and after a restore from backup are
+ * not comparable.
  */
 export function isAtOrBefore(one: Mark, other: Mark): boolean {
   const restOf = (mark: Mark): string => mark.replace(/^\d+/, "");

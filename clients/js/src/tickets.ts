@@ -29,8 +29,9 @@ export const TICKET_OPTIONS: OptionChecks<TicketOptions> = {
 type Given = Pick<Ticket, "url"> | string;
 
 /**
- * A ticket, its `url`, or a function that returns either. The function is called for the first connection,
- * and again whenever a node rejects the current ticket.
+ * Supplies the signed URL (ticket) that authorizes a subscription: a `Ticket`, its `url`, or a function that
+ * returns either. The function is called for the first connection, and again whenever a node rejects the
+ * current ticket.
  */
 export type TicketSource = Given | (() => Given | Promise<Given>);
 
@@ -78,8 +79,9 @@ export function parseTicket(ticket: Given): { readonly secret: string; readonly 
 }
 
 /**
- * Returns the credentials for one ticket subscription. They reuse a ticket across reconnects until a node
- * rejects it or `isOutdated` returns true.
+ * Returns credentials that authenticate a subscription with a ticket (a signed URL) from `source`. Reconnects
+ * reuse the ticket until a node rejects it or `isOutdated` returns true. `onNode` receives the node address
+ * in each new ticket.
  */
 export function ticketCredentials(
   source: TicketSource,

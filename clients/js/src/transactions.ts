@@ -1,7 +1,7 @@
 /**
- * Builds and sends transactions. Conditional and scheduled publishes are always sent as transactions. An
- * older node would silently ignore those options in a plain publish, but it lacks the transaction route, so
- * the call fails safely whichever node a load balancer picks.
+ * Builds and sends transactions. A publish with a precondition or a recurring schedule is also sent as one,
+ * to be safe with older nodes. They would silently ignore those options in a plain publish, but they reject a
+ * transaction because they lack its route.
  */
 import {
   DELAY_OPTIONS,
@@ -43,8 +43,9 @@ export interface Receipt extends Wire.Receipt {}
 
 export type Precondition =
   /**
-   * A version condition requires the topic's retained message to have that version. `null` requires that
-   * there is no retained message, and `"*"` that there is one.
+   * A condition that must hold for a transaction to commit. `{ topic, version }` requires the topic's
+   * retained message to have that version, where `null` means none and `"*"` means any. A `Receipt` requires
+   * that the worker still holds a job's lease.
    */
   Wire.VersionCondition | Wire.AbsenceCondition | Receipt;
 
@@ -117,8 +118,8 @@ export async function transactionRequest(
     );
   for (const [nth, message] of publish.entries()) {
     checkOptions<TransactionMessage & CallOptions>(`publish[${nth}]`, message, MESSAGE_FIELDS);
-    // Reject a per-message idempotency key, which would be ignored. It is harmless if the transaction has its
-    // own key or acknowledges a job, because the transaction then takes effect only once anyway.
+    // Only a whole transaction can have an idempotency key, so reject one on a single message. Tolerate it if
+    // the transaction cannot be repeated anyway, because it has its own key or acknowledges a job.
     if ((message as CallOptions).idempotencyKey && !options.idempotencyKey && done.length === 0)
       refuse(`publish[${nth}] has no option idempotencyKey: give it in the options of the transaction`);
   }
@@ -158,8 +159,9 @@ export function onlyResult({ published: [only] }: Committed): Published | Delaye
 }
 
 /**
- * Validates the version in a condition, or throws `invalid_request`. Rejects `undefined`, which
- * `message?.version` gives for a missing value, so that it cannot cause an unconditional write.
+ * Validates the version that a compare-and-swap expects, or throws `invalid_request`. `undefined` is
+ * rejected: `message?.version` gives it when there is no message, and it must not make the write
+ * unconditional.
  */
 export function checkedVersion(version: unknown): string | null {
   if (version === null || (typeof version === "string" && /^[!#-~]+$/.test(version))) return version;

@@ -39,7 +39,8 @@ export class Users {
    * user out. The first user joins `@admins` and permanently turns on access control.
    */
   async set(name: string, settings: UserSettings = {}, options: Cancellable = {}): Promise<User> {
-    // Track all requests of this call as one operation. Otherwise `close` could finish between two of them.
+    // Setting a user takes several requests. Register them as one operation, so that closing the client waits
+    // for all of them.
     return this.#lifetime.run(signalOf("users.set", options), (signal) =>
       this.#set(name, settings, { signal }),
     );
@@ -55,8 +56,8 @@ export class Users {
       user = await this.get(name, options);
     }
     const { password, groups: given = user.groups, ...others } = settings;
-    // Never remove the client's own user from `@admins`. The first user joins that group implicitly, and
-    // would otherwise lock itself out the next time the program runs.
+    // Keep the calling user in `@admins` even if `settings.groups` omits it. The first user joins that group
+    // automatically, so a setup script would otherwise lock itself out on its second run.
     const keepsAdmin = name === this.#own.user && user.groups.includes(ADMINS);
     const groups = [...new Set(keepsAdmin ? [...given, ADMINS] : given)].sort();
     const changes = {

@@ -181,8 +181,8 @@ async function compareAndSwapLoop<Value>(
     value: NonNullable<Value> | null,
     ifVersion: string | null,
   ): Promise<Write<Value>> => {
-    // Omit the expiry when clearing the value. A node treats an empty message with an expiry as a mistaken
-    // attempt to take a lock without a payload.
+    // Omit `expiresSeconds` when clearing the value, which publishes an empty retained message. Expiring
+    // values are used as locks, so a node treats an empty one as a lock whose payload was forgotten.
     const { expiresSeconds: _, ...lasting } = options;
     const given = value === null ? lasting : options;
     const message = { ...payloadOf(value), ...given, topic, retain: true, ifVersion };
@@ -199,7 +199,8 @@ async function compareAndSwapLoop<Value>(
   };
   let creation: Write<Value> | undefined;
   for (let losses = 0; ; losses += 1) {
-    // Skip the timer if there was no conflict, because timers in a background tab can fire a minute late.
+    // Back off before this compare-and-swap attempt if the topic has had recent conflicts. Otherwise set no
+    // timer at all, because even a 0 ms timer can fire a minute late in a background tab.
     const waitMs = Math.min(leftMs() / 2, backoff.waitMs(topic, losses));
     if (waitMs > 0) await pause(waitMs, signal);
     const startMs = performance.now();

@@ -15,9 +15,15 @@ import { PAGE_ROWS } from "./api.js";
 export const WHOLE_LIST_MS = 30_000;
 
 export interface Changes {
-  /** Runs a button's task, shows `done` or the error in the status line, and reloads the data. */
+  /**
+   * Runs a button's `task`, then reloads the table's data. The status line shows the text `done` on success,
+   * and the error otherwise.
+   */
   readonly act: (task: () => Promise<unknown>, done: string) => Promise<void>;
-  /** Shows `done` in the status line and reloads the data. Used by forms, which display their own errors. */
+  /**
+   * Shows the success text `done` in the status line, and reloads the table's data. Used by forms, which
+   * display their own errors.
+   */
   readonly notify: (done: string) => Promise<void>;
 }
 

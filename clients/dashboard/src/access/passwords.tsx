@@ -41,8 +41,8 @@ export function OtherPassword(): VNode {
 }
 
 /**
- * Reads the password chosen for another user from the form. `password` is `null` for a user who authenticates
- * only with tokens. Returns `undefined` if the node should generate the password.
+ * Returns the password that the administrator entered in the form for another user. Returns
+ * `{ password: null }` for the choice "tokens only", and `undefined` if the node should generate a password.
  */
 export function otherPassword(value: Values): { readonly password: string | null } | undefined {
   if (value("kind") === "generated") return undefined;

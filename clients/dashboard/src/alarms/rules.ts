@@ -97,7 +97,8 @@ function limitOf(condition: string | null, field: string): number | null {
 
 export interface Threshold {
   /**
-   * The legend text: the rule's name and conditions. It omits the field name, which the chart already shows.
+   * The text for this alarm threshold in the chart's legend: the alarm rule's name and conditions. It omits
+   * the payload field's name, which the chart already shows.
    */
   readonly label: string;
   readonly raisesAt: number;
@@ -105,8 +106,8 @@ export interface Threshold {
 }
 
 /**
- * Returns the alarm thresholds to draw on a chart. A counter chart has none, because its bars show increases
- * while rules compare the counter's absolute value.
+ * Returns the thresholds of the alarm rules that watch a chart's topic and field. A chart of a counter, such
+ * as an energy meter, gets none: it shows increases, while alarm rules compare the running total.
  */
 export function thresholdsOf(rules: readonly AlarmRule[], { topic, field, kind }: ChartSpec): Threshold[] {
   if (kind === "counter") return [];

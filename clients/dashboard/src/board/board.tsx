@@ -18,20 +18,22 @@ import { SUGGESTIONS_MAX, suggestionsOf } from "./suggestions.js";
 import { Tile } from "./tile.js";
 
 /**
- * The `history.state` of browser history entries whose URL lists the user's own pinned charts. After the user
- * presses Back, that list may be outdated, and this marker keeps it from being mistaken for a shared link.
+ * A `history.state` value which says that the dashboard itself wrote the user's pinned charts into the URL.
+ * After the user presses Back, the URL may list outdated charts. Without this value, it would be mistaken for
+ * a link that someone else shared.
  */
 const OWN = "own pins";
 
 /**
- * Returns whether the URL is a shared link that lists different pinned charts from the user's own. If it is
- * not, keeps the URL in sync with the user's pinned charts.
+ * Returns whether the user opened someone else's link: a URL that lists charts other than the user's `own`
+ * pinned charts. Otherwise, writes the user's pinned charts into the URL whenever they change.
  */
 function useIsShared(route: Route, own: readonly string[]): boolean {
   const isSame = JSON.stringify(route.pins) === JSON.stringify(own);
   const isShared = route.pins.length > 0 && !isSame && history.state !== OWN;
   useLayoutEffect(() => {
-    // Read the URL directly to detect a navigation in progress: it changes just before `route` does.
+    // Leave the URL alone while a navigation is in progress. `location.hash` changes just before the `route`
+    // prop does, so a difference between them reveals one.
     const now = routeOf(location.hash);
     if (isShared || hashOf(now.view, now) !== hashOf(route.view, route)) return;
     if (history.state !== OWN) history.replaceState(OWN, "");

@@ -54,8 +54,8 @@ export function Tile(props: TileProps): VNode {
 }
 
 /**
- * The topic state that a tile polls for its chart. `key` changes when the topic is deleted, which resets the
- * chart.
+ * The result of polling the topic of a chart on the home page. `key` counts the topic's deletions, so that
+ * the chart is reset after each one.
  */
 interface TileState {
   readonly newest: Stored | undefined;

@@ -35,9 +35,9 @@ export function writeSearch({ text, state }: Search): string {
 }
 
 /**
- * Encodes a client as the URL's `client` parameter. An MQTT client id is unique in the cluster. SSE and HTTP
- * ids are local to a node, so the protocol and node are appended, separated by newlines, which no id
- * contains.
+ * Returns the value of the URL parameter `client`, which selects a client in the dashboard. For MQTT it is
+ * just the client id, which is unique in the cluster. SSE and HTTP ids are unique only on one node, so their
+ * form is `ID\nPROTOCOL\nNODE`. No id contains a newline.
  */
 export function writeName({ id, edge, node }: ClientName): string {
   return edge === "mqtt" ? id : [id, edge, node].join("\n");

@@ -36,8 +36,9 @@ import {
 const REFUSED_ROWS = 10;
 
 /**
- * Loads the report on a client. If the id is unknown, also loads some refused clients, because the device may
- * be listed there under its IP address or a misspelt id.
+ * Loads the state and recent events of the client that the URL parameter `written` names. If the cluster does
+ * not know that client, also loads some clients whose connections were refused. The device may be among them,
+ * under its IP address or a misspelt id.
  */
 async function load(written: string): Promise<{ report: ClientReport; refused: readonly FoundClient[] }> {
   const report = await reportOn(parseClientName(written));

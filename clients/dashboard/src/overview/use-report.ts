@@ -26,8 +26,8 @@ function reportLoader(): () => Promise<Report> {
   let last: Report | null = null;
   return async () => {
     const before = last;
-    // Discard the cached history unless this request succeeds, because a failure may mean that the node
-    // restarted.
+    // Clear the cached statistics now, and restore them only if the request succeeds. A failure may mean that
+    // the node restarted.
     last = null;
     const known = before?.history.points ?? [];
     const report = await read<Report>(`overview?since=${known.at(-1)?.at ?? 0}`);
@@ -52,7 +52,8 @@ export function useReport(identity: Identity | null, hasHistory: boolean): Polle
   const mayAsk = identity !== null && mayMonitor(identity);
   const load = useMemo(
     () => (!mayAsk ? async () => null : hasHistory ? reportLoader() : () => readPresent()),
-    // Reload when the user changes, because the names in the report depend on the user's permissions.
+    // Reload the cluster overview when another user logs in, because the names that the node reveals in it
+    // depend on the user's permissions.
     [mayAsk, hasHistory, identity?.user],
   );
   const polled = usePolled<Report | null>(load, hasHistory ? 2_000 : 5_000);

@@ -96,8 +96,8 @@ async function removedBy(topic: string, own: Readonly<Record<string, number | nu
 }
 
 /**
- * Returns a `catch` handler for the retention preview. A node of an older release has no preview route, so
- * the handler assumes that all `messages` would be removed.
+ * Returns a `catch` handler for the request that asks how many messages a retention change would remove.
+ * Older nodes lack that route. The handler then assumes the worst and returns `messages`, the topic's total.
  */
 const orAll =
   (messages: number) =>
@@ -110,7 +110,7 @@ interface AmountProps {
   readonly label: string;
   readonly name: string;
   readonly value: number | undefined;
-  /** The factor by which `value` is divided for display, such as the milliseconds in an hour. */
+  /** The size of the displayed unit. For example, 3,600,000 shows a `value` in milliseconds as hours. */
   readonly unit: number;
 }
 

@@ -20,13 +20,13 @@ const inTurn = serialQueue();
 /** The timeout for a time series query, for which the node may have to read millions of messages. */
 const TIMEOUT_MS = 120_000;
 /**
- * The pause after a chart update: the update's duration multiplied by `times`, up to `msMax`. It limits the
- * load that charting a busy topic puts on the node.
+ * How long a chart waits between reloads: 10 times as long as the last reload took, but at most 10 s. This
+ * limits the load that charting a busy topic puts on the node.
  */
 const REST = { times: 10, msMax: 10_000 } as const;
 /**
- * The interval at which a chart reloads even without new messages, because a state's line extends over time
- * and retention removes old messages.
+ * How often a chart reloads even without new messages. The picture still changes: retention removes old
+ * messages, and the line of a lasting value such as on/off grows with time.
  */
 const RENEW_MS = 60_000;
 
@@ -43,8 +43,8 @@ interface ChartProps {
 
 export function Chart(props: ChartProps): VNode {
   const { subject, axis, opening } = props;
-  // Limit the range to this chart's default here too, because the chart registers with the shared axis only
-  // after its first render.
+  // Load no more than this chart's default time range (`opening`). The time axis shared by all charts applies
+  // the same limit, but learns of this chart only after its first render.
   const range = shorter(axis.range, opening ?? "all");
   return (
     <Charting

@@ -2,14 +2,14 @@
 import { ANALYSED_CHARACTERS_MAX, flattenJsonFields } from "../../../../common/fields.js";
 
 /**
- * The maximum size of the line diff's table (old lines times new lines). Above it, the whole differing region
- * is reported as replaced.
+ * Limits the work of comparing two payloads line by line. If the number of old lines times the number of new
+ * lines exceeds this, the whole differing region is shown as replaced.
  */
 const CELLS_MAX = 250_000;
 const PLAIN_DECIMAL = /^-?\d+(?:\.(\d+))?$/;
 /**
- * The maximum number of digits for which a double represents a decimal number precisely enough to subtract
- * it.
+ * The change between two numbers, such as "+0.3", is shown only if they have at most this many digits. A
+ * double cannot represent longer decimal numbers precisely.
  */
 const DIGITS_MAX = 15;
 

@@ -18,8 +18,8 @@ const PAGE_MESSAGES = 50;
 const POLL_MESSAGES = 100;
 const PAGE_BYTES = 512 * 1024;
 /**
- * The maximum length of the message list: `following` while it only shows new messages, and `paging` once the
- * user has loaded more pages.
+ * The maximum number of messages in the displayed list. `following` applies at first, and `paging` once the
+ * user has loaded another page.
  */
 const LINES = { following: 200, paging: 1_000 } as const;
 const HELD_BYTES_MAX = 32 * 1024 * 1024;
@@ -52,8 +52,8 @@ export interface MessageListState {
 }
 
 /**
- * Returns the leading lines that fit within `most` lines and the memory limit. Always keeps two, so that the
- * newest message can be compared with the previous one.
+ * Truncates a list of messages to `most` entries and `HELD_BYTES_MAX` of payload. Always keeps the first two,
+ * so that the newest message can be compared with the previous one.
  */
 function fitting(lines: readonly Line[], most: number): readonly Line[] {
   let bytes = 0;
@@ -75,7 +75,10 @@ export class MessageList {
   #linesMax: number = LINES.following;
   /** The event id up to which messages have been read, or `null` before the first poll. */
   #cursor: string | null = null;
-  /** The event id before which the next older page is read, or `null` if there are no older messages. */
+  /**
+   * The pagination cursor for loading older messages, or `null` if there are none. It is an event id, and the
+   * next page ends just before it.
+   */
   #before: string | null = null;
   #nextRetained: string | null = null;
   #state: MessageListState = {
@@ -88,8 +91,9 @@ export class MessageList {
   };
 
   /**
-   * `from` sets where the list starts: "" for the recent messages, `now`, `retained`, `earliest` or an event
-   * id.
+   * Creates a message list that fetches its pages with `read`. `from` sets where it starts: "" (recent
+   * messages), `now`, `retained`, `earliest` or an event id. `messageBytes` is the expected message size,
+   * from which the page length is chosen.
    */
   constructor(read: ReadPage, from: string, messageBytes = 0) {
     this.#read = read;
@@ -159,8 +163,8 @@ export class MessageList {
 
   async #follow(cursor: string): Promise<void> {
     const limit = this.#count(POLL_MESSAGES);
-    // Skip the page after the cursor while messages arrive faster than they can be read, because it would be
-    // discarded.
+    // Fetch the messages that follow the last one read. Skip this request while messages arrive faster than
+    // the list can read them, because the list then jumps to the newest messages anyway.
     const next = this.#state.isFlooded ? null : await this.#read("messages", { after: cursor, limit });
     if (next?.next === null) {
       this.#prepend(next, next.gap && "trimmed");
@@ -171,8 +175,8 @@ export class MessageList {
     const newest = await newestPage(this.#read, this.#count(POLL_MESSAGES));
     const isNew = ({ id }: Stored): boolean => positionOf(id) > positionOf(cursor);
     const fresh = newest.messages.filter(isNew);
-    // Find the first message after the cursor, to detect skipped messages. If the newest page reaches back to
-    // the cursor, it contains that message. Otherwise, ask the node.
+    // Find the oldest unread message, to tell whether jumping to the newest page skipped any. If that page
+    // overlaps what was already read, it contains that message. Otherwise, ask the node.
     const first =
       fresh.length < newest.asked
         ? fresh
@@ -192,8 +196,8 @@ export class MessageList {
 
   #prepend(page: Page, missing?: Line["missing"]): void {
     const end = page.next ?? page.position;
-    // Move the cursor only forward, unless the page reports a gap. A load balancer may have picked a node
-    // that lags behind the previous one.
+    // Do not move the read cursor backwards: a load balancer may have sent this request to a node that lags
+    // behind the previous one. The exception is a page that reports removed messages (`gap`).
     if (this.#cursor === null || positionOf(end) > positionOf(this.#cursor) || page.gap) this.#cursor = end;
     if (page.messages.length === 0) return;
     this.#measure(page.messages);
@@ -213,7 +217,8 @@ export class MessageList {
    */
   #append(older: readonly Line[]): void {
     this.#linesMax = LINES.paging;
-    // Remove the gap marker from the oldest line, because the older page fills that gap.
+    // The oldest row may be flagged as having messages missing before it. Clear that flag, because the page
+    // being appended supplies those messages.
     const held = this.#state.lines.map((line, at, { length }) =>
       at === length - 1 && older.length > 0 ? { message: line.message } : line,
     );
@@ -221,8 +226,8 @@ export class MessageList {
     const lines = fitting(all.toReversed(), LINES.paging).toReversed();
     const isCut = lines.length < all.length;
     if (isCut) this.#cursor = lines[0]?.message.id ?? this.#cursor;
-    // Also stop live updates during a flood of messages, which would push the older page out of the list
-    // before the user could read it.
+    // Setting `hasNewer` stops live updates. Set it also when messages arrive faster than they can be read.
+    // They would push the page just loaded out of the list before the user could read it.
     const hasNewer = this.#state.hasNewer || isCut || this.#state.isFlooded;
     this.#change({ lines, hasNewer, isFlooded: false });
   }

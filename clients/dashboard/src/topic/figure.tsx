@@ -27,7 +27,10 @@ interface FigureProps {
   readonly charted: ChartData | null;
   readonly span: Span;
   readonly nowMs: number;
-  /** The field's value in the newest message, as written in the payload. */
+  /**
+   * The value of the charted payload field in the topic's newest message, exactly as written, with that
+   * message's time.
+   */
   readonly current: CaptionValue | undefined;
   /** The placeholder text to show while the chart has no points. */
   readonly instead: string;
@@ -85,8 +88,8 @@ function drawnLines(
   return lines.map((line, nth) => {
     const { points } = line;
     const { time = 0, last = 0 } = points.findLast(({ count }) => count > 0) ?? points[0] ?? {};
-    // Use the newest message's timestamp only if it is not after the chart's last interval. A reading that
-    // carries its own timestamp may have been stored much later.
+    // Check whether the newest message was stored before the end of the chart's last interval. Only then does
+    // the caption use its time, because a reading with its own timestamp may have been stored much later.
     const isOfLastStep = current !== undefined && current.atMs < time + stepMs;
     const newest = isOfLastStep ? current : { text: current?.text ?? formatValue(last), atMs: time };
     const dueMs = overdueAtMs(points, isOfLastStep ? current.atMs : time + stepMs, isState);
@@ -108,8 +111,8 @@ function Drawn({
   current,
 }: FigureProps & { readonly charted: ChartData }): VNode {
   const shape = useMemo(() => lookOf(subject, charted), [charted]);
-  // `current` is deliberately not a dependency, because the loaded points may not include the newest message
-  // yet.
+  // Do not recompute the lines when only the newest message (`current`) changes, because the loaded chart
+  // data may not include that message yet.
   const lines = useMemo(() => drawnLines(charted, shape, span, current), [charted, span]);
   const { place, pointedMs } = usePlotOf(lines, shape, span, useThresholds(subject).drawn);
   const unit = unitOf(subject);
@@ -159,7 +162,10 @@ function Drawn({
 interface ValueProps {
   readonly reading: CaptionValue;
   readonly unit: string;
-  /** The time since the last value if the next one is overdue, and 0 otherwise. */
+  /**
+   * How long the topic has sent no value, shown as "silent for …". It is 0 unless the silence is unusually
+   * long for this topic.
+   */
   readonly silentMs: number;
   readonly isBrief?: boolean;
 }

@@ -52,7 +52,10 @@ export function useMessageList({ topic, from, isPaused, newestId, messageBytes }
 interface HistoryProps {
   readonly followed: Followed;
   readonly form: PayloadForm;
-  /** The current route. If it is given, each row shows its message's topic as a link. */
+  /**
+   * The dashboard's navigation state, from which links are built. If it is given, each message row links to
+   * its topic's page.
+   */
   readonly route?: Route;
 }
 

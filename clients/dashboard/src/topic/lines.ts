@@ -4,13 +4,13 @@ import type { Span } from "../ranges.js";
 import type { Point } from "./series.js";
 
 /**
- * The thresholds for breaking a chart line. A gap between points must exceed both the usual interval
- * multiplied by `times`, and the fraction `share` of the time axis.
+ * A chart line is interrupted where two points are far apart: more than 8 times the usual interval, and also
+ * more than 2% of the time axis.
  */
 const SILENCE = { times: 8, share: 0.02 } as const;
 /**
- * The thresholds for marking a value as overdue: the usual interval between messages multiplied by `times`,
- * and at least `msMin`. Estimating that interval requires `pausesMin` samples.
+ * A chart flags a topic as silent after 5 times its usual interval between messages, but no sooner than after
+ * a minute. At least 4 intervals must have been observed to estimate the usual one.
  */
 const OVERDUE = { times: 5, msMin: 60_000, pausesMin: 4 } as const;
 /** The fraction of its time interval that a bar covers. With several series, their bars divide this width. */
@@ -34,8 +34,9 @@ const usualOf = (pauses: readonly number[]): number =>
   pauses.toSorted((one, other) => one - other)[Math.floor(0.9 * pauses.length)] ?? 0;
 
 /**
- * Returns the time after which a topic that last reported at `lastMs` counts as overdue. A state is published
- * only when it changes, so it is also allowed twice its longest interval so far.
+ * Returns the time at which a chart flags a topic as silent if no message follows the one at `lastMs`. The
+ * allowed silence depends on the intervals between `points`. A value that is published only when it changes
+ * (`isState`) is allowed at least twice its longest interval so far.
  */
 export function overdueAtMs(points: readonly Point[], lastMs: number, isState: boolean): number {
   const own = points.filter(({ count }) => count > 0);
@@ -59,8 +60,8 @@ export function readingLine(points: readonly Point[], { sinceMs, endMs }: Span):
 }
 
 /**
- * Returns the vertices of a step line, in which each value lasts until the next and the last until `endMs`.
- * If an on/off value changes within one interval, each state is drawn for half of the interval.
+ * Returns the vertices of a step chart's line. Each value is drawn flat until the next one, and the final
+ * value until `endMs`. An interval in which a switch was both on and off is drawn half on and half off.
  */
 export function stateLine(points: readonly Point[], { stepMs, endMs }: Stretch): Vertex[] {
   const hasPulses = isSwitch(points);
@@ -78,8 +79,8 @@ export function stateLine(points: readonly Point[], { stepMs, endMs }: Stretch):
 }
 
 /**
- * Returns the start and end vertices of a counter's bars. The bars are offset by the series index `nth`, so
- * that the bars of all series stand side by side.
+ * Returns two vertices, the left and right edge, for each bar of one series in a bar chart. This is series
+ * number `nth` out of `lines`. Its bars are shifted so that those of all series stand side by side.
  */
 export function barLine(points: readonly Point[], { stepMs }: Stretch, nth: number, lines: number): Vertex[] {
   const widthMs = (BAR_WIDTH_RATIO * stepMs) / lines;

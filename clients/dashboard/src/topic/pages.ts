@@ -7,7 +7,10 @@ import type { Envelope, HistoryPage } from "../../../js/src/wire.js";
 export type Stored = Envelope;
 
 export interface Page extends HistoryPage {
-  /** The event id up to which the node searched for messages. */
+  /**
+   * The event id at which the node's search for this page ended. After the last page, polling for new
+   * messages continues from here.
+   */
   readonly position: string;
 }
 
@@ -37,8 +40,8 @@ export function countWithin(bytes: number, messageBytes: number, most: number): 
 }
 
 /**
- * Fetches the newest `count` messages. If they do not fit in one response, retries with fewer, because a
- * truncated response lacks the very newest.
+ * Fetches the newest `count` messages. If they do not fit in one response, the node leaves out the newest
+ * ones, so this retries with a smaller count. `asked` is the count that was finally used.
  */
 export async function newestPage(read: ReadPage, count: number): Promise<Page & { readonly asked: number }> {
   for (let asked = count; ; ) {

@@ -22,8 +22,8 @@ export const LINES_MAX = COLOURS * DASHES.length;
 
 const DAY_SECONDS = 86_400;
 /**
- * The sizing of the value axis: pixels per character of its longest label, plus a margin. Most labels fit in
- * `charactersMin`, so the time axes of most charts line up.
+ * The width of a chart's y-axis: 7 pixels per character of its longest label, plus a 16-pixel margin. Room
+ * for at least 4 characters is reserved, so that most charts get the same width and line up.
  */
 const LABEL = { character: 7, margin: 16, charactersMin: 4 } as const;
 
@@ -38,8 +38,9 @@ export interface PlotStyle {
 export const formatValue = (value: number): string => String(Number(value.toPrecision(12)));
 
 /**
- * Converts a line's vertices to uPlot's column format. Adds an empty point at each end, so that the axis
- * spans the whole time range and missing data at either end is visible.
+ * Converts a chart line to uPlot's data format: an array of times, and an array for each statistic in
+ * `figures`, such as the mean. Adds an empty point at each end, so that the axis spans the whole time range
+ * even where data is missing.
  */
 function tableOf(
   given: readonly Vertex[],
@@ -91,8 +92,8 @@ export function usePlotOf(
 }
 
 /**
- * Returns the indexes of the points that get a dot, or `null` for all if there is space. A value between two
- * gaps always gets a dot, because no line reaches it.
+ * Selects the points that uPlot draws as dots. Returns `null`, meaning every point, if there is space for
+ * all. Otherwise returns the indexes of values with a gap on both sides, which no line would show.
  */
 function lonePoints({ data }: UPlot, series: number, hasSpaceForAll: boolean): number[] | null {
   const values = Array.from(data[series] ?? []);

@@ -65,8 +65,8 @@ export interface TopicSnapshot {
 }
 
 /**
- * The number of polls after which the newest messages are reloaded even if the topic appears unchanged. A
- * message can expire without changing the topic's statistics.
+ * The topic page reloads the newest messages once in this many polls, even if the topic's statistics are
+ * unchanged. A message can expire without changing those statistics.
  */
 const POLLS_BETWEEN_READS = 10;
 

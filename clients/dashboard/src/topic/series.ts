@@ -57,8 +57,9 @@ export async function loadChartData(
     const within = { since: new Date(startMs - (startMs % stepMs)).toISOString(), step: `${stepMs}ms` };
     const charted = await ask(within);
     if (kind === "state" || !hasOnlySwitches(charted)) return charted;
-    // Query on/off values again as a state series, the only kind that includes the value from before the time
-    // range. Otherwise, a door sensor's line would start only at its first change.
+    // The values turned out to be on/off, so repeat the query with `kind: "state"`. Only that kind includes
+    // the last value from before the time range. Without it, a door sensor's line would start at its first
+    // change.
     const held = await ask({ ...within, kind: "state" });
     return hasOnlySwitches(held) ? held : charted;
   }

@@ -35,8 +35,8 @@ function useSample({ name, bytes, messages }: RatedTopic): readonly FieldsByPath
     const count = countWithin(SAMPLE.bytes, bytes / Math.max(1, messages), SAMPLE.messages);
     inTurn(() => newestPage(pagesOf(name), count)).then(
       (page) => setSample(page.messages.map(numbersOf).reverse()),
-      // Ignore a failure: the page already has the two newest messages, which are enough to choose a field to
-      // chart.
+      // If the recent messages cannot be loaded, continue without them. The topic page already has the two
+      // newest, which are enough to choose a field to chart.
       () => setSample([]),
     );
   }, [name]);
@@ -44,8 +44,9 @@ function useSample({ name, bytes, messages }: RatedTopic): readonly FieldsByPath
 }
 
 /**
- * Returns the paths of all numeric fields seen so far, because a device may send different fields in
- * different messages. The order is frozen once a field with a changing value ranks first.
+ * Returns the numeric payload fields that the user can chart, most interesting first. Fields accumulate over
+ * time, because a device may send different ones in each message. The list is no longer re-sorted once its
+ * first field has been seen to change.
  */
 function usePaths(
   sample: readonly FieldsByPath[] | null,

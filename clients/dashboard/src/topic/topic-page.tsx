@@ -256,8 +256,8 @@ function SinglePage(shown: Shown): VNode {
 }
 
 /**
- * The message history of a single topic. It loads messages only when `info.newestId` changes, so pausing the
- * page also pauses the history.
+ * Shows the message list of a single topic. It reloads only when the id of the topic's newest message changes
+ * in `info`. Pausing the topic page freezes `info`, and so pauses this list too.
  */
 function OwnHistory({
   shown,

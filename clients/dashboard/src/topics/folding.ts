@@ -19,8 +19,8 @@ const QUERY_LENGTH_MAX = 2_000;
 const PARAMETER_LENGTH = "&closed=".length;
 
 /**
- * Returns `names` with `latest` at the end, dropping the oldest names if the list would exceed
- * `QUERY_LENGTH_MAX`.
+ * Adds `latest` to the end of a list of topic tree branches. The list is sent in a URL, so its oldest names
+ * are dropped if it would exceed `QUERY_LENGTH_MAX`.
  */
 function withLatest(names: readonly string[], latest: string): readonly string[] {
   const lengthOf = (name: string): number =>
@@ -42,8 +42,8 @@ export function unfolded({ open, closed }: Folding, branch: string): Folding {
 }
 
 /**
- * Returns the tree state with `branch` collapsed. The branch also stays in `open`, which keeps its ancestors
- * expanded.
+ * Returns the topic tree's state after the user collapses `branch`. The branch is not removed from the `open`
+ * list, because that entry is what keeps its ancestors expanded.
  */
 export function folded({ open, closed }: Folding, branch: string): Folding {
   return { open, closed: withLatest(closed, branch) };

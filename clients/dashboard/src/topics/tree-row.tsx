@@ -99,8 +99,8 @@ export function Row({
 }: RowProps): VNode {
   const { name, label, depth, topics, open, value } = row;
   const flashedAt = useRef(0);
-  // Flash the row on a new message. An expanded branch flashes only for its own messages, because its
-  // children flash for theirs.
+  // Briefly highlight this row of the topic tree when a message arrives. An expanded row ignores messages to
+  // the topics below it, because those have their own visible rows.
   if (hasChanged && (!open || row.isTopic))
     flashedAt.current = open ? (value?.timestamp ?? 0) : row.published;
   return (

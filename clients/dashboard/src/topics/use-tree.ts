@@ -11,7 +11,9 @@ import { messageOf, untilVisible } from "../use-polled.js";
 import type { Folding } from "./folding.js";
 
 const EVERY_MS = 1_000;
-/** The minimum interval between requests while the user scrolls or types. */
+/**
+ * The minimum interval between requests for rows of the topic tree while the user scrolls or types a search.
+ */
 const PAUSE_MS = 30;
 /**
  * The number of topics up to which the tree starts fully expanded, so that a small installation shows all of
@@ -31,7 +33,10 @@ export interface TreeQuery {
   readonly folding: Folding;
   readonly offset: number;
   readonly limit: number;
-  /** The name of a row around which to load the page. If set, it is used instead of `offset`. */
+  /**
+   * A topic or branch name. If it is set, the node returns the tree rows surrounding that name, instead of
+   * those starting at `offset`.
+   */
   readonly around: string | null;
 }
 

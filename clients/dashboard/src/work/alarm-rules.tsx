@@ -24,7 +24,10 @@ const TOPICS = { ofRule: 10, max: 100 } as const;
 const look = (): ReturnType<typeof alarms.list> => alarms.list(TOPICS.ofRule);
 
 type Listed = AlarmTopic & { readonly rule: string };
-/** Runs a task that changes an alarm rule, shows `done` or the error, and reloads the rules. */
+/**
+ * Runs a `task` that changes an alarm rule, then reloads the rules. The status line shows the text `done` on
+ * success, and the error otherwise.
+ */
 type Change = (task: () => Promise<unknown>, done: string) => Promise<void>;
 
 function State({ complete, mutedUntil, raised }: Alarm): VNode {

@@ -58,8 +58,8 @@ export const work = {
     return { rows: jobs, next };
   },
   /**
-   * Retries or discards one failed job. Uses the dead letter's own id if there is one, which saves the node a
-   * search.
+   * Retries ("redrive") or discards a failed job of the consumer `name`. A dead-lettered job is addressed by
+   * the id of its dead letter (`letterId`), so that the node need not search for it.
    */
   steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> =>
     request("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`),

@@ -14,8 +14,8 @@ import { deadTopicOf, type FailedJob, work } from "./api.js";
 import { type ActionProps, ago, spanOf, usePaged } from "./parts.js";
 
 /**
- * The polling intervals of the two job lists. They are long because the node reads every listed message. The
- * dead letters also reload when their count changes.
+ * How often a consumer's lists of failing jobs and dead letters reload. The intervals are long because the
+ * node reads every listed message. The dead letters also reload when their count changes.
  */
 const RELOAD_MS = { failing: 3_000, dead: 30_000 };
 

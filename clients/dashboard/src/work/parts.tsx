@@ -79,7 +79,8 @@ export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>, ever
   const next = polled.result?.next ?? null;
   const turn = (page: number): void => {
     if (page < cursors.length) setCursors(cursors.slice(0, page));
-    // Ignore a repeated click while the next page loads, when `next` is still the cursor that was just used.
+    // Go to the next page, unless it is already loading. After a double click, `next` would still be the
+    // current cursor, and the same page would be added twice.
     else if (next !== null && next !== cursor) setCursors([...cursors, next]);
   };
   return {
